@@ -47,8 +47,9 @@ test('brought back just when it reads in the background, it reads', async () => 
   for (let round = 0; round < 12; round++) {
     terminal.type('C-z');
     await terminal.shows(/Stopped +krgrun --node n2 cat\nbash-\S+[#$]\n*$/);
-    terminal.type(`clear; bg; sleep 0.0${round}; fg`, 'Enter');
-    await terminal.shows(/&\n[^]*^krgrun --node n2 cat\n/m);
+    // The screen of the round before stays for a while, and reads the same but for this number.
+    terminal.type(`clear; echo round ${round}; bg; sleep 0.0${round}; fg`, 'Enter');
+    await terminal.shows(new RegExp(`^round ${round}\n[^]*^krgrun --node n2 cat\n`, 'm'));
     terminal.type(`line ${round}`, 'Enter');
     await terminal.shows(new RegExp(`line ${round}\nline ${round}\n`));
   }
