@@ -1,7 +1,7 @@
 // What a process holds that nobody can carry: the sentence names it, and nothing is frozen to find out.
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, scratchDirectory } from '../../helpers/migration';
+import { eventually, move, scratchDirectory } from '../../helpers/migration';
 import { endVictim, refusalOf, startVictim } from '../../helpers/refused';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -191,19 +191,22 @@ test('the filter of krgrun is no obstacle, a second one is', async () => {
   await endVictim(lab, victim);
 });
 
-test('a program in an overlay upon another one, whose name the kernel does not tell', async () => {
+test('a program in an overlay upon another one stays, unless the kernel tells its name', async () => {
   const root = (script: string): Promise<string> => lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
   await root(
     'mkdir -p /srv/lower /run/over/files /run/over/work /mnt/over; cp /bin/sleep /srv/lower/dozing; ' +
       'mount -t overlay over -o lowerdir=/srv/lower,upperdir=/run/over/files,workdir=/run/over/work /mnt/over',
   );
   const victim = await startVictim(lab, ['sh', '-c', 'echo ready $$; exec /mnt/over/dozing 600']);
-  await root(`until [ "$(cat /proc/${victim.pid}/comm)" = dozing ]; do :; done`);
-  expect(await refusalOf(lab, victim.pid)).toBe(
-    'its file /dozing is in an overlay upon another one, where CRIU does not find it',
-  );
+  const mapped = await root(`until grep -m1 -o '/[^ ]*dozing$' /proc/${victim.pid}/maps; do :; done`);
+  // Linux 6.18 gives its name in the lower overlay, 7.3 the one by which it was opened.
+  if (mapped === '/mnt/over/dozing') await move(lab, victim.pid, 'n2');
+  else
+    expect(await refusalOf(lab, victim.pid)).toBe(
+      'its file /dozing is in an overlay upon another one, where CRIU does not find it',
+    );
   await endVictim(lab, victim);
-  await root('umount /mnt/over');
+  await root('umount -l /mnt/over'); // the server of its files may have it open still
 });
 
 test('one that traces another: the other is named', async () => {
