@@ -104,6 +104,7 @@ void home_tty_send(struct home_tty *tty, struct relay *relay) {
     struct tty_news news = {.channel = tty->channel->id, .foreground = tty->foreground || tty->orphaned};
     if (tty->channel->io.fd < 0) return;
     ioctl(tty->channel->io.fd, TIOCGWINSZ, &news.size);
+    news.has_termios = tty->changes.count == 0 && get_termios(tty->channel->io.fd, &news.termios);
     queue_frame(&relay->connection, FRAME_TTY, payload, pack_tty_news(&news, payload), NULL, 0);
     tty->news_due = false;
 }

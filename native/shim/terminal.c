@@ -51,6 +51,15 @@ void pty_place_groups(struct pty *pty) {
     ioctl(pty->channel->io.fd, TIOCSPGRP, &group);
 }
 
+/* In the background the settings were somebody else's: those of a shell at its prompt know neither lines nor
+ * Ctrl-D. What the body has set itself and home has yet to hear of stands. */
+static void take_settings(struct pty *pty, struct kernel_termios settings) {
+    if (pty->changes.count > 0) return;
+    settings.local |= EXTPROC;
+    set_termios(pty->channel->io.fd, &settings);
+    get_termios(pty->channel->io.fd, &pty->settings);
+}
+
 void pty_handle(struct pty *pty, const struct frame *frame) {
     struct tty_news news;
     if (pty->channel == NULL || pty->channel->io.fd < 0 ||
@@ -60,6 +69,7 @@ void pty_handle(struct pty *pty, const struct frame *frame) {
     if (news.size.ws_row != 0 || news.size.ws_col != 0) ioctl(pty->channel->io.fd, TIOCSWINSZ, &news.size);
     if (news.foreground == pty->foreground) return;
     pty->foreground = news.foreground;
+    if (news.foreground && news.has_termios) take_settings(pty, news.termios);
     pty_place_groups(pty);
 }
 

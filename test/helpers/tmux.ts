@@ -4,6 +4,8 @@ import type { Lab } from './lab';
 import { eventually } from './migration';
 
 export class Terminal {
+  #lines = 0;
+
   constructor(private readonly socket: string) {}
 
   /** Opens a window of 90 by 24 with an interactive bash in the node, and waits for its prompt. */
@@ -15,6 +17,19 @@ export class Terminal {
   /** Keys in tmux's names (`Enter`, `C-c`, `F5`); anything else is typed as it stands. */
   type(...keys: string[]): void {
     this.#tmux('send-keys', ...keys);
+  }
+
+  /**
+   * Has the shell clear the screen and run a line. Resolves when the old screen is gone, which would else pass for
+   * what this line shows: the window's title tells, for it is not on the screen.
+   */
+  async run(line: string): Promise<void> {
+    const title = `line${(this.#lines += 1)}`;
+    this.type(`clear; printf '\\e]2;${title}\\a'; ${line}`, 'Enter');
+    await eventually(
+      () => Promise.resolve(this.#tmux('display-message', '-p', '#{pane_title}').trim()),
+      (shown) => shown === title,
+    );
   }
 
   resize(columns: number, rows: number): void {

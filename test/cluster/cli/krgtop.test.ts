@@ -42,8 +42,7 @@ test('top’s keys work, it sees what begins later on another node, and leaves t
 });
 
 test('--htop is htop, with the processes and processors of both nodes', async () => {
-  terminal.type('clear', 'Enter');
-  terminal.type('krgtop --htop', 'Enter');
+  await terminal.run('krgtop --htop');
   const screen = await terminal.shows(
     (text) =>
       /F1Help/.test(text) &&
@@ -121,9 +120,8 @@ test('top’s r and k reach a process that left its node, and say of one that ha
 
 test('htop’s F8, F7 and F9 reach a process that left its node', async () => {
   const { pid, ended, nice } = await startMoved();
-  terminal.type('clear', 'Enter');
   // in a longer list the bar may be on another one by the time of the key
-  terminal.type(`krgtop --htop -p ${pid}`, 'Enter');
+  await terminal.run(`krgtop --htop -p ${pid}`);
   await terminal.shows(new RegExp(`^ *${pid} root +20 +0 `, 'm'));
   terminal.type('F8');
   await eventually(nice, (value) => value === '1');

@@ -21,15 +21,14 @@ const pidOfMosmon = (): Promise<string> =>
 
 /** A program in n1 that computes and may move. */
 async function loop(): Promise<number> {
-  terminal.type("clear; krgrun awk 'BEGIN{for(;;);}' & clear", 'Enter');
+  await terminal.run("krgrun awk 'BEGIN{for(;;);}' & clear");
   return pidOf(lab, 'awk');
 }
 
 /** Starts mosmon behind a word that must be on the screen again when it has gone. */
 async function open(command = 'mosmon'): Promise<void> {
-  terminal.type(
-    `clear; stty -a > ${scratch.path}/before; echo behind; ${command}; echo status $?; stty -a | diff - ${scratch.path}/before && echo same modes`,
-    'Enter',
+  await terminal.run(
+    `stty -a > ${scratch.path}/before; echo behind; ${command}; echo status $?; stty -a | diff - ${scratch.path}/before && echo same modes`,
   );
   await terminal.shows(/^LOAD [^]*\n +n1 +n2 +n3\n/);
 }
@@ -145,7 +144,7 @@ test('Ctrl-Z gives the terminal to the shell, fg brings the picture back; so doe
   terminal.type('m', 'C-z');
   await terminal.shows(/behind\n[^]*Stopped +mosmon/);
   expect(terminal.modes()).toBe(OURS);
-  terminal.type('clear; stty -a | grep -o " icanon\\| echo "', 'Enter');
+  await terminal.run('stty -a | grep -o " icanon\\| echo "');
   await terminal.shows(/icanon\n echo/);
   terminal.type('fg', 'Enter');
   await terminal.shows(/^MEMORY [^]*n1 +n2 +n3/);

@@ -21,14 +21,14 @@ const stateOf = async (pid: number): Promise<string> =>
   (await lab.exec('n1', ['krgps', '--no-headers', '-o', 'stat', '-p', String(pid)])).stdout;
 
 test('lines, Ctrl-Z, fg, bg and Ctrl-D', async () => {
-  terminal.type('clear; krgrun --node n2 cat', 'Enter');
+  await terminal.run('krgrun --node n2 cat');
   await pidOf(lab, 'cat');
   terminal.type('hellx', 'BSpace', 'o', 'Enter');
   await terminal.shows(/hello\nhello\n/);
   terminal.type('C-z');
   await terminal.shows(/Stopped +krgrun --node n2 cat/);
   await terminal.prompt();
-  terminal.type('clear; bg; until jobs | grep Stopped; do sleep 0.1; done', 'Enter'); // for it reads
+  await terminal.run('bg; until jobs | grep Stopped; do sleep 0.1; done'); // for it reads
   await terminal.shows(/Stopped +krgrun --node n2 cat/);
   await terminal.prompt();
   terminal.type('fg', 'Enter');
@@ -41,15 +41,14 @@ test('lines, Ctrl-Z, fg, bg and Ctrl-D', async () => {
   await terminal.shows(/status 0\n/);
 });
 
-test('brought back just when it reads in the background, it reads', async () => {
-  terminal.type('clear; krgrun --node n2 cat', 'Enter');
+test('continued in the background it stops when it reads, time after time', async () => {
+  await terminal.run('krgrun --node n2 cat');
   await pidOf(lab, 'cat');
-  for (let round = 0; round < 12; round++) {
+  for (let round = 0; round < 8; round++) {
     terminal.type('C-z');
     await terminal.shows(/Stopped +krgrun --node n2 cat\nbash-\S+[#$]\n*$/);
-    // The screen of the round before stays for a while, and reads the same but for this number.
-    terminal.type(`clear; echo round ${round}; bg; sleep 0.0${round}; fg`, 'Enter');
-    await terminal.shows(new RegExp(`^round ${round}\n[^]*^krgrun --node n2 cat\n`, 'm'));
+    await terminal.run('bg; until jobs | grep -q Stopped; do sleep 0.02; done; fg');
+    await terminal.shows(/^krgrun --node n2 cat\n/m);
     terminal.type(`line ${round}`, 'Enter');
     await terminal.shows(new RegExp(`line ${round}\nline ${round}\n`));
   }
@@ -57,10 +56,34 @@ test('brought back just when it reads in the background, it reads', async () => 
   await terminal.prompt();
 });
 
+test('brought to the foreground before home has heard that it read in the background, it reads', async () => {
+  const cue = '/tmp/krg-born-cue';
+  await terminal.run(`krgrun --node n2 perl -e 'sleep 1 until -e "${cue}"; $| = 1; print while <STDIN>' &`);
+  const pid = await pidOf(lab, 'perl');
+  const shim = await lab.output('n2', ['pgrep', '-of', `^[^ ]*krg-shim ${pid} `]);
+  const shows = (node: string, argv: readonly string[], wanted: RegExp): Promise<string> =>
+    eventually(
+      () => lab.output(node, ['ps', '-o', 'stat=', ...argv]),
+      (state) => wanted.test(state),
+    );
+  await shows('n1', ['-p', String(pid)], /^S/);
+  await lab.output('n2', ['kill', '-STOP', shim]); // it tells of stops
+  await shows('n2', ['-p', shim], /^T/);
+  await lab.output('n1', ['touch', cue]);
+  await shows('n2', ['--ppid', shim], /^T/m);
+  terminal.type('fg', 'Enter'); // for the shell it runs, so no SIGCONT comes
+  await shows('n1', ['-p', String(pid)], /\+/);
+  await lab.output('n2', ['kill', '-CONT', shim]);
+  terminal.type('word', 'Enter');
+  expect(await terminal.shows(/word\nword\n/)).not.toMatch(/Stopped/);
+  terminal.type('C-d');
+  await terminal.prompt();
+  await lab.output('n1', ['rm', cue]);
+});
+
 test('a full-screen program in the size of the window, and Ctrl-C', async () => {
-  terminal.type(
-    'clear; for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-born-rows; krgrun --node n2 less /tmp/krg-born-rows',
-    'Enter',
+  await terminal.run(
+    'for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-born-rows; krgrun --node n2 less /tmp/krg-born-rows',
   );
   await terminal.shows(/row 1 end\n(row \d+ end\n){21,}/);
   expect(await where(lab, await pidOf(lab, 'less'))).toBe('n2');
@@ -70,10 +93,7 @@ test('a full-screen program in the size of the window, and Ctrl-C', async () => 
   await terminal.shows(/^(row \d+ end\n){23}/);
   terminal.type('q');
   await terminal.prompt();
-  terminal.type(
-    'clear; rm /tmp/krg-born-rows; krgrun --node n2 sh -c "stty size; tty; exec sleep 12347"',
-    'Enter',
-  );
+  await terminal.run('rm /tmp/krg-born-rows; krgrun --node n2 sh -c "stty size; tty; exec sleep 12347"');
   await terminal.shows(/24 90\n\/dev\/pts\/\d+\n/);
   terminal.type('C-c');
   await terminal.prompt();
@@ -82,7 +102,7 @@ test('a full-screen program in the size of the window, and Ctrl-C', async () => 
 });
 
 test('a shell of its own there: jobs in it are stopped and continued, what is typed is its', async () => {
-  terminal.type('clear; krgrun --node n2 env PS1="there> " bash --norc', 'Enter');
+  await terminal.run('krgrun --node n2 env PS1="there> " bash --norc');
   await terminal.shows(/^there> ?\n*$/);
   terminal.type(`${PLACE}; sleep 12348`, 'Enter');
   await terminal.shows(/\nn2\n/);
@@ -109,14 +129,14 @@ test('keys reach all of a script there, children too', async () => {
     ['C-c', 130],
     ['C-\\', 131],
   ] as const) {
-    terminal.type("clear; krgrun --node n2 sh -c 'sleep 12349; echo not reached'", 'Enter');
+    await terminal.run("krgrun --node n2 sh -c 'sleep 12349; echo not reached'");
     await pidOf(lab, 'sleep');
     terminal.type(key);
     await terminal.prompt();
     terminal.type('echo status $?', 'Enter');
     expect(await terminal.shows(new RegExp(`status ${status}\n`))).not.toMatch(/^not reached/m);
   }
-  terminal.type("clear; krgrun --node n2 sh -c 'sleep 9; echo slept; read -r line; echo got $line'", 'Enter');
+  await terminal.run("krgrun --node n2 sh -c 'sleep 9; echo slept; read -r line; echo got $line'");
   const pid = await pidOf(lab, 'sleep');
   terminal.type('C-z');
   await terminal.shows(/Stopped/);
@@ -128,7 +148,7 @@ test('keys reach all of a script there, children too', async () => {
 });
 
 test('one in the background waits for the foreground before it reads', async () => {
-  terminal.type('clear; krgrun --node n2 cat &', 'Enter');
+  await terminal.run('krgrun --node n2 cat &');
   const pid = String(await pidOf(lab, 'cat'));
   await terminal.prompt();
   // the shell tells of it before its next prompt

@@ -21,7 +21,7 @@ afterAll(async () => {
 });
 
 test('vim goes on editing on three nodes, follows the window, and writes its file', async () => {
-  terminal.type(`clear; vim.tiny -n -u NONE ${FILE}`, 'Enter');
+  await terminal.run(`vim.tiny -n -u NONE ${FILE}`);
   await terminal.shows(/\n~\s/);
   const pid = await pidOf(lab, 'vim.tiny');
   terminal.type('i', 'one line', 'Enter');
@@ -39,13 +39,13 @@ test('vim goes on editing on three nodes, follows the window, and writes its fil
   await move(lab, pid, 'n1');
   terminal.type(':wq', 'Enter');
   await terminal.prompt();
-  terminal.type(`clear; cat ${FILE}; jobs; stty -a | grep -o " icanon\\| echo "`, 'Enter');
+  await terminal.run(`cat ${FILE}; jobs; stty -a | grep -o " icanon\\| echo "`);
   expect(await terminal.shows(/one line\nsecond line\nthird line\n/)).not.toMatch(/Stopped/);
   await terminal.shows(/icanon\n echo/);
 });
 
 test('htop goes on drawing, answers keys, and puts the terminal back', async () => {
-  terminal.type('clear; HTOPRC=/dev/null htop -d 5', 'Enter');
+  await terminal.run('HTOPRC=/dev/null htop -d 5');
   await terminal.shows(/F10/);
   await move(lab, await pidOf(lab, 'htop'), 'n2');
   terminal.type('F5'); // tree view: the bar below then offers the list
@@ -55,12 +55,12 @@ test('htop goes on drawing, answers keys, and puts the terminal back', async () 
   terminal.type('q');
   terminal.resize(90, 24);
   await terminal.prompt();
-  terminal.type('clear; stty -a | grep -o " icanon\\| echo "; jobs', 'Enter');
+  await terminal.run('stty -a | grep -o " icanon\\| echo "; jobs');
   expect(await terminal.shows(/icanon\n echo/)).not.toMatch(/Stopped/);
 });
 
 test('jobs, bg, fg and kill %n of moved programs are what they are without krg', async () => {
-  terminal.type('clear; sleep 5001 & sleep 5002 & sleep 5003 & clear', 'Enter');
+  await terminal.run('sleep 5001 & sleep 5002 & sleep 5003 & clear');
   await terminal.prompt();
   // the shell may have its prompt before they are sleep
   const pids = await eventually(
@@ -70,7 +70,7 @@ test('jobs, bg, fg and kill %n of moved programs are what they are without krg',
   );
   await move(lab, pids[0] ?? 0, 'n2');
   await move(lab, pids[1] ?? 0, 'n3');
-  terminal.type('clear; jobs', 'Enter');
+  await terminal.run('jobs');
   expect(await terminal.shows(/\[3\]\+ +Running +sleep 5003/)).toMatch(
     /\[1\] +Running +sleep 5001 &\n\[2\]- +Running +sleep 5002 &/,
   );
@@ -80,7 +80,7 @@ test('jobs, bg, fg and kill %n of moved programs are what they are without krg',
       async () => (await lab.exec('n1', ['ps', '-o', 'stat=', '-p', String(pid)])).stdout,
       (text) => text.includes('+'),
     );
-  terminal.type('clear; fg %2', 'Enter');
+  await terminal.run('fg %2');
   await terminal.shows(/^sleep 5002\n/m);
   await hasTerminal(pids[1] ?? 0);
   terminal.type('C-z');
@@ -91,20 +91,20 @@ test('jobs, bg, fg and kill %n of moved programs are what they are without krg',
     () => state(pids[1] ?? 0),
     (text) => /^n3 T/.test(text),
   );
-  terminal.type('clear; bg %2; jobs', 'Enter');
+  await terminal.run('bg %2; jobs');
   await terminal.shows(/\[2\][-+] +Running +sleep 5002/);
   await eventually(
     () => state(pids[1] ?? 0),
     (text) => /^n3 S/.test(text),
   );
-  terminal.type('clear; kill %1; wait %1; echo status $?', 'Enter');
+  await terminal.run('kill %1; wait %1; echo status $?');
   await terminal.shows(/status 143\n/);
-  terminal.type('clear; kill -INT %2', 'Enter');
+  await terminal.run('kill -INT %2');
   await eventually(
     () => state(pids[1] ?? 0),
     (text) => text === '',
   );
-  terminal.type('clear; fg %3', 'Enter');
+  await terminal.run('fg %3');
   await terminal.shows(/^sleep 5003\n/m);
   await hasTerminal(pids[2] ?? 0);
   terminal.type('C-c');

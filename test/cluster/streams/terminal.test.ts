@@ -8,7 +8,7 @@ const terminal = new Terminal(`krgt${process.pid}`);
 let lab: Lab;
 
 async function startAndMove(command: string, comm: string): Promise<number> {
-  terminal.type(`clear; ${command}`, 'Enter');
+  await terminal.run(`${command}`);
   const pid = await pidOf(lab, comm);
   await move(lab, pid, 'n2');
   return pid;
@@ -25,10 +25,7 @@ afterAll(async () => {
 });
 
 test('less goes on drawing, follows the window, and puts the terminal back', async () => {
-  terminal.type(
-    'clear; for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-rows; less /tmp/krg-rows',
-    'Enter',
-  );
+  await terminal.run('for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-rows; less /tmp/krg-rows');
   await terminal.shows(/row 1 end/);
   await move(lab, await pidOf(lab, 'less'), 'n2');
   terminal.type('Space');
@@ -61,6 +58,26 @@ test('cat: lines are edited at home, Ctrl-Z and fg work, Ctrl-D ends it', async 
   await terminal.prompt();
   terminal.type('echo status $?', 'Enter');
   await terminal.shows(/status 0\n/);
+});
+
+test('moved in the background, with the settings of the shell’s prompt, it has lines and Ctrl-D after fg', async () => {
+  await terminal.run(`perl -e '$| = 1; sleep 1 until -e "/tmp/krg-cue"; print while <STDIN>' &`);
+  await terminal.prompt();
+  await move(lab, await pidOf(lab, 'perl'), 'n2');
+  const heard = (isInForeground: boolean): Promise<string> =>
+    eventually(
+      () => lab.output('n2', ['ps', '-o', 'stat=', '-C', 'perl']),
+      (state) => state.includes('+') === isInForeground,
+    );
+  await heard(false);
+  terminal.type('fg', 'Enter');
+  await heard(true);
+  await lab.output('n1', ['touch', '/tmp/krg-cue']);
+  terminal.type('word', 'Enter');
+  await terminal.shows(/word\nword\n/);
+  terminal.type('C-d');
+  await terminal.prompt();
+  await lab.output('n1', ['rm', '/tmp/krg-cue']);
 });
 
 test('what is typed while a program runs elsewhere that does not read it is for the shell', async () => {
