@@ -77,6 +77,7 @@ export class Checkpoints {
    */
   async own(request: SaveWish, room?: Room): Promise<CheckpointReply> {
     const { agent } = this;
+    await agent.awayUnits.births.get(request.pid); // it may have said something before its home is through with that
     const pid = agent.awayUnits.withMember(request.pid)?.record.pid ?? request.pid;
     const members = membersHere(agent, pid);
     if (members.length === 0)

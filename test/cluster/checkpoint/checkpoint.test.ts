@@ -165,6 +165,17 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
   expect(counts).toEqual(counts.map((_, index) => index + 1));
 });
 
+test('a program that is just being born on another node is waited for', async () => {
+  const store = mkdtempSync(join(scratch.path, 'store'));
+  const point = '/run/krg/failpoints/birth-done';
+  await lab.output('n1', ['sh', '-c', `echo pause > ${point}`]);
+  const born = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', 'echo $$; read -r _'], { cwd: '/' });
+  const [, pid = ''] = await born.printed(/^(\d+)$/m);
+  const script = `checkpoint -q -k -d ${store} ${pid} & sleep 1; rm ${point}; wait $!`;
+  expect(await lab.exec('n1', ['sh', '-c', script])).toMatchObject({ code: 0, stderr: '' });
+  await born.result();
+});
+
 test('only who may signal it saves it and starts it again, with the files that it had', async () => {
   const { run, pid, journal } = await start('users', USER);
   const as = (uid: number, ...command: string[]): string[] => [
