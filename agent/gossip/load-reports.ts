@@ -152,7 +152,6 @@ function toReport(
   { guests, away, balance, usedPercent, guestPercent, unusedPercent }: Figures,
 ): LoadReport {
   return {
-    ...(entry.admission === 'quiet' ? {} : { usedPercent, guestPercent, unusedPercent }),
     node: entry.nodeId,
     epoch: entry.bootEpoch,
     seq: entry.seq,
@@ -165,6 +164,9 @@ function toReport(
     reservedCenti: centi(entry.reserved),
     exportAgeDs: Math.ceil(entry.exportAgeMs / DECISECOND_MS),
     memFreeMib: Math.floor(entry.freeMemoryBytes / MIB),
+    // Last: V8 makes new hidden classes for each object that has more fields behind a leading spread, and only a
+    // collection of the whole heap frees them.
+    ...(entry.admission === 'quiet' ? {} : { usedPercent, guestPercent, unusedPercent }),
   };
 }
 

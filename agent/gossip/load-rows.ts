@@ -78,7 +78,7 @@ function reportsIn(
   ) {
     const figures = figuresOf(rows.slice(from, from + columns));
     const epoch = epochs.get(figures.node);
-    if (epoch !== undefined) reports.push({ ...figures, epoch });
+    if (epoch !== undefined) reports.push({ epoch, ...figures });
   }
   return reports;
 }

@@ -1,6 +1,6 @@
 // What one node tells a peer: its own report and the freshest part of its board, which is named and not
 // copied. Who puts it on a wire reads entries; the simulator merges its columns as they are.
-import type { BoardEntry, News, WireEntry } from './news';
+import type { BoardEntry, NodeReport, News, WireEntry } from './news';
 import { entryOf, type NewsBoard } from './news-board';
 
 /** News for a peer. Immutable, as what it names is. */
@@ -25,13 +25,17 @@ export class Window implements News {
       board: { reports, sampledAtMs },
       others,
     } = this;
-    if (own !== undefined) yield { ...own, ageMs: this.ageMs(own.sampledAtMs) };
+    if (own !== undefined) yield this.told(own, own.sampledAtMs);
     for (let position = 0; position < others; position += 1) {
       const report = reports[position];
       const time = sampledAtMs[position];
-      if (report !== undefined && time !== undefined)
-        yield { ...entryOf(report, time), ageMs: this.ageMs(time) };
+      if (report !== undefined && time !== undefined) yield this.told(report, time);
     }
+  }
+
+  // No spread: with a field behind it V8 makes a hidden class for each.
+  private told(report: NodeReport, sampledAtMs: number): WireEntry {
+    return Object.assign(entryOf(report, sampledAtMs), { ageMs: this.ageMs(sampledAtMs) });
   }
 
   /** The age told of what was sampled then, in ms. */
