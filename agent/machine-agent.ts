@@ -495,7 +495,7 @@ function periodicWork(
     // a node that has just been started is asked again until it answers
     {
       everyMs: 1000,
-      work: () => heldPids.check(awakeMs(), (id, sinceMs) => balancer.hasNoGuests(id, sinceMs)),
+      work: () => heldPids.check(awakeMs(), (id, sinceMs) => balancer.guestsOf(id, sinceMs)),
     },
     // also looks at the clock, while the others wait for answers
     { everyMs: 1000, work: () => void (awakeMs(), peers.renewStuck(performance.now())) },

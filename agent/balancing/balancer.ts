@@ -74,8 +74,8 @@ export class Balancer {
   }
 
   /** As ClusterLoad has it. */
-  hasNoGuests(id: number, sinceMs: number): boolean {
-    return this.figures.hasNoGuests(id, sinceMs);
+  guestsOf(id: number, sinceMs: number): number | undefined {
+    return this.figures.guestsOf(id, sinceMs);
   }
 
   /** As ClusterLoad does. */

@@ -85,10 +85,10 @@ export class ClusterLoad {
     return this.reports.of(id)?.facts.cpuFeatures ?? [];
   }
 
-  /** Whether a node has told that no program of others runs there, and looked after `sinceMs`. */
-  hasNoGuests(id: number, sinceMs: number): boolean {
+  /** How many programs of others run on a node; undefined unless it has told, and looked after `sinceMs`. */
+  guestsOf(id: number, sinceMs: number): number | undefined {
     const known = this.reports.of(id);
-    return known !== undefined && known.sampledAtMs > sinceMs && known.figures.guests === 0;
+    return known !== undefined && known.sampledAtMs > sinceMs ? known.figures.guests : undefined;
   }
 
   tell(entries: News, told: Map<number, number>): Telling {
