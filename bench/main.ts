@@ -1,4 +1,4 @@
-// npm run bench [-- NAME...]: runs the figures that are named, or all but the one that takes too long, and
+// npm run bench [-- NAME...]: runs the figures that are named, or all but those that take too long, and
 // prints the one table.
 import { benchChatter } from './measures/gossip';
 import { benchDistant } from './measures/remote-exec';
@@ -6,7 +6,12 @@ import { benchDirtying, dirtyingAim } from './measures/dirtying';
 import { benchGap } from './measures/gap';
 import { gapAims } from './report/gap-report';
 import { benchHomeFiles } from './measures/home-files';
-import { benchMakespan } from './measures/makespan';
+import { benchBusy, busyAims } from './measures/busy';
+import { benchIdle, idleAims } from './measures/idle';
+import { benchMakespan, makespanAims } from './measures/makespan';
+import { benchSimulator, simulatorAim } from './measures/simulator';
+import { benchSmall, smallAims } from './measures/small';
+import { benchTools, toolsAims } from './measures/tools';
 import { benchOverhead } from './measures/overhead';
 import { benchProc, procAims } from './measures/proc';
 import { benchRelay } from './measures/relay';
@@ -23,8 +28,8 @@ import { benchView, viewAim } from './measures/view';
 import { benchWatch, watchAim } from './measures/watch';
 
 interface Figure {
-  readonly run: (budgetMs: number) => Promise<void>;
-  /** Its part of the twenty minutes; a round that has begun is ended, and one round is always done. */
+  readonly run: (budgetMs: number) => Promise<void> | void;
+  /** Its part of the half hour; a round that has begun is ended, and one round is always done. */
   readonly seconds: number;
   readonly unnamed: boolean;
   /** Its rows where it fails. */
@@ -32,6 +37,12 @@ interface Figure {
 }
 
 const figures: Readonly<Record<string, Figure>> = {
+  tools: { run: benchTools, seconds: 15, unnamed: true, aims: toolsAims },
+  small: { run: benchSmall, seconds: 70, unnamed: true, aims: smallAims },
+  busy: { run: benchBusy, seconds: 200, unnamed: true, aims: busyAims },
+  idle: { run: benchIdle, seconds: 110, unnamed: true, aims: idleAims },
+  makespan: { run: benchMakespan, seconds: 300, unnamed: true, aims: makespanAims },
+  simulator: { run: benchSimulator, seconds: 150, unnamed: true, aims: [simulatorAim] },
   gap: { run: benchGap, seconds: 300, unnamed: true, aims: gapAims },
   dirtying: { run: benchDirtying, seconds: 50, unnamed: true, aims: [dirtyingAim] },
   stall: { run: benchStall, seconds: 100, unnamed: true, aims: stallAims },
@@ -40,7 +51,7 @@ const figures: Readonly<Record<string, Figure>> = {
   transfer: { run: benchTransfer, seconds: 70, unnamed: true, aims: [transferAim] },
   sparse: { run: benchSparse, seconds: 40, unnamed: true, aims: [sparseAim] },
   relay: { run: benchRelay, seconds: 160, unnamed: true },
-  overhead: { run: benchOverhead, seconds: 250, unnamed: true },
+  overhead: { run: benchOverhead, seconds: 150, unnamed: true },
   chatter: { run: benchChatter, seconds: 80, unnamed: true },
   proc: { run: benchProc, seconds: 60, unnamed: true, aims: procAims },
   room: { run: benchRoom, seconds: 20, unnamed: true },
@@ -49,7 +60,6 @@ const figures: Readonly<Record<string, Figure>> = {
   view: { run: benchView, seconds: 40, unnamed: true, aims: [viewAim] },
   'home-files': { run: benchHomeFiles, seconds: 240, unnamed: false },
   distant: { run: benchDistant, seconds: 240, unnamed: false },
-  makespan: { run: benchMakespan, seconds: 300, unnamed: false },
 };
 
 const TOTAL_S = Object.values(figures).reduce(

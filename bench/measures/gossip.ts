@@ -2,7 +2,7 @@
 // and news are in a hurry.
 import { shown, spreadOf, table, type Spread } from '../report/figures';
 import { BenchLab } from './lab';
-import { agentCost, type AgentCost } from './overhead-agent';
+import { agentCost, type AgentCost } from './agent-cost';
 import { conditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 

@@ -1,13 +1,11 @@
 // What programs away pay for having their home's files: the same work on n1, whose disk it is, and on n2, which has
 // another; without a wire between them and with one. And how much longer they stand still in a move.
-import { join } from 'node:path';
 import { shown, spreadOf, table } from '../report/figures';
 import { conditions, publish } from '../report/results';
 import { more, type Row, type Target } from '../report/rows';
-import { BenchLab, until } from './lab';
+import { BenchLab, until, victimPath } from './lab';
 import { repeat } from './moves';
 
-const VICTIMS = join(__dirname, '../../../bench/victims'); // all nodes have krg's own files
 const PLACE = '/root/home-files';
 const MANY = 100_000;
 const WIRE_MS = 0.2; // there and back
@@ -39,7 +37,7 @@ const works: readonly Work[] = [
 type Figures = ReadonlyMap<string, number>;
 
 async function work(lab: BenchLab, away: boolean): Promise<Figures> {
-  const words = ['python3', join(VICTIMS, 'files.py'), ...works.map(({ name }) => name)].join(' ');
+  const words = ['python3', victimPath('files.py'), ...works.map(({ name }) => name)].join(' ');
   const text = await lab.shell('n1', `cd ${PLACE}; ${away ? 'krgrun --node n2 ' : ''}${words}`);
   return new Map(
     text
@@ -92,7 +90,7 @@ async function measureGaps(disks: 'own' | 'shared', endMs: number): Promise<numb
         .map(Number);
     await lab.shell(
       'n1',
-      `mkdir -p ${PLACE}; cd ${PLACE}; rm -f holes; setsid -f python3 ${VICTIMS}/holes.py </dev/null >/dev/null 2>&1`,
+      `mkdir -p ${PLACE}; cd ${PLACE}; rm -f holes; setsid -f python3 ${victimPath('holes.py')} </dev/null >/dev/null 2>&1`,
     );
     const [pid = 0] = await until(async () => ((await read()).length > 0 ? read() : undefined));
     const gaps = await repeat(endMs, async () => {

@@ -13,6 +13,11 @@ const LIMIT_MS = 600_000;
 const LAB_PATIENCE_MS = 20_000;
 const LOOK_MS = 20;
 
+/** A file of bench/victims. All nodes have krg's own files, also those with a disk of their own. */
+export function victimPath(name: string): string {
+  return join(TREE, 'bench', 'victims', name);
+}
+
 export class BenchLab {
   readonly name = `bench-${process.pid}`;
   /** Seen by all nodes; goes with the lab. */
@@ -50,7 +55,7 @@ export class BenchLab {
       '-Werror',
       '-o',
       program,
-      join(TREE, 'bench', 'victims', `${name}.c`),
+      victimPath(`${name}.c`),
     ]);
     return program;
   }

@@ -2,22 +2,19 @@
 // another.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { timed } from './start-times';
 import { until, type BenchLab } from './lab';
 import { criuOf, plainScript } from '../peers/plain-criu';
 
 const COUNT = 50;
+const SETTLE_MS = 1000; // they have said their PIDs before they are what they will be
 
-export interface Emptying {
-  readonly how: string;
-  readonly seconds: number;
-  /** How many run afterwards where they should. */
-  readonly arrived: string;
-  readonly complete: boolean;
-}
+/** Seconds. */
+export type Emptyings = Readonly<Record<'expel' | 'migrate' | 'plain', number>>;
 
-// Through krgrun, so that they may leave by themselves.
-async function sleepers(lab: BenchLab, name: string, command: string): Promise<number[]> {
-  const file = join(lab.directory, name);
+async function sleepers(lab: BenchLab, command: string): Promise<number[]> {
+  const file = join(lab.directory, 'sleepers');
   await lab.shell(
     'n1',
     `: > ${file}; for i in $(seq ${COUNT}); do setsid -f sh -c 'echo $$ >> ${file}; exec ${command}' </dev/null >/dev/null 2>&1; done`,
@@ -28,46 +25,38 @@ async function sleepers(lab: BenchLab, name: string, command: string): Promise<n
   });
 }
 
+// Rejects unless all run on `node` afterwards.
 async function emptied(
   lab: BenchLab,
-  name: string,
-  how: string,
   node: string,
   command: string,
   script: (pids: readonly number[]) => string,
-): Promise<Emptying> {
-  const pids = await sleepers(lab, name, command);
-  const startMs = performance.now();
-  await lab.shell('n1', script(pids));
-  const seconds = (performance.now() - startMs) / 1000;
+): Promise<number> {
+  const pids = await sleepers(lab, command);
+  await sleep(SETTLE_MS);
+  const [ms = NaN] = await timed(lab, lab.compile('spawn'), ['bash', '-c', script(pids)]);
   const nodes = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'node', '-p', pids.join(',')]);
   const arrived = nodes.split('\n').filter((line) => line.trim() === node).length;
-  await lab.shell('n1', `kill ${pids.join(' ')} || true`);
-  return { how, seconds, arrived: `${arrived} of ${COUNT}`, complete: arrived === COUNT };
+  if (arrived !== COUNT) throw new Error(`only ${arrived} of ${COUNT} arrived`);
+  await lab.shell(
+    'n1',
+    `kill ${pids.join(' ')}; for pid in ${pids.join(' ')}; do while [ -e /proc/$pid ]; do sleep 0.05; done; done`,
+  );
+  return ms / 1000;
 }
 
 /** With the command, with `migrate` one after another, and the peer. */
-export async function emptyings(lab: BenchLab): Promise<Emptying[]> {
+export async function emptyings(lab: BenchLab): Promise<Emptyings> {
   const criu = await criuOf(lab, 'n1');
-  return [
-    await emptied(
+  const movable = 'krgrun sleep 10000'; // so that they may leave by themselves
+  return {
+    expel: await emptied(lab, 'n2', movable, () => 'krgadm nodes expel'),
+    migrate: await emptied(
       lab,
-      'expel',
-      'krgadm nodes expel',
       'n2',
-      'krgrun sleep 10000',
-      () => 'krgadm nodes expel >/dev/null',
-    ),
-    await emptied(
-      lab,
-      'one',
-      'migrate, one after another',
-      'n2',
-      'krgrun sleep 10000',
+      movable,
       (pids) => `for pid in ${pids.join(' ')}; do migrate $pid n2; done`,
     ),
-    await emptied(lab, 'plain', 'plain CRIU on one host, one after another', 'n1', 'sleep 10000', (pids) =>
-      plainScript(criu, pids),
-    ),
-  ];
+    plain: await emptied(lab, 'n1', 'sleep 10000', (pids) => plainScript(criu, pids)),
+  };
 }

@@ -3,11 +3,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { shown, spreadOf, table } from '../report/figures';
-import { BenchLab, until } from './lab';
+import { BenchLab, until, victimPath } from './lab';
 import { repeat } from './moves';
 import { failure, type Row } from '../report/rows';
 
-const VICTIMS = join(__dirname, '../../../bench/victims');
 const BEGIN_LIMIT_MS = 60_000;
 const MB = 1e6;
 
@@ -93,13 +92,13 @@ export async function taskHops(budgetMs: number): Promise<{ readonly rows: Row[]
       try {
         const task = await moved(
           lab,
-          ['krgrun', '--task', join(VICTIMS, 'hop.mjs')],
+          ['krgrun', '--task', victimPath('hop.mjs')],
           one,
           performance.now() + partMs,
         );
         const plain = await moved(
           lab,
-          ['krgrun', '--home', process.execPath, join(VICTIMS, 'stay.mjs')],
+          ['krgrun', '--home', process.execPath, victimPath('stay.mjs')],
           one,
           performance.now() + partMs,
         );

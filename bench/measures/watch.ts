@@ -4,7 +4,7 @@ import { shown, spreadOf, table, type Spread } from '../report/figures';
 import { conditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { BenchLab, until } from './lab';
-import { agentCost } from './overhead-agent';
+import { agentCost } from './agent-cost';
 
 const SLEEPING = 3000;
 const BUSY = 20;

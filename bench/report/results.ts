@@ -72,9 +72,17 @@ export function publish(name: string, body: string, rows: readonly Row[] = []): 
 
 /** The order of the figures in the table and on the page. */
 export const ORDER = [
+  'tools',
+  'small',
+  'busy',
+  'idle',
+  'makespan',
+  'simulator',
   'gap',
   'dirtying',
   'stall',
+  'saving',
+  'share',
   'transfer',
   'sparse',
   'relay',
@@ -84,7 +92,6 @@ export const ORDER = [
   'room',
   'home-files',
   'tasks',
-  'makespan',
   'distant',
 ] as const;
 

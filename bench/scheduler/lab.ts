@@ -2,7 +2,7 @@
 // spreading, and what an idle agent costs.
 import { shown, spreadOf, table } from '../report/figures';
 import { BenchLab } from '../measures/lab';
-import { agentCosts } from '../measures/overhead-agent';
+import { agentCost, type AgentCost } from '../measures/agent-cost';
 import { conditions } from '../report/results';
 import { failure, type Row } from '../report/rows';
 import { startSsh, type SshPeer } from '../peers/ssh-peer';
@@ -144,7 +144,8 @@ async function quiet(): Promise<Part> {
       commits.push(trace.steps.find(({ name }) => name === 'commit')?.ms ?? NaN);
     }
     await lab.exec('n1', ['kill', String(pid)]);
-    const costs = await agentCosts(lab, 0, IDLE_SECONDS, IDLE_TIMES);
+    const costs: AgentCost[] = [];
+    for (let time = 0; time < IDLE_TIMES; time++) costs.push(await agentCost(lab, IDLE_SECONDS));
     const [cpu, rss, commit] = [
       spreadOf(costs.map(({ cpuPercent }) => cpuPercent)),
       spreadOf(costs.map(({ rssMb }) => rssMb)),
