@@ -160,6 +160,7 @@ const onRootsOwnFiles = [
   'checkpoint/store',
   'checkpoint/earlier-save',
   'checkpoint/sent-saves',
+  'checkpoint/rewritten-files',
   'checkpoint/disk-room',
   // of /proc, and looks whose a process is when its files are open
   'procfs/user-namespace',

@@ -22,7 +22,8 @@ import { closedTo, findClosed } from '../preflight/file-identity';
 import { rankLines } from '../criu/user-images';
 import { connectSender } from '../migration/data-link';
 import { listenForData } from '../migration/incoming/receive-images';
-import { keepServedFiles } from '../migration/home/open-files';
+import { writtenByOthers } from '../migration/home/appended-files';
+import { judgeWriting, keepServedFiles } from '../migration/home/open-files';
 import { fromHost } from '../migration/host-word';
 import { readStreams, readUnitFiles, writeUnitFiles } from '../migration/unit-manifest';
 import type { ChannelKind, Direction } from '../native/channel';
@@ -33,6 +34,7 @@ import type { AwayUnit } from '../units/away-unit';
 import type { Machine } from '../units/machine';
 import type { Room } from './disk-room';
 import { buildOn, linkEarlier, type Earlier } from './earlier-save';
+import { FileCopies, isOfJob } from './rewritten-files';
 import {
   completeImages,
   FORMAT,
@@ -48,6 +50,7 @@ import { moreRights } from './user-rights';
 const LIMIT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
 const ARRIVED_LIMIT_MS = 5000; // its host has heard that all is here
 const MARK_LIMIT_MS = 5000; // the program stands still meanwhile
+const COPY_LIMIT_MS = 15_000; // the same, where its home copies files: longer than krg-files may take
 const SENT_LIMIT_MS = 500_000;
 const NOT_MARKED =
   'its host has not said when it stood still, and so not which changes of its files came later';
@@ -68,8 +71,10 @@ export async function fetchSave(
   const away = awayUnits.get(pid);
   const atHome = lookAtHome(away); // by now: with `kill` it may have ended when its save comes
   let served: ServedSince[] = [];
-  const takeMark = async (): Promise<void> => {
+  const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+  const takeMark = async (rewritten: readonly string[]): Promise<void> => {
     await agent.failpoints.pass('home-marking');
+    if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, rewritten);
     served = await agent.fileServers.mark(atHome?.fileServer);
   };
   try {
@@ -87,7 +92,7 @@ export async function fetchSave(
       await pages.until(() => pages.hasArrived, ARRIVED_LIMIT_MS, late);
       await agent.failpoints.pass('save-arrived');
       if (atHome?.fileServer !== undefined && served.length === 0) return refuse('failed', NOT_MARKED);
-      const taken = await takeIn(agent, request, atHome, node, place, { ...earlier, cameBy: token });
+      const taken = await takeIn(agent, request, atHome, node, place, { ...earlier, cameBy: token }, copies);
       if (!taken.ok) return taken;
       const { description, manifest } = taken.value;
       const { directory, version } = place;
@@ -103,6 +108,7 @@ export async function fetchSave(
     }
   } finally {
     awayUnits.endSaving(pid, saved, isHostThere);
+    await copies.close();
     await tidy(place);
   }
 }
@@ -121,6 +127,19 @@ function lookAtHome(away: AwayUnit | undefined): AtHome | undefined {
   return { user, fileServer, ppid, limits: (away.record.limits ?? null) as AtHome['limits'] };
 }
 
+// On another node it has this one's files only if they are served to it, and its host could name any.
+async function copyRewritten(
+  agent: Machine,
+  copies: FileCopies,
+  node: number,
+  atHome: AtHome | undefined,
+  paths: readonly string[],
+): Promise<void> {
+  const { user = null, fileServer } = atHome ?? {};
+  if (paths.length === 0 || node === agent.peers.self.id) return copies.take(user, paths);
+  if (fileServer !== undefined) await copies.take(user, paths, await judgeWriting(agent, user, fileServer));
+}
+
 /** What has come from `node` counts from now on; refused when it is not what its home knows. */
 export async function takeIn(
   agent: Machine,
@@ -129,6 +148,7 @@ export async function takeIn(
   node: number,
   place: Place,
   { round, cameBy }: Earlier,
+  copies?: Pick<FileCopies, 'add'>,
 ): Promise<Result<{ readonly description: UnitDescription__Output; readonly manifest: Manifest }>> {
   if (atHome === undefined) return refuse('not-found', `${pid} has ended`);
   const { description: told, ahead } = readUnitFiles(place.images);
@@ -144,6 +164,7 @@ export async function takeIn(
   buildOn(place.complete, ahead > 0 ? round : 0);
   const gone = await keepServedFiles(agent, place.complete, description.user, atHome.fileServer);
   if (gone !== undefined && !kill) return refuse('busy', gone); // one that has ended has no other
+  await copies?.add();
   await keep(place);
   return ok({ description, manifest });
 }
@@ -153,12 +174,17 @@ function whyNotSaved(refusal: Refusal, failure: string | undefined, { why }: Roo
   return failure?.includes('room') === true ? { code: 'no-room', sentence: `${failure}: ${why}` } : refusal;
 }
 
-/** On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones. */
+/**
+ * On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones,
+ * and has copied those that are `rewritten`.
+ */
 export async function markFiles(
   { peers }: Pick<Machine, 'peers'>,
   { pid, port, token }: CheckpointRequest__Output,
+  rewritten: string[],
 ): Promise<void> {
-  const answer = await peers.ask(homeNode(pid) ?? 0, 'MarkFiles', { port, token }, MARK_LIMIT_MS);
+  const limitMs = rewritten.length === 0 ? MARK_LIMIT_MS : COPY_LIMIT_MS;
+  const answer = await peers.ask(homeNode(pid) ?? 0, 'MarkFiles', { port, token, rewritten }, limitMs);
   const refusal = outcomeOf(answer);
   if (refusal === undefined) return;
   const sentence = `${pid} was not saved: its home has not noted how its files are: ${refusal.sentence}`;

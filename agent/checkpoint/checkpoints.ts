@@ -13,7 +13,7 @@ import {
 import type { Machine } from '../units/machine';
 import { roomIn, type Room } from './disk-room';
 import { nextPlace, savedBytes, tidy } from './store';
-import { SYSTEM_ACTOR, whyMayNotSignal } from '../native/may-signal';
+import { whyMayNotSignal } from '../native/may-signal';
 import type { NodeProcess } from '../linux/process-table';
 import { membersHere } from '../processes/migration-requests';
 import { toMessage } from '../cluster/peer-client';
@@ -21,6 +21,7 @@ import { failure } from '../../proto/errors';
 import { KeyedMutex } from '../daemon/keyed-mutex';
 import { fullReason, makeOwnDirectory, removeOwnDirectory } from '../daemon/own-directory';
 import { fetchSave, markFiles, sendSave } from './away-saves';
+import { isOfJob, rewrittenPaths } from './rewritten-files';
 import { SentSaves } from './sent-saves';
 import { UnitWriter, whyTooLarge, type WriterParts } from './unit-writer';
 
@@ -172,12 +173,13 @@ export class Checkpoints {
 
   // Of jobs, which are saved all day long, the journal has what their own list says.
   private told(
-    { pid, actor }: CheckpointRequest__Output,
+    request: CheckpointRequest__Output,
     comm: string,
     saved: Result<CheckpointReply>,
   ): CheckpointReply {
     const { journal } = this.agent;
-    const isAsked = actor?.pid !== SYSTEM_ACTOR.pid;
+    const { pid } = request;
+    const isAsked = !isOfJob(request);
     if (!saved.ok) {
       if (isAsked) journal.add('refused', `${pid} (${comm}) was not saved: ${saved.error.sentence}`);
       return { refusal: toMessage(saved.error) };
@@ -211,7 +213,7 @@ export class Checkpoints {
       return await this.writer.write(place, request, root, await roomIn(directory, undefined), {
         isApart: false,
         linkEarlier: () => this.sent.take(pid, request.earlier, images),
-        markFiles: () => markFiles(this.agent, request),
+        markFiles: () => markFiles(this.agent, request, isOfJob(request) ? rewrittenPaths(images) : []),
         keep: async () => {
           await sendSave(this.agent, request, complete);
           await this.sent.keep(pid, request.token, complete);
@@ -246,7 +248,8 @@ export class Checkpoints {
     if (!place.ok) return place;
     const room = await roomFor(base);
     const full = whyTooLarge(root, this.writer.memoryOf(root), room);
-    if (full === undefined) return this.writer.write(place.value, request, root, room);
+    const keeper = isOfJob(request) ? this.writer.keeperOfJob(place.value, root, room) : undefined;
+    if (full === undefined) return this.writer.write(place.value, request, root, room, keeper);
     await tidy(place.value);
     return { ok: false, error: full };
   }

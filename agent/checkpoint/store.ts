@@ -12,8 +12,10 @@ import { packMemory, removeOldCopies } from '../criu/packed-memory';
 import { makeRootDirectory, openRootDirectory } from './root-directory';
 
 const MANIFEST = 'checkpoint.json';
-const ADDED = /\.zst$|^open-\d+$/; // packed-memory.ts, native/files/keep.c
-const UNFINISHED = /^\.v\d+(\.images)?$/;
+const ADDED = /\.zst$|^open-\d+$|^rewritten$/; // packed-memory.ts, native/files/keep.c, REWRITTEN
+const UNFINISHED = /^\.v\d+(\.images|\.copies)?$/;
+/** The directory in a job's save with copies of what it reads and writes (rewritten-files.ts). */
+export const REWRITTEN = 'rewritten';
 /** Of the manifest. */
 export const FORMAT = 2;
 
@@ -86,6 +88,11 @@ export async function nextPlace(base: string, pid: number): Promise<Result<Place
   });
 }
 
+/** Where copies of files lie that are made before the images are whole. */
+export function copiesPlace({ complete }: Pick<Place, 'complete'>): string {
+  return `${complete}.copies`;
+}
+
 /** The images are whole: they stay when the program goes on, which `letGoOn` sees to as soon as it may. */
 export async function completeImages(
   { images, complete }: Place,
@@ -118,7 +125,7 @@ export async function keep({ complete, directory }: Place): Promise<void> {
 
 /** Removes what did not become a checkpoint, and the directory of a PID that has none. */
 export async function tidy({ images, complete, directory }: Place): Promise<void> {
-  for (const path of [images, complete]) await remove(path);
+  for (const path of [images, complete, copiesPlace({ complete })]) await remove(path);
   await rmdir(dirname(directory)).catch(() => undefined); // it has some
 }
 

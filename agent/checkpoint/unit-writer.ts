@@ -28,6 +28,8 @@ import { criuVersion, dumpObstacle } from '../criu/criu';
 import { MemoryFailure, type RunningMemory } from '../criu/running-memory';
 import { copyRunning } from './copy-running';
 import { buildOn, linkEarlier } from './earlier-save';
+import { FileCopies, rewrittenPaths } from './rewritten-files';
+import { writtenByOthers } from '../migration/home/appended-files';
 import { runDump } from '../migration/outgoing/dump';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
 import { beginFreezing, freezeUnit, frozenMembers, whyNotFrozen } from '../migration/outgoing/freeze-unit';
@@ -63,7 +65,7 @@ export interface Keeper {
   /** Puts an earlier one among the images that are to be made, and resolves with the number of its directory; 0: none. */
   readonly linkEarlier: (place: Place) => Promise<number>;
   /** Called when nothing of the program runs any more, which does not go on before it resolves. */
-  readonly markFiles?: () => Promise<void>;
+  readonly markFiles?: (manifest: Manifest) => Promise<void>;
   /** Has it survive a loss of power. */
   readonly keep: (place: Place) => Promise<void>;
 }
@@ -126,6 +128,20 @@ export class UnitWriter {
     return this.agent.table
       .unitOf(root)
       .reduce((sum, { hostPid }) => sum + (readStatus(hostPid)?.anonymousBytes ?? 0), 0);
+  }
+
+  /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
+  keeperOfJob(place: Place, { pid }: NodeProcess, room: Room): Keeper {
+    const { agent } = this;
+    const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+    return {
+      ...this.ownDisk,
+      markFiles: ({ user }) => copies.take(user, rewrittenPaths(place.images)),
+      keep: async () => {
+        await copies.add();
+        await keep(place);
+      },
+    };
   }
 
   /** Whatever goes wrong, it goes on. Where its memory cannot be copied while it runs, all is written while it stands still. */
@@ -262,8 +278,9 @@ export class UnitWriter {
     );
     if (refusal !== undefined) return { ok: false, error: refusal };
     if (!unit.record.native) await this.describe(unit, root, facts, streams);
-    await markFiles?.(); // CRIU has looked at what it has mapped, and so had written home what it had changed there
-    return ok({ ...this.manifestOf(unit, root, facts, version), entrusted: files.entrusted });
+    const manifest = { ...this.manifestOf(unit, root, facts, version), entrusted: files.entrusted };
+    await markFiles?.(manifest); // CRIU has looked at what it has mapped, and so had written home what it had changed there
+    return ok(manifest);
   }
 
   // With that it can be begun again as it would be after a move.

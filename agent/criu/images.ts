@@ -27,6 +27,7 @@ const REG_MODE = 10;
 const REMAPS = 'remap-fpath.img'; // of files that had no name any more
 const REMAPPED = 1;
 const O_ACCMODE = 3;
+const O_RDWR = 2;
 const O_APPEND = 0o2000;
 const FIELD_SID = 6; // tty_info_entry of CRIU's images/tty.proto
 const FIELD_PGRP = 7;
@@ -115,6 +116,15 @@ export interface WrittenFile {
 
 /** All that have a name, each once. */
 export function writtenFiles(directory: string): WrittenFile[] {
+  return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) !== 0);
+}
+
+/** Those of them in which it can read what it has written over. */
+export function rewrittenFiles(directory: string): WrittenFile[] {
+  return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) === O_RDWR && !appends(flags));
+}
+
+function filesOpenFor(directory: string, isWanted: (flags: number) => boolean): WrittenFile[] {
   const remaps = join(directory, REMAPS);
   const nameless = existsSync(remaps)
     ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED))
@@ -123,7 +133,7 @@ export function writtenFiles(directory: string): WrittenFile[] {
   for (const { message } of entriesOf(readImage(join(directory, FILES)))) {
     const file = bytesIn(message, FILE_REG);
     const written =
-      file === undefined || nameless.includes(numberIn(file, REG_ID)) ? undefined : asWritten(file);
+      file === undefined || nameless.includes(numberIn(file, REG_ID)) ? undefined : asWritten(file, isWanted);
     if (written === undefined) continue;
     const sizeBytes = Math.max(found.get(written.path)?.sizeBytes ?? 0, written.sizeBytes);
     found.set(written.path, { ...written, sizeBytes });
@@ -131,9 +141,9 @@ export function writtenFiles(directory: string): WrittenFile[] {
   return [...found.values()];
 }
 
-function asWritten(file: Buffer): WrittenFile | undefined {
+function asWritten(file: Buffer, isWanted: (flags: number) => boolean): WrittenFile | undefined {
   const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
-  const isWritten = ((numberIn(file, REG_FLAGS) ?? 0) & O_ACCMODE) !== 0 && path.startsWith('/');
+  const isWritten = isWanted(numberIn(file, REG_FLAGS) ?? 0) && path.startsWith('/');
   return isWritten
     ? { path, mode: numberIn(file, REG_MODE) ?? 0, sizeBytes: numberIn(file, REG_POSITION) ?? 0 }
     : undefined;

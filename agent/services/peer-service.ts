@@ -236,8 +236,11 @@ function handlers({
     ),
     HandSockets: done(({ pid }) => agent.homeSockets.pass(pid)),
     MarkFiles: done(
-      ({ token }) =>
-        agent.awayUnits.marks.get(token)?.() ?? { code: 'not-found', sentence: 'its home does not save it' },
+      ({ token, rewritten }) =>
+        agent.awayUnits.marks.get(token)?.(rewritten) ?? {
+          code: 'not-found',
+          sentence: 'its home does not save it',
+        },
     ),
     LendFiles: result(
       ({ room, target, nodeNetwork }) => agent.fileServers.lend(room, target, nodeNetwork),

@@ -16,6 +16,7 @@ import { readArgs } from '../linux/proc/proc';
 import type { Machine } from '../units/machine';
 import { rightsLeft } from './accounts';
 import { cuttingLines, type AppendedFile } from './appended-files';
+import { preparePuttingBack } from './put-back';
 
 const REPORT = 3; // descriptor in which krg-restart says how it went
 const KEEPER = 'krg-job';
@@ -30,13 +31,15 @@ export function streamsOf(run: string, pid: number): string {
 
 /**
  * Begins a saved job again. Resolves, when it runs, with what the user should know; refused where somebody has to
- * decide, or look. `appended`: the files that it appended to when it was saved.
+ * decide, or look. `appended`: the files that it appended to when it was saved. `ofOtherJobs`: resolves with the
+ * files that those read and write.
  */
 export async function beginAgain(
-  agent: Pick<Machine, 'config' | 'files' | 'nativeDirectory'>,
+  agent: Pick<Machine, 'config' | 'files' | 'nativeDirectory' | 'table'>,
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: Found,
   appended: readonly AppendedFile[],
+  ofOtherJobs: () => Promise<readonly string[]>,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null)
@@ -49,9 +52,12 @@ export async function beginAgain(
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
   if (!prepared.ok) return prepared;
   const { images, words } = prepared.value;
+  const back = await orRemoveCopy(images, () =>
+    preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, bootedMs()),
+  );
   const said = await orRemoveCopy(images, async () => {
     await makeOpenFiles(agent, directory, rights.value);
-    return run(agent, manifest, [...cuttingLines(directory, appended, bootedMs()), ...words]);
+    return run(agent, manifest, [...cuttingLines(directory, appended, bootedMs()), ...back.lines, ...words]);
   });
   if (said === undefined)
     return refuse(
@@ -65,9 +71,10 @@ export async function beginAgain(
     .replaceAll(/^restart: /gm, '')
     .replaceAll('\n', '; ');
   if (!BEGUN.test(said)) return refuse('failed', sentences || `${pid} ended as it began`);
-  const shared = appended.filter(({ isShared }) => isShared).map(({ path }) => path);
+  const shared = [...appended.filter(({ isShared }) => isShared).map(({ path }) => path), ...back.shared];
   const left = shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
-  return ok([sentences, left].filter(Boolean).join('; '));
+  const all = back.whyNot === '' ? '' : `what it has written over is left as it is: ${back.whyNot}`;
+  return ok([sentences, left, all].filter(Boolean).join('; '));
 }
 
 /** Whether that is still going on, begun by an agent that has ended, or has waited long enough. */

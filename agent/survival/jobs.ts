@@ -24,6 +24,7 @@ import { JobStore, type JobRecord } from './job-store';
 import { inputOf } from './lost-input';
 import { NodeLife } from './node-life';
 import { whoMayRunIt } from './other-copy';
+import { rewrittenByJobs } from './put-back';
 import { saveJob } from './save-job';
 
 const ASK_LIMIT_MS = 2000;
@@ -284,10 +285,12 @@ export class Jobs {
       awakeMs() - this.startedMs,
     );
     if (elsewhere !== undefined) return this.planned(job, 'busy', elsewhere);
+    const others = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
+    const ofOthers = (): Promise<string[]> => rewrittenByJobs(this.store, others);
     for (const save of saves.reverse()) {
       const { version, timeMs } = save.manifest;
       const appended = record.appended[version] ?? [];
-      const begun = await beginAgain(this.agent, this.parts.restarts, save, appended);
+      const begun = await beginAgain(this.agent, this.parts.restarts, save, appended, ofOthers);
       if (begun.ok) {
         const notes = [`goes on from its save of ${formatAge(Date.now() - timeMs)} ago`, begun.value];
         this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);

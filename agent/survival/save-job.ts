@@ -2,6 +2,7 @@
 import { ok, refuse, type Refusal, type Result } from '../../proto';
 import type { Checkpoints } from '../checkpoint/checkpoints';
 import { keepOpenFiles } from '../migration/home/open-files';
+import { readRewritten } from '../checkpoint/rewritten-files';
 import { bytesOnDisk, checkpointAt, discard } from '../checkpoint/store';
 import { readStatus } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
@@ -45,7 +46,9 @@ export async function saveJob(
   const { directory, frozenMs } = saved.value;
   const found = isAway ? await findAppendedAway(agent, record.pid, directory) : appended;
   const costMs = (record.costMs + frozenMs) / 2;
-  return ok({ record: { ...noted(found), costMs }, frozenMs, note: room.value.note });
+  const { whyNot } = await readRewritten(directory);
+  const notes = [room.value.note, whyNot && `what it writes over would stay if its home died: ${whyNot}`];
+  return ok({ record: { ...noted(found), costMs }, frozenMs, note: notes.filter(Boolean).join('; ') });
 }
 
 async function save(

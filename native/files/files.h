@@ -68,6 +68,10 @@ void become(char *user);
 /* keep.c: copies files of this user into a directory of root's. Refuses when one is not there any more. */
 void keep_files(char *user, const char *directory, char *const *files);
 
+/* The same for a program that stands still, "SIZE:FILE" each: so much at most, and without waiting for the
+ * disk. Refuses when one cannot be copied. */
+void copy_files(char *user, const char *directory, char *const *files);
+
 /* Makes those again, "MODE:SIZE:FILE" each and in the same order, that are not there and were at least so
  * long. */
 void make_files(char *user, const char *directory, char *const *files);

@@ -1,17 +1,15 @@
 /* Copies of what a program has open to write to when it is saved: by the time it is begun again that may have
- * another name, or be gone, as temporary files are. */
+ * another name, or be gone, as temporary files are, or have been written over. */
 #include "files/files.h"
 #include "lib/cut-file.h"
 #include "lib/errors.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 enum { MOST_FILES = 64, MOST_BYTES = 16 << 20 };
@@ -27,18 +25,6 @@ static void open_copies(const char *directory, int flags, int *copies, char *con
         copies[i] = openat(place, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
     }
     close(place);
-}
-
-/* Opens a regular file by the path that the kernel had, or makes it. Returns -1 with errno. */
-static int open_meant(const char *path, int flags, mode_t mode, struct stat *found) {
-    struct open_how how = {.flags = (unsigned)(flags | O_NONBLOCK | O_NOCTTY | O_CLOEXEC),
-                           .mode = mode,
-                           .resolve = RESOLVE_NO_SYMLINKS};
-    int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
-    if (file < 0 || (fstat(file, found) == 0 && is_meant(found, 0))) return file;
-    close(file);
-    errno = EPERM;
-    return -1;
 }
 
 static bool copy(int from, int to) {
@@ -64,6 +50,25 @@ void keep_files(char *user, const char *directory, char *const *files) {
         if (file >= 0) close(file);
     }
     if (gone != NULL) die(EXIT_REFUSED, "%s was there for a moment only", gone);
+}
+
+void copy_files(char *user, const char *directory, char *const *files) {
+    int copies[MOST_FILES];
+    open_copies(directory, O_WRONLY | O_CREAT | O_EXCL, copies, files);
+    become(user);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        char *at;
+        struct stat found;
+        ssize_t count = 0;
+        off_t left = (off_t)strtoll(files[i], &at, 10);
+        if (*at != ':' || left < 0) die(EXIT_USAGE, "%s is not SIZE:FILE", files[i]);
+        if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", directory);
+        int file = open_meant(at + 1, O_RDONLY, 0, &found);
+        while (file >= 0 && left > 0 && (count = sendfile(copies[i], file, NULL, (size_t)left)) > 0)
+            left -= count;
+        if (file < 0 || count < 0) die(EXIT_REFUSED, "%s: %m", at + 1);
+        close(file);
+    }
 }
 
 void make_files(char *user, const char *directory, char *const *files) {

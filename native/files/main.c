@@ -14,7 +14,8 @@
  *   krg-files bring TO UNIT SOCKET...        to services in /run, too;
  *   krg-files disconnect SOCKET...           those that lead to a log
  *   krg-files cut USER INODE:SIZE:FILE...    cuts files back with the rights of that user (UID:GID:GROUP,...)
- *   krg-files keep USER DIRECTORY FILE...             copies those of a program that is saved, and
+ *   krg-files keep USER DIRECTORY FILE...             copies those of a program that is saved,
+ *   krg-files copy USER DIRECTORY SIZE:FILE...        or stands still for that, and
  *   krg-files make USER DIRECTORY MODE:SIZE:FILE...   makes those again that are gone
  *   krg-files fetch PID UID GID              reads ranges of files for a program that will need them
  */
@@ -88,13 +89,15 @@ void run_command(int argc, char **argv) {
         cut_files(argv[2], argv + 3);
     } else if (argc > 4 && strcmp(argv[1], "keep") == 0) {
         keep_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 4 && strcmp(argv[1], "copy") == 0) {
+        copy_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "make") == 0) {
         make_files(argv[2], argv[3], argv + 4);
     } else if (argc == 5 && strcmp(argv[1], "fetch") == 0) {
         fetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "wanted: krg-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, make or fetch, with what belongs to it");
+            "wanted: krg-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, copy, make or fetch, with what belongs to it");
     }
 }
 

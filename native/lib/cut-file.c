@@ -12,14 +12,28 @@ bool is_meant(const struct stat *found, uint64_t inode) {
            (geteuid() != 0 || (found->st_uid == 0 && found->st_nlink == 1));
 }
 
+int open_meant(const char *path, int flags, mode_t mode, struct stat *found) {
+    struct open_how how = {.flags = (unsigned)(flags | O_NONBLOCK | O_NOCTTY | O_CLOEXEC),
+                           .mode = mode,
+                           .resolve = RESOLVE_NO_SYMLINKS};
+    int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
+    if (file < 0 || (fstat(file, found) == 0 && is_meant(found, 0))) return file;
+    close(file);
+    errno = EPERM;
+    return -1;
+}
+
+bool is_changed_after(const struct stat *found, int64_t since_ms) {
+    return since_ms > 0 && found->st_mtim.tv_sec * 1000LL + found->st_mtim.tv_nsec / 1000000 > since_ms;
+}
+
 static const char *cut_open(int file, uint64_t inode, off_t size, int64_t since_ms) {
     struct stat found;
     if (fstat(file, &found) != 0) return "it cannot be looked at";
     errno = 0;
     if (!is_meant(&found, inode)) return "it is another file by now";
     if (found.st_size <= size) return NULL;
-    if (since_ms > 0 && found.st_mtim.tv_sec * 1000LL + found.st_mtim.tv_nsec / 1000000 > since_ms)
-        return "others have changed it since";
+    if (is_changed_after(&found, since_ms)) return "others have changed it since";
     return ftruncate(file, size) == 0 ? NULL : "it cannot be cut";
 }
 

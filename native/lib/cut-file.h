@@ -17,3 +17,9 @@ const char *cut_back(const char *path, uint64_t inode, off_t size, int64_t since
 /* Whether an open file may be the one with this inode (0: any) of which somebody has told the path: root goes
  * by a name that others may have given to something else only where they could have removed that. */
 bool is_meant(const struct stat *found, uint64_t inode);
+
+/* Opens a regular file by the path that the kernel had, or makes it. Returns -1 with errno. */
+int open_meant(const char *path, int flags, mode_t mode, struct stat *found);
+
+/* Whether a file was written to after `since_ms` (ms since 1970; 0: it does not matter). */
+bool is_changed_after(const struct stat *found, int64_t since_ms);

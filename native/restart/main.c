@@ -6,7 +6,7 @@
  *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
  * [user=UID:GID:BOUNDING:GROUPS clocks=US:US [filter=1]] [leader=1] [rank=TID:NICE:POLICY:PRIORITY:OOM]...
  * [stream=FD:KIND:DIRECTION:WAS]... [lost=PID:FD]... [report=FD] [cut=INODE:SIZE:SINCE:FILE]...
- * [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
+ * [copies=DIR booted=MS back=COPY:MODE:FILE...] [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
  *
  * The images are a copy for this one time, and are removed.
  */
@@ -85,6 +85,9 @@ struct plan {
     long report;                 /* where it is said how it went; 0: on standard error */
     const char *cuts[MOST_CUTS]; /* cut_file */
     int cut_count;
+    const char *copies, *backs[MOST_PUT_BACK]; /* open_saved_files */
+    int back_count;
+    long booted_ms;
     long pid_limit, usual_pid_limit; /* while it is restored, and then; 0: the same */
     unsigned char request[CRIU_MOST_BYTES];
     size_t request_size;
@@ -126,6 +129,11 @@ static void read_cut(struct plan *plan, const char *text) {
     else warn("more than %d files that it appended to: the others are left as they are", MOST_CUTS);
 }
 
+static void read_back(struct plan *plan, const char *text) {
+    if (plan->back_count == MOST_PUT_BACK) die(EXIT_USAGE, "back= is said more than %d times", MOST_PUT_BACK);
+    plan->backs[plan->back_count++] = text;
+}
+
 static void read_pids(struct plan *plan, const char *text) {
     if (sscanf(text, "%ld:%ld", &plan->pid_limit, &plan->usual_pid_limit) != 2)
         die(EXIT_USAGE, "pids=%s is not HIGHEST:USUAL", text);
@@ -152,6 +160,10 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "rank")) != NULL) read_rank(plan, value);
         else if ((value = value_of(*next, "report")) != NULL) parse_number(value, 3, INT_MAX, &plan->report);
         else if ((value = value_of(*next, "cut")) != NULL) read_cut(plan, value);
+        else if ((value = value_of(*next, "copies")) != NULL) plan->copies = value;
+        else if ((value = value_of(*next, "booted")) != NULL)
+            parse_number(value, 0, LONG_MAX, &plan->booted_ms);
+        else if ((value = value_of(*next, "back")) != NULL) read_back(plan, value);
         else if ((value = value_of(*next, "pids")) != NULL) read_pids(plan, value);
         else if ((value = value_of(*next, "lost")) != NULL) read_lost(plan, value);
         else if ((value = value_of(*next, "request")) != NULL) read_request(plan, value);
@@ -296,11 +308,13 @@ static void become_its_user(const struct plan *plan) {
 }
 
 /* In a process of his own. */
-static void cut_files(const struct plan *plan) {
-    if (plan->cut_count == 0 || plan->user.user == NULL) return;
+static void undo_writes(const struct plan *plan) {
+    if (plan->cut_count + plan->back_count == 0 || plan->user.user == NULL) return;
     pid_t child = fork();
     if (child == 0) {
+        open_saved_files(plan->copies, plan->backs, plan->back_count);
         become_its_user(plan);
+        put_files_back(plan->booted_ms);
         for (int i = 0; i < plan->cut_count; i++) cut_file(plan->cuts[i]);
         _exit(0);
     }
@@ -319,10 +333,10 @@ static bool follow_criu(int socket, const struct plan *plan) {
         if (!read_criu_answer(message, (size_t)size, &answer)) continue;
         if (answer.type != CRIU_NOTIFY) return answer.success;
         if (strcmp(answer.stage, "pre-restore") == 0) enter_directory(plan);
-        /* It is there and has not run: it gets the terminal before it wants it. What it had written is cut
-         * back only now, for one that does not come back writes nothing again. */
+        /* It is there and has not run: it gets the terminal before it wants it. What it had written is
+         * undone only now, for one that does not come back writes nothing again. */
         if (strcmp(answer.stage, "post-restore") == 0) {
-            cut_files(plan);
+            undo_writes(plan);
             for (int i = 0; i < plan->rank_count; i++) give_rank(plan->ranks[i]);
             for (int i = 0; i < plan->lost_count; i++) reset_socket_of(plan->lost[i]);
             lend_terminal((pid_t)plan->pid);

@@ -3,10 +3,22 @@
 #include "lib/stand-in.h"
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* cut.c: gives a file the length that it had: "INODE:SIZE:SINCE:FILE" (lib/cut-file.h), or says why not. */
 void cut_file(const char *text);
+
+/* put-back.c: files that the program has written over since it was saved. */
+enum { MOST_PUT_BACK = 192 }; /* 64, each with two journals */
+
+/* Opens their copies in a directory of root's: "COPY:MODE:FILE" each, where COPY is a number, or -1 of a file
+ * that was not there. Ends this process when it cannot. */
+void open_saved_files(const char *directory, const char *const *texts, int text_count);
+
+/* Makes them as they were, with the rights of this process, and says what it has done; none, if one was
+ * changed after `since_ms` (ms since 1970). */
+void put_files_back(int64_t since_ms);
 
 /* caller.c: a user's `restart`, and the one that the agent starts for him. */
 

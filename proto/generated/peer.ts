@@ -76,6 +76,7 @@ import type { LogEntries as _krg_LogEntries, LogEntries__Output as _krg_LogEntri
 import type { LogEntry as _krg_LogEntry, LogEntry__Output as _krg_LogEntry__Output } from './krg/LogEntry';
 import type { LogRequest as _krg_LogRequest, LogRequest__Output as _krg_LogRequest__Output } from './krg/LogRequest';
 import type { LoggedMove as _krg_LoggedMove, LoggedMove__Output as _krg_LoggedMove__Output } from './krg/LoggedMove';
+import type { MarkRequest as _krg_MarkRequest, MarkRequest__Output as _krg_MarkRequest__Output } from './krg/MarkRequest';
 import type { Member as _krg_Member, Member__Output as _krg_Member__Output } from './krg/Member';
 import type { MemberRumour as _krg_MemberRumour, MemberRumour__Output as _krg_MemberRumour__Output } from './krg/MemberRumour';
 import type { MemberTalk as _krg_MemberTalk, MemberTalk__Output as _krg_MemberTalk__Output } from './krg/MemberTalk';
@@ -232,6 +233,7 @@ export interface ProtoGrpcType {
     LogEntry: MessageTypeDefinition<_krg_LogEntry, _krg_LogEntry__Output>
     LogRequest: MessageTypeDefinition<_krg_LogRequest, _krg_LogRequest__Output>
     LoggedMove: MessageTypeDefinition<_krg_LoggedMove, _krg_LoggedMove__Output>
+    MarkRequest: MessageTypeDefinition<_krg_MarkRequest, _krg_MarkRequest__Output>
     Member: MessageTypeDefinition<_krg_Member, _krg_Member__Output>
     MemberRumour: MessageTypeDefinition<_krg_MemberRumour, _krg_MemberRumour__Output>
     MemberTalk: MessageTypeDefinition<_krg_MemberTalk, _krg_MemberTalk__Output>

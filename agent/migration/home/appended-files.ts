@@ -101,3 +101,19 @@ export async function writtenBy(
   }
   return found;
 }
+
+/** The same of all programs on this node but the one with these PIDs, and what that has started. */
+export async function writtenByOthers(
+  { table }: Pick<Machine, 'table'>,
+  members: readonly number[],
+  wanted: ReadonlySet<string>,
+): Promise<Set<string>> {
+  if (wanted.size === 0) return new Set();
+  table.refreshRan();
+  const all = table.all().filter(({ place }) => place !== 'krg' && place !== 'deputy');
+  const own = new Set(all.filter(({ pid }) => members.includes(pid)).flatMap((one) => table.unitOf(one)));
+  return writtenBy(
+    all.filter((process) => !own.has(process)),
+    wanted,
+  );
+}

@@ -70,8 +70,13 @@ export async function makeOpenFiles(
 
 function openFiles(directory: string): ReturnType<typeof writtenFiles> {
   return writtenFiles(directory)
-    .filter(({ path }) => !NOT_ON_DISK.test(path))
+    .filter(({ path }) => isOnDisk(path))
     .slice(0, MOST_FILES);
+}
+
+/** Whether a file with this path may be there still when its machine was started anew. */
+export function isOnDisk(path: string): boolean {
+  return path.startsWith('/') && !NOT_ON_DISK.test(path);
 }
 
 /** Of whom krg-files takes the rights. */

@@ -12,7 +12,6 @@ import type { CapabilityRequest as _krg_CapabilityRequest, CapabilityRequest__Ou
 import type { CheckpointReply as _krg_CheckpointReply, CheckpointReply__Output as _krg_CheckpointReply__Output } from '../krg/CheckpointReply';
 import type { CheckpointRequest as _krg_CheckpointRequest, CheckpointRequest__Output as _krg_CheckpointRequest__Output } from '../krg/CheckpointRequest';
 import type { ClusterChange as _krg_ClusterChange, ClusterChange__Output as _krg_ClusterChange__Output } from '../krg/ClusterChange';
-import type { DataEndpoint as _krg_DataEndpoint, DataEndpoint__Output as _krg_DataEndpoint__Output } from '../krg/DataEndpoint';
 import type { DescribeReply as _krg_DescribeReply, DescribeReply__Output as _krg_DescribeReply__Output } from '../krg/DescribeReply';
 import type { DestinationsReply as _krg_DestinationsReply, DestinationsReply__Output as _krg_DestinationsReply__Output } from '../krg/DestinationsReply';
 import type { DestinationsRequest as _krg_DestinationsRequest, DestinationsRequest__Output as _krg_DestinationsRequest__Output } from '../krg/DestinationsRequest';
@@ -35,6 +34,7 @@ import type { ListRequest as _krg_ListRequest, ListRequest__Output as _krg_ListR
 import type { Location as _krg_Location, Location__Output as _krg_Location__Output } from '../krg/Location';
 import type { LogEntries as _krg_LogEntries, LogEntries__Output as _krg_LogEntries__Output } from '../krg/LogEntries';
 import type { LogRequest as _krg_LogRequest, LogRequest__Output as _krg_LogRequest__Output } from '../krg/LogRequest';
+import type { MarkRequest as _krg_MarkRequest, MarkRequest__Output as _krg_MarkRequest__Output } from '../krg/MarkRequest';
 import type { MigrateReply as _krg_MigrateReply, MigrateReply__Output as _krg_MigrateReply__Output } from '../krg/MigrateReply';
 import type { MigrateRequest as _krg_MigrateRequest, MigrateRequest__Output as _krg_MigrateRequest__Output } from '../krg/MigrateRequest';
 import type { Outcome as _krg_Outcome, Outcome__Output as _krg_Outcome__Output } from '../krg/Outcome';
@@ -414,17 +414,17 @@ export interface PeerClient extends grpc.Client {
   /**
    * Where a unit runs, to its home: it stands still to be saved by way of this transfer, and goes on after the answer. What it does to its files then is not in that save.
    */
-  MarkFiles(argument: _krg_DataEndpoint, metadata: grpc.Metadata, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  MarkFiles(argument: _krg_DataEndpoint, metadata: grpc.Metadata, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  MarkFiles(argument: _krg_DataEndpoint, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  MarkFiles(argument: _krg_DataEndpoint, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  MarkFiles(argument: _krg_MarkRequest, metadata: grpc.Metadata, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  MarkFiles(argument: _krg_MarkRequest, metadata: grpc.Metadata, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  MarkFiles(argument: _krg_MarkRequest, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  MarkFiles(argument: _krg_MarkRequest, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
   /**
    * Where a unit runs, to its home: it stands still to be saved by way of this transfer, and goes on after the answer. What it does to its files then is not in that save.
    */
-  markFiles(argument: _krg_DataEndpoint, metadata: grpc.Metadata, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  markFiles(argument: _krg_DataEndpoint, metadata: grpc.Metadata, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  markFiles(argument: _krg_DataEndpoint, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
-  markFiles(argument: _krg_DataEndpoint, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  markFiles(argument: _krg_MarkRequest, metadata: grpc.Metadata, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  markFiles(argument: _krg_MarkRequest, metadata: grpc.Metadata, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  markFiles(argument: _krg_MarkRequest, options: grpc.CallOptions, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
+  markFiles(argument: _krg_MarkRequest, callback: grpc.requestCallback<_krg_Outcome__Output>): grpc.ClientUnaryCall;
   
   /**
    * Anybody to the home of the PID: the home coordinates every move of its units.
@@ -857,7 +857,7 @@ export interface PeerHandlers extends grpc.UntypedServiceImplementation {
   /**
    * Where a unit runs, to its home: it stands still to be saved by way of this transfer, and goes on after the answer. What it does to its files then is not in that save.
    */
-  MarkFiles: grpc.handleUnaryCall<_krg_DataEndpoint__Output, _krg_Outcome>;
+  MarkFiles: grpc.handleUnaryCall<_krg_MarkRequest__Output, _krg_Outcome>;
   
   /**
    * Anybody to the home of the PID: the home coordinates every move of its units.
@@ -992,7 +992,7 @@ export interface PeerDefinition extends grpc.ServiceDefinition {
   Limit: MethodDefinition<_krg_LimitRequest, _krg_Outcome, _krg_LimitRequest__Output, _krg_Outcome__Output>
   ListProcesses: MethodDefinition<_krg_ListRequest, _krg_ProcessList, _krg_ListRequest__Output, _krg_ProcessList__Output>
   Log: MethodDefinition<_krg_LogRequest, _krg_LogEntries, _krg_LogRequest__Output, _krg_LogEntries__Output>
-  MarkFiles: MethodDefinition<_krg_DataEndpoint, _krg_Outcome, _krg_DataEndpoint__Output, _krg_Outcome__Output>
+  MarkFiles: MethodDefinition<_krg_MarkRequest, _krg_Outcome, _krg_MarkRequest__Output, _krg_Outcome__Output>
   Migrate: MethodDefinition<_krg_MigrateRequest, _krg_MigrateReply, _krg_MigrateRequest__Output, _krg_MigrateReply__Output>
   Past: MethodDefinition<_krg_PastRequest, _krg_PastReply, _krg_PastRequest__Output, _krg_PastReply__Output>
   Power: MethodDefinition<_krg_PowerRequest, _krg_Outcome, _krg_PowerRequest__Output, _krg_Outcome__Output>

@@ -106,6 +106,9 @@ test('no file is copied into it that its host could not have', async () => {
   });
 });
 
-test.each(['pages-1.img.zst', 'open-0'])('its host does not add what its home adds: %s', async (name) => {
-  await expect(keptFrom(HOST, undefined, [name])).rejects.toThrow(`${name} is none of CRIU's images`);
-});
+test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
+  'its host does not add what its home adds: %s',
+  async (name) => {
+    await expect(keptFrom(HOST, undefined, [name])).rejects.toThrow(`${name} is none of CRIU's images`);
+  },
+);

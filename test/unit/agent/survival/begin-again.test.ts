@@ -19,7 +19,13 @@ test('no copy of its images is left when nobody can say which files it had open'
   };
   const user = { uid: 4711, gid: 4711, groups: [] };
   const found = { manifest: { pid: 65_700, user, userName: toldName(4711) } as unknown as Manifest };
-  const begun = beginAgain({} as never, { prepare } as never, { ...found, directory: join(base, 'v1') }, []);
+  const begun = beginAgain(
+    {} as never,
+    { prepare } as never,
+    { ...found, directory: join(base, 'v1') },
+    [],
+    jest.fn(),
+  );
   await expect(begun).rejects.toThrow('files.img');
   expect(readdirSync(base)).toEqual([]);
 });

@@ -1,0 +1,141 @@
+// Jobs that write over what is in their files, as SQLite does, find those as they were at their save when their home has
+// lost power: but not where that would take away what others write.
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually } from '../../helpers/migration';
+
+const LIMIT_MS = 90_000;
+let lab: Lab;
+
+const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const asUser = (user: string, script: string): Promise<string> =>
+  lab.output('n1', ['su', user, '-s', '/bin/bash', '-c', `cd /srv/jobs; ${script}`], { cwd: '/' });
+
+// Each is saved while it waits for `saved`, and at no later time, and dies while it waits for `lost`.
+const STEPS = `
+import os, sqlite3, sys, time
+name, path = sys.argv[1:]
+def reach(step, awaited):
+    with open(name + '.' + step, 'w') as file: print(os.getpid(), file=file)
+    while not os.path.exists(awaited): time.sleep(0.1)
+`;
+
+// By then it has added rows for good, and half of a change is in its file, as the journal beside it says.
+const ROWS = `${STEPS}
+base = sqlite3.connect(path, isolation_level=None)
+base.execute('pragma cache_size = 10')
+base.execute('create table rows (number integer primary key, text)')
+def add(numbers):
+    base.execute('begin')
+    for number in numbers: base.execute('insert into rows values (?, ?)', (number, 'one' * 300))
+    base.execute('commit')
+add(range(100))
+reach('ready', 'saved')
+add(range(100, 200))
+base.execute('begin'); base.execute("update rows set text = text || 'two'")
+reach('changed', 'lost')
+base.execute('commit')
+print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*), sum(length(text)) from rows').fetchone())`;
+const ALL_ROWS = `ok 200 ${200 * 903}`;
+
+const COUNTER = `${STEPS}
+file = os.open(path, os.O_RDWR)
+reach('ready', 'saved')
+os.pwrite(file, b'%d' % (int(os.pread(file, 1, 0)) + 1), 0)
+reach('changed', 'lost')
+print(int(os.pread(file, 1, 0)))`;
+
+const JOBS = [
+  { name: 'home', user: 'anna', node: 'n1', program: 'rows.py', file: 'home.db' },
+  { name: 'away', user: 'anna', node: 'n2', program: 'rows.py', file: 'away.db' },
+  { name: 'shared', user: 'anna', node: 'n1', program: 'counter.py', file: 'shared' },
+  { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
+  { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
+] as const;
+
+const written = (name: string): Promise<string> =>
+  eventually(
+    () => inNode(`cat /srv/jobs/${name} 2> /dev/null || :`),
+    (text) => text !== '',
+    LIMIT_MS,
+  );
+
+/** The line of the log that says that this job goes on. */
+async function toldOf(name: string): Promise<string> {
+  const line = new RegExp(`\\b${await written(`${name}.ready`)} \\(python3\\) goes on from.*`);
+  const log = await eventually(
+    () => inNode('krgadm log'),
+    (text) => line.test(text),
+    LIMIT_MS,
+  );
+  return line.exec(log)?.[0] ?? '';
+}
+
+const savedFailpoints = process.env.KRG_FAILPOINTS;
+
+beforeAll(async () => {
+  process.env.KRG_FAILPOINTS = '1';
+  lab = await startLab({ nodes: 2, lostAfterS: 5 });
+  await inNode(`
+    sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
+    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
+    useradd -m anna; useradd -m bob; mkdir -m 777 /srv/jobs`);
+  await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
+  await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
+  await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
+  await asUser('anna', 'exec 3<> shared; sleep 1000 > /dev/null 2>&1 &');
+  await asUser('bob', 'echo 0 > later');
+  for (const { name, user, node, program, file } of JOBS) {
+    const start = node === 'n1' ? '' : `krgrun --node ${node}`;
+    await asUser(user, `${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`);
+  }
+  for (const { name, node } of JOBS)
+    await lab.output(node, ['krgcapset', '-k', await written(`${name}.ready`), '-e', '+SURVIVE']);
+  await eventually(
+    async () => JSON.parse(await inNode('krgadm jobs --json')) as { readonly savedMs: number }[],
+    (all) => all.length === JOBS.length && all.every(({ savedMs }) => savedMs > 0),
+    LIMIT_MS,
+  );
+  for (const node of ['n1', 'n2'])
+    await lab.output(node, ['sh', '-c', 'echo fail > /run/krg/failpoints/source-frozen']);
+  await inNode('touch /srv/jobs/saved');
+  for (const { name } of JOBS) await written(`${name}.changed`);
+  await inNode('chage -E 1 bob'); // his is not begun again before he has changed its file
+  await lab.kill('n1');
+  await lab.boot('n1');
+  await inNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later; chage -E -1 bob');
+}, 300_000);
+
+afterAll(async () => {
+  await lab.stop();
+  if (savedFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = savedFailpoints;
+});
+
+describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
+  test('adds each row once', async () => {
+    expect(await written(`${name}.out`)).toBe(ALL_ROWS);
+  }, 120_000);
+
+  test("what was found is kept beside as its user's, with its journal", async () => {
+    const kept = new RegExp(`/${name}\\.db is put back, what was there is kept as ([^;\\s]+)`);
+    const beside = kept.exec(await toldOf(name))?.[1] ?? '';
+    expect(await inNode(`cd /srv/jobs; stat -c '%U %a' ${beside} ${beside}-journal`)).toBe(
+      'anna 600\nanna 600',
+    );
+    const read = `print(*sqlite3.connect('${beside}').execute('select count(*), sum(length(text)) from rows').fetchone())`;
+    expect(await asUser('anna', `python3 -c "import sqlite3; ${read}"`)).toBe(`200 ${200 * 900}`);
+  }, 120_000);
+});
+
+test.each([
+  ['shared', '/srv/jobs/shared: left as it is, since others write to it', '2'],
+  ['large', 'left as it is: such files have 65', '2'],
+  ['later', 'left as it is: others have changed /srv/jobs/later since', '6'],
+])(
+  'a file that is not put back is named in the log: %s',
+  async (name, sentence, count) => {
+    expect(await toldOf(name)).toContain(sentence);
+    expect(await written(`${name}.out`)).toBe(count);
+  },
+  120_000,
+);
