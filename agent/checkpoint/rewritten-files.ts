@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CheckpointRequest__Output } from '../../proto';
+import { isPlain } from '../../proto/byte-text';
 import { bytesText } from '../../scheduler/state/quantities';
 import { rewrittenFiles } from '../criu/images';
 import type { FileUser } from '../linux/proc/user-rights';
@@ -59,6 +60,15 @@ export function rewrittenPaths(images: string): string[] {
 /** The database to which a journal belongs; of any other file its own path. Pure. */
 export function databaseOf(path: string): string {
   return path.replace(BESIDE_DATABASE, '');
+}
+
+/**
+ * Why a job with these files open is not begun again after its home's death; undefined: it is. SQLite has a lock for as
+ * long as it uses a write-ahead log, which the job would be without: the next who closes the database removes the log. Pure.
+ */
+export function writeAheadReason(paths: readonly string[]): string | undefined {
+  const base = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
+  return base && `${base} has a write-ahead log, whose locks go with its home`;
 }
 
 /** What the save in this directory has of them. */
@@ -130,6 +140,9 @@ export class FileCopies {
     const open = new Set(paths.slice(0, MOST_FILES + 1));
     const foreign = [...open].find((path) => !isOnDisk(path) || !mayWrite(path));
     if (foreign !== undefined) return none(`${foreign} is none that its node could have open`);
+    const odd = [...open].find((path) => !isPlain(path));
+    const whyNot = odd === undefined ? writeAheadReason([...open]) : `the name of ${odd} is no UTF-8`;
+    if (whyNot !== undefined) return none(whyNot);
     const databases = [...open].filter((path) => databaseOf(path) === path);
     const journals = databases.flatMap((path) => JOURNALS.map((end) => path + end)).filter(mayWrite);
     const names = [...new Set([...open, ...journals])];

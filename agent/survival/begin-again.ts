@@ -10,8 +10,9 @@ import { makeOpenFiles } from '../migration/home/open-files';
 import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
 import type { Restarts } from '../checkpoint/restarts';
 import type { Found, Manifest } from '../checkpoint/store';
+import { writeAheadReason } from '../checkpoint/rewritten-files';
+import { writtenFiles } from '../criu/images';
 import { spawn } from '../linux/child-process';
-import { bootedMs } from '../linux/proc/clocks';
 import { readArgs } from '../linux/proc/proc';
 import type { Machine } from '../units/machine';
 import { rightsLeft } from './accounts';
@@ -24,6 +25,16 @@ const LIMIT_MS = 600_000; // a file system may be there late
 const STANDARD_STREAMS = [0, 1, 2] as const;
 const BEGUN = /(?:^|\n)ok\n$/;
 
+/** What is known of a job's files beside its save. */
+export interface JobFiles {
+  /** Those that it appended to when it was saved. */
+  readonly appended: readonly AppendedFile[];
+  /** Resolves with those that other jobs read and write. */
+  readonly ofOtherJobs: () => Promise<readonly string[]>;
+  /** Unix time by which it had died: what was changed since, others have changed. */
+  readonly diedByMs: number;
+}
+
 /** Where the streams of the job with this PID are kept, for krg-job to attach others. */
 export function streamsOf(run: string, pid: number): string {
   return join(run, 'jobs', String(pid));
@@ -31,15 +42,13 @@ export function streamsOf(run: string, pid: number): string {
 
 /**
  * Begins a saved job again. Resolves, when it runs, with what the user should know; refused where somebody has to
- * decide, or look. `appended`: the files that it appended to when it was saved. `ofOtherJobs`: resolves with the
- * files that those read and write.
+ * decide, or look.
  */
 export async function beginAgain(
   agent: Pick<Machine, 'config' | 'files' | 'nativeDirectory' | 'table'>,
   restarts: Pick<Restarts, 'prepare'>,
   { manifest, directory }: Found,
-  appended: readonly AppendedFile[],
-  ofOtherJobs: () => Promise<readonly string[]>,
+  { appended, ofOtherJobs, diedByMs }: JobFiles,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null)
@@ -47,17 +56,20 @@ export async function beginAgain(
       'not-permitted',
       `it has the rights of root, or of several users: root can begin it again with restart ${directory}`,
     );
+  const writeAhead = writeAheadReason(writtenPaths(directory));
+  if (writeAhead !== undefined)
+    return refuse('cannot-move', `${writeAhead}: root can begin it all the same with restart ${directory}`);
   const rights = await rightsLeft(user, manifest.userName);
   if (!rights.ok) return rights;
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
   if (!prepared.ok) return prepared;
   const { images, words } = prepared.value;
   const back = await orRemoveCopy(images, () =>
-    preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, bootedMs()),
+    preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, diedByMs),
   );
   const said = await orRemoveCopy(images, async () => {
     await makeOpenFiles(agent, directory, rights.value);
-    return run(agent, manifest, [...cuttingLines(directory, appended, bootedMs()), ...back.lines, ...words]);
+    return run(agent, manifest, [...cuttingLines(directory, appended, diedByMs), ...back.lines, ...words]);
   });
   if (said === undefined)
     return refuse(
@@ -75,6 +87,15 @@ export async function beginAgain(
   const left = shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
   const all = back.whyNot === '' ? '' : `what it has written over is left as it is: ${back.whyNot}`;
   return ok([sentences, left, all].filter(Boolean).join('; '));
+}
+
+// Of a save that is damaged its checksums tell, and the one before is taken then.
+function writtenPaths(save: string): string[] {
+  try {
+    return writtenFiles(save).map(({ path }) => path);
+  } catch {
+    return [];
+  }
 }
 
 /** Whether that is still going on, begun by an agent that has ended, or has waited long enough. */

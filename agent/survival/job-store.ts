@@ -24,6 +24,8 @@ export interface JobRecord {
   /** The same of the process that it is now. */
   readonly bootId: string;
   readonly startTicks: number;
+  /** Of one that is to be begun again: Unix time of the first start of its home after its death. */
+  readonly diedByMs?: number | undefined;
   /** For how long a save holds it up. */
   readonly costMs: number;
   /** Files that it appended to, by the version of the save. */

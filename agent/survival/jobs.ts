@@ -12,6 +12,7 @@ import type { Checkpoints } from '../checkpoint/checkpoints';
 import type { Restarts } from '../checkpoint/restarts';
 import { awakeMs } from '../daemon/awake-clock';
 import { every } from '../daemon/ticker';
+import { bootedMs } from '../linux/proc/clocks';
 import { readBootId } from '../linux/proc/machine';
 import { readStat } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
@@ -98,15 +99,28 @@ export class Jobs {
   private takeUp(record: JobRecord): void {
     this.add(record);
     const job = this.jobs.get(record.pid);
-    if (job !== undefined && record.bootId !== this.bootId)
+    if (job !== undefined && record.bootId !== this.bootId) {
+      this.noteDeath(job);
       Object.assign(job, {
         state: 'held',
         reason: 'it is about to be begun again',
         plan: { dueMs: 0, failures: 0 },
       });
+    }
     this.readSaves(record).catch((error: unknown) =>
       this.agent.log.error({ error: String(error), pid: record.pid }, 'cannot read the saves of a job'),
     );
+  }
+
+  // It may wait for another start of its home, by which what its user has changed meanwhile would look like its own.
+  private noteDeath(job: Job): void {
+    if (job.record.diedByMs !== undefined) return;
+    job.record = { ...job.record, diedByMs: bootedMs() };
+    this.store
+      .write(job.record)
+      .catch((error: unknown) =>
+        this.agent.log.error({ error: String(error), pid: job.record.pid }, 'cannot note the death of a job'),
+      );
   }
 
   private add(record: JobRecord, firstMs = Infinity): void {
@@ -286,11 +300,16 @@ export class Jobs {
     );
     if (elsewhere !== undefined) return this.planned(job, 'busy', elsewhere);
     const others = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
-    const ofOthers = (): Promise<string[]> => rewrittenByJobs(this.store, others);
+    const ofOtherJobs = (): Promise<string[]> => rewrittenByJobs(this.store, others);
+    const { diedByMs = bootedMs() } = record;
     for (const save of saves.reverse()) {
       const { version, timeMs } = save.manifest;
       const appended = record.appended[version] ?? [];
-      const begun = await beginAgain(this.agent, this.parts.restarts, save, appended, ofOthers);
+      const begun = await beginAgain(this.agent, this.parts.restarts, save, {
+        appended,
+        ofOtherJobs,
+        diedByMs,
+      });
       if (begun.ok) {
         const notes = [`goes on from its save of ${formatAge(Date.now() - timeMs)} ago`, begun.value];
         this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
@@ -303,7 +322,7 @@ export class Jobs {
 
   private async runsAgain(job: Job): Promise<void> {
     const startTicks = readStat(job.record.pid)?.startTicks ?? 0;
-    job.record = { ...job.record, bootId: this.bootId, startTicks };
+    job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
     job.state = 'runs';
     this.planned(job, 'saved', '');
     await this.store.write(job.record);

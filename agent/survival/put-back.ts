@@ -21,14 +21,14 @@ export interface PuttingBack {
 
 /**
  * Makes those again that are gone, without which it is not begun, and plans the rest. `ofOtherJobs`: resolves with the
- * files that those read and write. `bootedMs`: when this node was started: what was changed since, others have changed.
+ * files that those read and write. `diedByMs`: Unix time by which it had died: what was changed since, others have changed.
  */
 export async function preparePuttingBack(
   agent: Pick<Machine, 'files' | 'table'>,
   { directory, manifest }: Found,
   user: FileUser,
   ofOtherJobs: () => Promise<readonly string[]>,
-  bootedMs: number,
+  diedByMs: number,
 ): Promise<PuttingBack> {
   const rewritten = await readRewritten(directory);
   const { copied, whyNot } = rewritten;
@@ -39,7 +39,7 @@ export async function preparePuttingBack(
   await agent.files.run(['make', userText(user), copies, ...wanted]).catch(() => undefined); // CRIU says what is missing
   const now = await writtenByOthers(agent, manifest.members, new Set(copied.map(({ path }) => path)));
   const { lines, shared } = withoutShared(rewritten, [...now, ...(await ofOtherJobs())]);
-  return { lines: [`copies=${copies}`, `booted=${Math.floor(bootedMs)}`, ...lines], shared, whyNot };
+  return { lines: [`copies=${copies}`, `booted=${Math.floor(diedByMs)}`, ...lines], shared, whyNot };
 }
 
 /** Which files krg-restart is told of, and which are left, where others write to `theirs`. Pure. */

@@ -52,23 +52,36 @@ void keep_files(char *user, const char *directory, char *const *files) {
     if (gone != NULL) die(EXIT_REFUSED, "%s was there for a moment only", gone);
 }
 
+/* A copy of what somebody is writing to is torn: all are locked, and looked at again when the last is copied.
+ */
 void copy_files(char *user, const char *directory, char *const *files) {
+    static struct {
+        const char *path;
+        int fd;
+        struct stat found;
+    } all[MOST_FILES];
     int copies[MOST_FILES];
     open_copies(directory, O_WRONLY | O_CREAT | O_EXCL, copies, files);
     become(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
-        struct stat found;
-        ssize_t count = 0;
-        off_t left = (off_t)strtoll(files[i], &at, 10);
-        if (*at != ':' || left < 0) die(EXIT_USAGE, "%s is not SIZE:FILE", files[i]);
+        off_t size = (off_t)strtoll(files[i], &at, 10);
+        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s is not SIZE:FILE", files[i]);
         if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", directory);
-        int file = open_meant(at + 1, O_RDONLY, 0, &found);
-        while (file >= 0 && left > 0 && (count = sendfile(copies[i], file, NULL, (size_t)left)) > 0)
-            left -= count;
-        if (file < 0 || count < 0) die(EXIT_REFUSED, "%s: %m", at + 1);
-        close(file);
+        all[i].path = at + 1;
+        all[i].fd = open_meant(all[i].path, O_RDONLY, 0, &all[i].found);
+        if (all[i].fd < 0) die(EXIT_REFUSED, "%s: %m", all[i].path);
+        if (!lock_whole(all[i].fd, F_RDLCK) || all[i].found.st_size != size)
+            die(EXIT_REFUSED, "others write to %s", all[i].path);
     }
+    for (size_t i = 0; files[i] != NULL; i++) {
+        ssize_t count = 0;
+        off_t left = all[i].found.st_size;
+        while (left > 0 && (count = sendfile(copies[i], all[i].fd, NULL, (size_t)left)) > 0) left -= count;
+        if (count < 0) die(EXIT_REFUSED, "%s: %m", all[i].path);
+    }
+    for (size_t i = 0; files[i] != NULL; i++)
+        if (!is_as_found(all[i].fd, &all[i].found)) die(EXIT_REFUSED, "others write to %s", all[i].path);
 }
 
 void make_files(char *user, const char *directory, char *const *files) {

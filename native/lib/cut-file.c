@@ -23,7 +23,18 @@ int open_meant(const char *path, int flags, mode_t mode, struct stat *found) {
     return -1;
 }
 
-bool is_changed_after(const struct stat *found, int64_t since_ms) {
+bool lock_whole(int file, short type) {
+    struct flock whole = {.l_type = type, .l_whence = SEEK_SET};
+    return fcntl(file, F_OFD_SETLK, &whole) == 0;
+}
+
+bool is_as_found(int file, const struct stat *found) {
+    struct stat now;
+    return fstat(file, &now) == 0 && now.st_size == found->st_size &&
+           now.st_ctim.tv_sec == found->st_ctim.tv_sec && now.st_ctim.tv_nsec == found->st_ctim.tv_nsec;
+}
+
+static bool is_changed_after(const struct stat *found, int64_t since_ms) {
     return since_ms > 0 && found->st_mtim.tv_sec * 1000LL + found->st_mtim.tv_nsec / 1000000 > since_ms;
 }
 

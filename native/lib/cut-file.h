@@ -21,5 +21,9 @@ bool is_meant(const struct stat *found, uint64_t inode);
 /* Opens a regular file by the path that the kernel had, or makes it. Returns -1 with errno. */
 int open_meant(const char *path, int flags, mode_t mode, struct stat *found);
 
-/* Whether a file was written to after `since_ms` (ms since 1970; 0: it does not matter). */
-bool is_changed_after(const struct stat *found, int64_t since_ms);
+/* Locks all of an open file, F_RDLCK or F_WRLCK, until it is closed: SQLite and whoever else locks keeps out.
+ * False, without waiting, where somebody has a lock against that. */
+bool lock_whole(int file, short type);
+
+/* Whether nothing was done to an open file since fstat(2) said this of it. */
+bool is_as_found(int file, const struct stat *found);

@@ -318,7 +318,9 @@ static void undo_writes(const struct plan *plan) {
         for (int i = 0; i < plan->cut_count; i++) cut_file(plan->cuts[i]);
         _exit(0);
     }
-    while (waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
+    int status = -1;
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
+    if (status != 0) warn("putting its files back did not come to an end: they may be damaged");
 }
 
 /* Whether CRIU says that the program runs. */

@@ -19,8 +19,8 @@ struct file {
     const char *path;
     char *beside; /* where what was found is kept; NULL: nowhere */
     mode_t mode;
-    int then, now; /* its copy, and itself; -1: it was not there, or is not */
-    off_t size;    /* now */
+    int then, now;     /* its copy, and itself; -1: it was not there, or is not */
+    struct stat found; /* of itself */
     bool differs;
 };
 
@@ -52,14 +52,23 @@ static bool are_same(int one, int other) {
     }
 }
 
+/* By ctime: one that was put in its place by mv or cp -p has an old mtime. */
+static bool is_touched_after(const struct stat *found, int64_t since_ms) {
+    return found->st_ctim.tv_sec * 1000LL + found->st_ctim.tv_nsec / 1000000 > since_ms;
+}
+
+/* It stays locked until this process ends: what is committed to it meanwhile would be in neither file. */
 static bool look_at(struct file *file, int64_t since_ms) {
-    struct stat found = {0};
-    file->now = open_meant(file->path, O_RDWR, 0, &found);
+    const struct stat *found = &file->found;
+    file->now = open_meant(file->path, O_RDWR, 0, &file->found);
     if (file->now < 0 && errno != ENOENT) return fail("%s cannot be opened: %m", file->path);
-    file->size = found.st_size;
+    if (file->now >= 0 && !lock_whole(file->now, F_WRLCK)) return fail("others use %s", file->path);
     file->differs = !are_same(file->then, file->now);
-    if (file->differs && is_changed_after(&found, since_ms))
-        return fail("others have changed %s since", file->path);
+    if (!file->differs || file->now < 0) return true;
+    /* What other users have written they would lose, and one who has taken its name would read the copy. */
+    if (found->st_uid != geteuid() || (found->st_mode & (S_IWGRP | S_IWOTH)) != 0)
+        return fail("other users may write to %s", file->path);
+    if (is_touched_after(found, since_ms)) return fail("others have changed %s since", file->path);
     return true;
 }
 
@@ -104,7 +113,8 @@ static bool keep_beside(struct file *file, int64_t since_ms) {
     struct stat made;
     char *path;
     const char *name = name_of(file->path);
-    if (file->size > MOST_BESIDE_BYTES) return fail("%s has grown too large to be kept beside", file->path);
+    if (file->found.st_size > MOST_BESIDE_BYTES)
+        return fail("%s has grown too large to be kept beside", file->path);
     if (asprintf(&path, "%.*s.krg-%lld-%d-%s", (int)(name - file->path), file->path,
                  (long long)(since_ms / 1000), getpid(), name) < 0)
         return fail("there is no memory");
@@ -125,11 +135,25 @@ static bool put_back(struct file *file) {
     return file->now >= 0 && write_over(file->now, file->then);
 }
 
+/* A disk that gets full in the middle would leave half of it. */
+static bool make_room(const struct file *file) {
+    struct stat then;
+    if (!file->differs || file->then < 0 || file->now < 0) return true;
+    if (!is_as_found(file->now, &file->found)) return fail("others have changed %s since", file->path);
+    if (fstat(file->then, &then) == 0 &&
+        (then.st_size == 0 || fallocate(file->now, FALLOC_FL_KEEP_SIZE, 0, then.st_size) == 0 ||
+         errno == EOPNOTSUPP))
+        return true;
+    return fail("there is no room for %s as it was: %m", file->path);
+}
+
 static bool prepare(int64_t since_ms) {
     for (struct file *file = files; file < files + count; file++)
         if (!look_at(file, since_ms)) return false;
     for (struct file *file = files; file < files + count; file++)
         if (is_to_keep(file) && !keep_beside(file, since_ms)) return false;
+    for (struct file *file = files; file < files + count; file++)
+        if (!make_room(file)) return false;
     return true;
 }
 

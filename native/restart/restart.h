@@ -17,7 +17,7 @@ enum { MOST_PUT_BACK = 192 }; /* 64, each with two journals */
 void open_saved_files(const char *directory, const char *const *texts, int text_count);
 
 /* Makes them as they were, with the rights of this process, and says what it has done; none, if one was
- * changed after `since_ms` (ms since 1970). */
+ * changed after `since_ms` (ms since 1970), is locked, or is not for its user alone to write to. */
 void put_files_back(int64_t since_ms);
 
 /* caller.c: a user's `restart`, and the one that the agent starts for him. */

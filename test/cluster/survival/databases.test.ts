@@ -8,7 +8,7 @@ let lab: Lab;
 
 const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 const asUser = (user: string, script: string): Promise<string> =>
-  lab.output('n1', ['su', user, '-s', '/bin/bash', '-c', `cd /srv/jobs; ${script}`], { cwd: '/' });
+  lab.output('n1', ['su', user, '-s', '/bin/bash', '-c', `umask 022; cd /srv/jobs; ${script}`], { cwd: '/' });
 
 // Each is saved while it waits for `saved`, and at no later time, and dies while it waits for `lost`.
 const STEPS = `
@@ -37,6 +37,14 @@ base.execute('commit')
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*), sum(length(text)) from rows').fetchone())`;
 const ALL_ROWS = `ok 200 ${200 * 903}`;
 
+const LOGGED = `${STEPS}
+base = sqlite3.connect(path, isolation_level=None)
+base.execute('pragma journal_mode = wal')
+base.execute('create table rows (number)')
+reach('ready', 'saved')
+base.execute('insert into rows values (1)')
+reach('changed', 'lost')`;
+
 const COUNTER = `${STEPS}
 file = os.open(path, os.O_RDWR)
 reach('ready', 'saved')
@@ -47,6 +55,7 @@ print(int(os.pread(file, 1, 0)))`;
 const JOBS = [
   { name: 'home', user: 'anna', node: 'n1', program: 'rows.py', file: 'home.db' },
   { name: 'away', user: 'anna', node: 'n2', program: 'rows.py', file: 'away.db' },
+  { name: 'logged', user: 'anna', node: 'n2', program: 'logged.py', file: 'logged.db' },
   { name: 'shared', user: 'anna', node: 'n1', program: 'counter.py', file: 'shared' },
   { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
@@ -59,9 +68,9 @@ const written = (name: string): Promise<string> =>
     LIMIT_MS,
   );
 
-/** The line of the log that says that this job goes on. */
-async function toldOf(name: string): Promise<string> {
-  const line = new RegExp(`\\b${await written(`${name}.ready`)} \\(python3\\) goes on from.*`);
+/** The line of the log that says that this job goes on, or these words. */
+async function toldOf(name: string, words = 'goes on from'): Promise<string> {
+  const line = new RegExp(`\\b${await written(`${name}.ready`)} \\(python3\\) ${words}.*`);
   const log = await eventually(
     () => inNode('krgadm log'),
     (text) => line.test(text),
@@ -81,6 +90,7 @@ beforeAll(async () => {
     useradd -m anna; useradd -m bob; mkdir -m 777 /srv/jobs`);
   await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
+  await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: LOGGED });
   await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
   await asUser('anna', 'exec 3<> shared; sleep 1000 > /dev/null 2>&1 &');
   await asUser('bob', 'echo 0 > later');
@@ -99,10 +109,14 @@ beforeAll(async () => {
     await lab.output(node, ['sh', '-c', 'echo fail > /run/krg/failpoints/source-frozen']);
   await inNode('touch /srv/jobs/saved');
   for (const { name } of JOBS) await written(`${name}.changed`);
-  await inNode('chage -E 1 bob'); // his is not begun again before he has changed its file
+  await inNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
   await lab.kill('n1');
   await lab.boot('n1');
-  await inNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later; chage -E -1 bob');
+  await toldOf('later', 'is not begun again');
+  await inNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later');
+  await lab.kill('n1'); // the next start is later than that
+  await lab.boot('n1');
+  await inNode('chage -E -1 anna; chage -E -1 bob');
 }, 300_000);
 
 afterAll(async () => {
@@ -126,6 +140,14 @@ describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
     expect(await asUser('anna', `python3 -c "import sqlite3; ${read}"`)).toBe(`200 ${200 * 900}`);
   }, 120_000);
 });
+
+test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
+  const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
+  expect(await toldOf('logged', 'is not begun again: /srv/jobs/logged.db')).toContain(
+    'has a write-ahead log',
+  );
+  expect(await asUser('anna', `${count}; ls logged.db*`)).toBe('1\nlogged.db');
+}, 120_000);
 
 test.each([
   ['shared', '/srv/jobs/shared: left as it is, since others write to it', '2'],

@@ -23,8 +23,7 @@ test('no copy of its images is left when nobody can say which files it had open'
     {} as never,
     { prepare } as never,
     { ...found, directory: join(base, 'v1') },
-    [],
-    jest.fn(),
+    { appended: [], ofOtherJobs: jest.fn(), diedByMs: 0 },
   );
   await expect(begun).rejects.toThrow('files.img');
   expect(readdirSync(base)).toEqual([]);

@@ -60,6 +60,14 @@ test.each<[string, Circumstances]>([
   expect(whyNot).toContain(why);
 });
 
+test('a file whose name no program could be told is not copied', async () => {
+  const place = { version: 1, images: '', complete: mkdtempSync(join(scratch.path, 'odd-')), directory: '' };
+  const copies = new FileCopies({} as never, place, { mostBytes: Infinity, why: '' }, async () => []);
+  await copies.take(ANNA, ['/a/\udcff']);
+  await copies.add();
+  expect((await readRewritten(place.complete)).whyNot).toContain('is no UTF-8');
+});
+
 test('nobody is asked anything for a job without such files', async () => {
   const place = { version: 1, images: '', complete: join(scratch.path, 'none'), directory: '' };
   const copies = new FileCopies({} as never, place, { mostBytes: 0, why: '' }, jest.fn());
