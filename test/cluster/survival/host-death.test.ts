@@ -89,6 +89,11 @@ test('a job whose hosts lose power at any moment ends as if nothing had been', a
     expect([file, readFileSync(join(folder, file), 'utf8')]).toEqual([file, numbers]);
   expect(await lab.output('n1', ['krgps', '-o', 'args'])).not.toContain('sleep 1077');
   await lab.boot('n2');
+  // n1 hears of it a moment before its own calls get through
+  await eventually(
+    () => lab.exec('n1', ['krgrun', '--node', 'n2', 'true']),
+    ({ code }) => code === 0,
+  );
 }, 150_000);
 
 // Each can be done once: what is there, or gone, when it is begun again would end it.
