@@ -77,6 +77,29 @@ test.each(SEEDS)('whatever they have done, at random (%i)', async (seed) => {
   expect(treeOf(directory)).toEqual(trees[mark - 1]);
 });
 
+// More than there is room for in the journals of names and contents.
+test.each([
+  { files: 'one after the other', overlap: 0, outcome: 'is undone' },
+  { files: 'that overlap', overlap: 1, outcome: 'is said to be left' },
+])(
+  'what came before thousands of brief files $files $outcome',
+  async ({ overlap }) => {
+    const directory = ownDirectory();
+    await run(directory, 'echo old > base');
+    await room.home.ask(FRAME.mark, numbered(1));
+    const brief = `import os
+for at in range(4200 + ${overlap}):
+    if at < 4200: open(str(at), "x").close()
+    if at >= ${overlap}: os.unlink(str(at - ${overlap}))`;
+    await run(directory, `echo new 1<> base; /usr/bin/python3 -c '${brief}'`);
+    const left = await undoTo(1);
+    expect([left, readFileSync(join(directory, 'base'), 'utf8')]).toEqual(
+      overlap === 0 ? [0, 'old\n'] : [1, 'new\n'],
+    );
+  },
+  120_000,
+);
+
 const AT_ONCE = `
 import mmap, os, sys, threading
 file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 0)

@@ -249,6 +249,9 @@ void forget_contents(const struct stat *file) {
     bool known = contents->count > 0 && find(file, WHOLE) != NULL;
     for (struct change *at = contents->last; known && at < contents->last + MOST_CHANGES; at++)
         if (at->ino == file->st_ino && at->dev == file->st_dev) drop(at);
+    /* Files that come and go, as the journals of a database do, push nothing out. */
+    while (contents->count > 0 && contents->last[(contents->count - 1) % MOST_CHANGES].ino == 0)
+        contents->count--;
     pthread_mutex_unlock(&using);
 }
 

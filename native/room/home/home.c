@@ -91,6 +91,9 @@ static void undo_changes(const struct frame *frame) {
     uint32_t left = undo_contents(&programs, until_ms);
     left += cut_appended(&programs);
     left += undo_names(&programs, until_ms);
+    /* What was pushed out of the journals is not there to be counted. */
+    uint64_t earliest = claim_of(0, reader).mark;
+    if (left == 0 && earliest != 0 && last_lost() >= earliest) left = 1;
     reply(frame->type, &left, sizeof left);
     if (frame->type == FRAME_UNDO) tell_of_all(); /* others live there */
 }

@@ -96,6 +96,9 @@ static bool unnote(const struct stat *file, uint32_t parent, const char *name) {
         bool made = change->kind == MADE && change->ino == file->st_ino && change->place.directory == parent;
         if (!made || strcmp(change->place.name, name) != 0) continue;
         change->kind = NOTHING;
+        /* Nor does it take a place: there is one for each transaction. */
+        while (journal->count > 0 && journal->last[(journal->count - 1) % MOST_CHANGES].kind == NOTHING)
+            journal->count--;
         return true;
     }
     return false;
