@@ -29,7 +29,7 @@ import { benchWatch, watchAim } from './measures/watch';
 
 interface Figure {
   readonly run: (budgetMs: number) => Promise<void> | void;
-  /** Its part of the half hour; a round that has begun is ended, and one round is always done. */
+  /** Its part of the forty minutes; a round that has begun is ended, and one round is always done. */
   readonly seconds: number;
   readonly unnamed: boolean;
   /** Its rows where it fails. */
@@ -39,7 +39,7 @@ interface Figure {
 const figures: Readonly<Record<string, Figure>> = {
   tools: { run: benchTools, seconds: 15, unnamed: true, aims: toolsAims },
   small: { run: benchSmall, seconds: 70, unnamed: true, aims: smallAims },
-  busy: { run: benchBusy, seconds: 200, unnamed: true, aims: busyAims },
+  busy: { run: benchBusy, seconds: 260, unnamed: true, aims: busyAims },
   idle: { run: benchIdle, seconds: 110, unnamed: true, aims: idleAims },
   makespan: { run: benchMakespan, seconds: 300, unnamed: true, aims: makespanAims },
   simulator: { run: benchSimulator, seconds: 150, unnamed: true, aims: [simulatorAim] },

@@ -1,9 +1,10 @@
 // bench/results: latest.json has for each figure what its last run found; latest.md is made from it: the one
-// table, then a section for each figure with its own conditions.
+// table, why targets are missed, then a section for each figure with its own conditions.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { rowTable, summary, type Row } from './rows';
+import { shortfalls } from './shortfalls';
 
 const RESULTS = join(__dirname, '../../../bench/results');
 const TEXT = join(RESULTS, 'latest.md');
@@ -38,6 +39,7 @@ export function report(sections: readonly Section[]): string {
   return [
     head,
     ...(rows.length === 0 ? [] : [summary(rows), rowTable(rows).trim()]),
+    ...shortfalls(rows),
     ...sections.map(({ name, body }) => `## ${name}\n\n${body.trim()}`),
     '',
   ]

@@ -65,6 +65,11 @@ export function verdict({ value, target }: Row): string {
   return value.count < ROUNDS ? `${word} (n=${value.count})` : word;
 }
 
+/** Whether it was measured, and is not what it should be. */
+export function isMissed(row: Row): boolean {
+  return /^no( \(|$)/.test(verdict(row));
+}
+
 function wanted({ target, unit }: Row): string {
   if (target === undefined) return '-';
   const limit =
@@ -102,11 +107,11 @@ export function summary(rows: readonly Row[]): string {
   const aimed = rows.filter(
     (row) => row.target !== undefined || (row.value === undefined && row.why !== undefined),
   );
-  const list = (title: string, says: RegExp): string => {
-    const found = aimed.filter((row) => says.test(verdict(row))).map((row) => row.what);
+  const list = (title: string, isMeant: (row: Row) => boolean): string => {
+    const found = aimed.filter(isMeant).map((row) => row.what);
     return found.length === 0 ? '' : ` ${title}: ${found.join('; ')}.`;
   };
-  return `${aimed.filter((row) => verdict(row).startsWith('yes')).length} of ${aimed.length} targets reached.${list('Missed', /^no( \(|$)/)}${list('Not measured', /^not/)}`;
+  return `${aimed.filter((row) => verdict(row).startsWith('yes')).length} of ${aimed.length} targets reached.${list('Missed', isMissed)}${list('Not measured', (row) => verdict(row) === 'not measured')}`;
 }
 
 /** The ratio of two series, round by round, for a row whose figure is one. */
