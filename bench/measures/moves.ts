@@ -32,8 +32,10 @@ export async function warm(lab: BenchLab, program: string, sizeMib: number): Pro
   await (await GapVictim.start(lab, program, { sizeMib: Math.ceil(sizeMib * COPIES) })).end();
 }
 
-/** Why a victim of that size cannot be measured here; undefined when it can. */
+/** Why a victim of that size is not measured here, for want of memory or by KRG_BENCH_MIB; undefined when it is. */
 export function tooLarge(sizeMib: number): string | undefined {
+  const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
+  if (sizeMib > limitMib) return `left out: KRG_BENCH_MIB is ${limitMib}`;
   const freeMib = Math.round(freemem() / 2 ** 20);
   return sizeMib * COPIES > freeMib
     ? `${freeMib} MiB are free and ${sizeMib * COPIES} are needed`

@@ -51,12 +51,11 @@ async function measure(lab: BenchLab, sizeMib: number, endMs: number): Promise<R
 /** Each size for which there are memory and time. KRG_BENCH_MIB limits the sizes. */
 export async function benchSaving(budgetMs: number): Promise<void> {
   const where = conditions();
-  const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
   const endMs = performance.now() + budgetMs;
   const rows = await BenchLab.with(['--balance', 'off'], async (lab) => {
     const seen: Row[] = [];
     for (const [index, sizeMib] of SIZES_MIB.entries()) {
-      const why = sizeMib > limitMib ? `left out: KRG_BENCH_MIB is ${limitMib}` : tooLarge(sizeMib);
+      const why = tooLarge(sizeMib);
       const leftMs = (endMs - performance.now()) / (SIZES_MIB.length - index);
       const { still, part } = aimsOf(sizeMib);
       if (why === undefined) seen.push(...(await measure(lab, sizeMib, performance.now() + leftMs)));
