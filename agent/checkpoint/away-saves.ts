@@ -75,7 +75,7 @@ export async function fetchSave(
   const takeMark = async (rewritten: readonly string[]): Promise<void> => {
     await agent.failpoints.pass('home-marking');
     if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, rewritten);
-    served = await agent.fileServers.mark(atHome?.fileServer);
+    served = await agent.fileServers.mark(atHome?.fileServer, pid);
   };
   try {
     const unit = { pid, incarnation, move: 0 };

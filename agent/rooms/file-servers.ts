@@ -64,10 +64,6 @@ export interface Served extends FileServer {
   isDeserted: boolean;
   /** Its host has died, as far as this home is concerned. */
   isGivenUp: boolean;
-  /** PIDs of the programs that have their files from it, or had when that was looked at last. */
-  guests: Set<number>;
-  /** Before this mark others may have had, of whom nothing is known here: what a program has started outlives it. */
-  othersUntil: number;
   /** The last that it has had, as far as this agent knows. */
   lastMark: number;
   lent?: readonly string[];
@@ -95,14 +91,15 @@ export interface BorrowedServer {
   giveBack(): void;
 }
 
-/** `mark`: since when its changes are to be undone; 0: they are not. */
+/** `mark`: since when its changes are to be undone. */
 export interface MarkedProgram {
   readonly mark: number;
-  readonly pids: readonly number[];
+  readonly pid: number;
 }
 
 interface CutServer {
-  readonly left: number;
+  /** By PID: how many changes were not undone, until somebody has been told. */
+  readonly left: Map<number, number>;
   readonly lent: readonly string[];
 }
 
@@ -143,7 +140,7 @@ export class FileServers {
       const isPassedBy = hasLostNetwork || this.servers.has(nameOf(record));
       const name = isPassedBy ? `${nameOf(record)} ${record.number}` : nameOf(record);
       if (link === undefined) this.recordStore.remove(record.number);
-      else this.keep(name, Promise.resolve(this.served(record, link, network, Infinity)));
+      else this.keep(name, Promise.resolve(this.served(record, link, network)));
     }
   }
 
@@ -178,13 +175,9 @@ export class FileServers {
       letGo();
       throw error;
     });
-    this.lookAtGuests(server); // it may have left that one before
     this.next.set(pid, server);
-    server.guests.add(pid);
     const giveBack = (): void => {
       this.next.delete(pid);
-      const hasCome = this.away().some((unit) => unit.pid === pid && hasServed(unit, server.number));
-      if (!hasCome) server.guests.delete(pid); // and so has left nobody there
       letGo();
     };
     const { number, port, networkPort, token, hidden } = server;
@@ -238,7 +231,6 @@ export class FileServers {
       nodeNetwork: nodeNetwork || from.nodeNetwork === true,
     });
     setTimeout(hold(server), LENT_MS).unref();
-    server.othersUntil = Infinity;
     const { port, token, networkPort } = server;
     return ok({ files: { ...files, port, token, networkPort }, userName });
   }
@@ -361,37 +353,37 @@ export class FileServers {
   }
 
   /**
-   * What a program does to files of this server from now on is told from what came before. It is being saved, or comes
+   * What the program with this PID does to files of this server from now on is told from what came before. It is being saved, or comes
    * there, and does not run before this resolves.
    */
-  async mark(number: number | undefined): Promise<ServedSince[]> {
+  async mark(number: number | undefined, pid: number): Promise<ServedSince[]> {
     if (number === undefined) return [];
     const server = await this.findServer((one) => one.number === number);
     if (server === undefined) throw new Error('its files are not served any more');
-    this.lookAtGuests(server);
-    const mark = (await sendMark(server)) ?? (await sendMark(server));
+    const mark = (await sendMark(server, pid)) ?? (await sendMark(server, pid));
     if (mark === undefined) throw new Error('its files cannot be marked');
     return [{ server: number, mark }];
   }
 
   /**
    * Whoever still uses this server on a host that was given up changes no file here any more, and those to which its
-   * `programs` appended after they were marked are as long again as then, as `undo` has it. Rejects when it does not
-   * end.
+   * `programs` appended after they were marked are as long again as then, as `undo` has it. Resolves with how much is
+   * left of the one with this `pid`, once. Rejects when it does not end.
    */
-  cut(number: number, programs: readonly MarkedProgram[]): Promise<CutServer | undefined> {
-    const earlier = this.cuts.get(number);
-    if (earlier !== undefined) return earlier.then((one) => one && { ...one, left: 0 }); // that was told
-    const cut = this.cutNow(number, programs);
+  async cut(number: number, programs: readonly MarkedProgram[], pid: number): Promise<number> {
+    const cut = this.cuts.get(number) ?? this.cutNow(number, programs);
     this.cuts.set(number, cut);
     cut.catch(() => this.cuts.delete(number));
-    return cut;
+    const left = (await cut)?.left;
+    const count = left?.get(pid) ?? 0;
+    left?.delete(pid);
+    return count;
   }
 
   private async cutNow(number: number, programs: readonly MarkedProgram[]): Promise<CutServer | undefined> {
     const server = await this.findServer((one) => one.number === number);
     if (server === undefined) return undefined;
-    const left = await this.undoBy(server, FRAME.cut, programs);
+    const left = await undoBy(server, FRAME.cut, programs);
     server.isGivenUp = true; // else its ports are not free for as long as it has connections
     endRoomEnd(server.link);
     if (!server.link.closed) await once(server.link, 'close', { signal: AbortSignal.timeout(ASK_LIMIT_MS) });
@@ -399,37 +391,15 @@ export class FileServers {
   }
 
   /**
-   * What these programs have changed by this server since they were marked is as it was then. Resolves with how much is
-   * not, since others have changed it as well. `untilMs`: when they went elsewhere (Unix time), if they did.
+   * What a program has changed by this server since it was marked is as it was then. Resolves with how much is
+   * not, since others have changed it as well. `untilMs`: when it went elsewhere (Unix time), if it did.
    */
-  async undo(number: number, programs: readonly MarkedProgram[], untilMs = Infinity): Promise<number> {
+  async undo(number: number, program: MarkedProgram, untilMs = Infinity): Promise<number> {
     const server = await this.findServer((one) => one.number === number);
     const until = Buffer.alloc(8, 0xff);
     if (untilMs < Infinity) until.writeBigUInt64LE(BigInt(untilMs));
-    return server === undefined ? 1 : this.undoBy(server, FRAME.undo, programs, until); // it was killed, and knew
-  }
-
-  // What a process has done that its home does not know is undone if there was one program alone: what others have made
-  // there, and ended, is theirs to keep.
-  private async undoBy(
-    server: Served,
-    type: number,
-    programs: readonly MarkedProgram[],
-    head = Buffer.alloc(0),
-  ): Promise<number> {
-    this.lookAtGuests(server);
-    const since = Math.min(...programs.flatMap(({ mark }) => (mark === 0 ? [] : mark)));
-    const others = server.othersUntil > since ? [{ mark: 0, pids: [] }] : [];
-    const done = server.link.expect([type], UNDO_LIMIT_MS);
-    server.link.send(type, Buffer.concat([head, ...[...programs, ...others].map(markedProgram)]));
-    return (await done).payload.readUInt32LE(0);
-  }
-
-  private lookAtGuests(server: Served): void {
-    const there = new Set(this.away().flatMap((unit) => (hasServed(unit, server.number) ? unit.pid : [])));
-    for (const [pid, next] of this.next) if (next === server) there.add(pid);
-    if ([...server.guests].some((pid) => !there.has(pid))) server.othersUntil = Infinity;
-    server.guests = there;
+    if (server === undefined) return 1; // it was killed, and knew
+    return (await undoBy(server, FRAME.undo, [program], until)).get(program.pid) ?? 0;
   }
 
   /** Resolves with what tells whether a program could have this file open to write to, where that server serves it. */
@@ -454,12 +424,7 @@ export class FileServers {
     );
   }
 
-  private served(
-    server: FileServer,
-    link: NativeLink,
-    network: NativeLink | undefined,
-    othersUntil = 0,
-  ): Served {
+  private served(server: FileServer, link: NativeLink, network: NativeLink | undefined): Served {
     const served: Served = {
       ...server,
       id: idOf(server),
@@ -469,8 +434,6 @@ export class FileServers {
       neededMs: performance.now(),
       isDeserted: false,
       isGivenUp: false,
-      guests: new Set(),
-      othersUntil,
       lastMark: 0,
     };
     link.on('close', () => {
@@ -488,7 +451,6 @@ export class FileServers {
     const server = await starting.catch(() => undefined);
     if (server === undefined) return;
     if (this.isNeeded(server)) need(server);
-    this.lookAtGuests(server);
     const idleMs = nowMs - server.neededMs;
     if (idleMs <= SETTLED_MS) return;
     if (!server.isDeserted) await this.lookWhetherLeft(server, idleMs);
@@ -512,7 +474,6 @@ export class FileServers {
     const isUsed = reply?.ok === true ? reply.value.used : undefined;
     if (isUsed === true) need(server);
     if (server.neededMs !== neededMs || this.isNeeded(server)) return; // somebody may have come meanwhile
-    if (isUsed === false) server.othersUntil = nextMark(server);
     server.isDeserted = isUsed === false || lent !== undefined || idleMs > 1000 * config.limits.host_lost_s;
   }
 
@@ -572,39 +533,44 @@ export class FileServers {
   }
 }
 
-function nextMark({ lastMark }: Served): number {
-  return Math.max(lastMark + 1, Date.now());
-}
-
 // Resolves with undefined if it has had a later one, from an agent whose clock was ahead: then this one tells nothing.
-async function sendMark(server: Served): Promise<number | undefined> {
-  const mark = (server.lastMark = nextMark(server));
-  const payload = Buffer.alloc(8);
-  payload.writeBigUInt64LE(BigInt(mark));
+async function sendMark(server: Served, pid: number): Promise<number | undefined> {
+  const mark = (server.lastMark = Math.max(server.lastMark + 1, Date.now()));
   let last = 0;
   const isTaken = ({ type, payload: answer }: Frame): boolean => {
     if (type === FRAME.mark) last = Number(answer.readBigUInt64LE());
     return last >= mark;
   };
   const taken = server.link.until(isTaken, ASK_LIMIT_MS);
-  server.link.send(FRAME.mark, payload);
+  server.link.send(FRAME.mark, markedProgram({ mark, pid }));
   await taken;
   server.lastMark = Math.max(server.lastMark, last);
   return last === mark ? mark : undefined;
 }
 
-function markedProgram({ mark, pids }: MarkedProgram): Buffer {
-  const head = Buffer.alloc(10);
-  head.writeBigUInt64LE(BigInt(mark));
-  head.writeUInt16LE(pids.length, 8);
-  return Buffer.concat([head, Buffer.from(Uint32Array.from(pids).buffer)]);
+// Resolves with how many changes of each are left, by PID.
+async function undoBy(
+  { link }: Served,
+  type: number,
+  programs: readonly MarkedProgram[],
+  head = Buffer.alloc(0),
+): Promise<Map<number, number>> {
+  const done = link.expect([type], UNDO_LIMIT_MS);
+  link.send(type, Buffer.concat([head, ...programs.map(markedProgram)]));
+  const { payload } = await done;
+  return new Map(programs.map(({ pid }, index) => [pid, payload.readUInt32LE(4 * index)]));
 }
 
-/** Whether it has its files from this server, or could have to be begun again as it was when it had. */
-export function hasServed(
-  { fileServer, saved }: Pick<HomeRecord, 'fileServer' | 'saved'>,
-  number: number,
-): boolean {
+/** As MARK, CUT and UNDO name it. */
+export function markedProgram({ mark, pid }: MarkedProgram): Buffer {
+  const bytes = Buffer.alloc(12);
+  bytes.writeBigUInt64LE(BigInt(mark));
+  bytes.writeUInt32LE(pid, 8);
+  return bytes;
+}
+
+// Whether it has its files from this server, or could have to be begun again as it was when it had.
+function hasServed({ fileServer, saved }: Pick<HomeRecord, 'fileServer' | 'saved'>, number: number): boolean {
   return fileServer === number || saved?.served.some(({ server }) => server === number) === true;
 }
 

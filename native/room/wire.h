@@ -19,6 +19,10 @@ struct hello {
 /* Sent again: the request may have been done. It is the kernel's own mark (FUSE_UNIQUE_RESEND). */
 #define SENT_AGAIN (1ULL << 63)
 
+/* In the place of its PID a request that may change a file has that of the program which makes it: of the
+ * first process of what has moved as one. Others have NO_PROGRAM, as has what krg itself does in a room. */
+enum { NO_PROGRAM = 0, UNKNOWN_PROGRAM = INT32_MAX };
+
 /* A kernel keeps no ACL of node 1, since it knows that before it agrees on ACLs, and would ask for one on
  * every way that begins there. So node 1 is an empty directory, and in it, by this name, is the home's /. */
 #define TOP_NAME "home"

@@ -12,8 +12,8 @@ import { eventually } from './eventually';
 
 const TREE = join(__dirname, '../..').replace(/\/dist$/, ''); // the bench runs it from there
 const NATIVE = join(TREE, 'native/build');
-const VICTIMS = join(TREE, 'test/victims/room');
-const PYTHON = '/usr/bin/python3'; // in the room as well, where PATH leads elsewhere
+export const VICTIMS = join(TREE, 'test/victims/room');
+export const PYTHON = '/usr/bin/python3'; // in the room as well, where PATH leads elsewhere
 const ENVIRONMENT = { PATH: '/usr/bin:/bin' };
 const ADDRESS_BYTES = 107;
 const FRAME_LIMIT_MS = 30_000;
@@ -218,14 +218,14 @@ export class Room {
     return new Room(wishes.uid, home, host, wire, room.readUInt32LE());
   }
 
-  /** Starts a command in the room; `directory` is its descriptor 3, as the home has it. */
-  start(command: readonly string[], { uid = this.uid, directory = '/' } = {}): ChildProcess {
+  /** Starts a command in the room; `directory` is its descriptor 3, as the home has it; `cgroup`: the directory of its own. */
+  start(command: readonly string[], { uid = this.uid, directory = '/', cgroup = '' } = {}): ChildProcess {
     const ids = [this.holder, uid, uid].map(String);
     const fd = openSync(directory, 'r');
     const program = spawn(PYTHON, [join(VICTIMS, 'enter.py'), ...ids, ...command], {
       stdio: ['pipe', 'pipe', 'pipe', fd],
       cwd: '/',
-      env: ENVIRONMENT,
+      env: cgroup === '' ? ENVIRONMENT : { ...ENVIRONMENT, CGROUP: cgroup },
     });
     closeSync(fd);
     return program;

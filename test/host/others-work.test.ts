@@ -13,13 +13,14 @@ import {
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/native/frames';
+import { markedProgram } from '../../agent/rooms/file-servers';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, NOTICE, RawFuse, type Notice } from '../helpers/raw-fuse';
 import { startHome, strings, type RoomEnd } from '../helpers/room';
 
 const UID = 1234;
 const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
-const [JOB, OTHER] = [11, 22];
+const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1]; // native/room/wire.h
 const MARK = 1;
 const TEXT = 'as it was before\n';
 const scratch = scratchDirectory();
@@ -50,14 +51,8 @@ afterEach(async () => {
 });
 afterAll(() => scratch.remove());
 
-function program(mark: number, ...pids: number[]): Buffer {
-  const head = Buffer.alloc(10);
-  head.writeBigUInt64LE(BigInt(mark));
-  head.writeUInt16LE(pids.length, 8);
-  return Buffer.concat([head, Buffer.from(Uint32Array.from(pids).buffer)]);
-}
-
-const mark = (number: number): Promise<Buffer> => home.ask(FRAME.mark, program(number).subarray(0, 8));
+const program = (mark: number, pid: number): Buffer => markedProgram({ mark, pid });
+const mark = (number: number, pid = JOB): Promise<Buffer> => home.ask(FRAME.mark, program(number, pid));
 
 /** Returns the number of the error. `named`: the file that the host says it is. */
 async function write(
@@ -117,7 +112,7 @@ async function heardOf(file: string): Promise<void> {
 test('what a program has written over is as it was', async () => {
   const file = make('lent/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
-  expect(await undo(program(MARK, JOB), program(0, OTHER))).toBe(0);
+  expect(await undo(program(MARK, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(TEXT);
 });
 
@@ -145,7 +140,7 @@ test('what another program has written to the same file stays', async () => {
     expect(await write(pid, log, READ_WRITE | APPEND, 0, `${pid}\n`)).toBe(0);
   }
   expect(await write(JOB, log, READ_WRITE | APPEND, 0, `${JOB}\n`)).toBe(0);
-  await undo(program(MARK, JOB), program(0, OTHER));
+  await undo(program(MARK, JOB));
   expect(readFileSync(over, 'utf8')).toBe('-22-11-22 before\n');
   expect(readFileSync(log, 'utf8')).toBe(`${TEXT}22\n11\n22\n11\n`);
 });
@@ -220,9 +215,27 @@ test('what others have written after a program has left stays', async () => {
 
 test('all stays while nobody knows whose something is', async () => {
   const files = ['one', 'two'].map((name) => make(join('lent', name)));
-  for (const [at, file] of files.entries()) await write(JOB + at, file, READ_WRITE, 0, 'JOB');
-  expect(await undo(program(MARK, JOB), program(0, OTHER))).toBe(2);
+  for (const [at, file] of files.entries()) await write(at === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
+  expect(await undo(program(MARK, JOB))).toBe(1);
   for (const file of files) expect(readFileSync(file, 'utf8')).toBe(TEXT.replace('as ', 'JOB'));
+});
+
+test('of two programs that are lost one has its files back though the other cannot', async () => {
+  const [own, touched] = [make('lent/of-job'), make('lent/of-other')];
+  await mark(MARK + 1, OTHER);
+  await write(JOB, own, READ_WRITE, 0, 'JOB');
+  await write(OTHER, touched, READ_WRITE, 0, 'TWO');
+  appendFileSync(touched, 'others\n');
+  await heardOf(touched);
+  const left = await home.ask(FRAME.cut, Buffer.concat([program(MARK + 1, OTHER), program(MARK, JOB)]));
+  expect([left.readUInt32LE(0), left.readUInt32LE(4)]).toEqual([1, 0]);
+  expect(readFileSync(own, 'utf8')).toBe(TEXT);
+  expect(readFileSync(touched, 'utf8')).toBe(`${TEXT.replace('as ', 'TWO')}others\n`);
+});
+
+test('of a program that a home has never marked it does not say that all is undone', async () => {
+  await write(OTHER, make('lent/unmarked'), READ_WRITE, 0, 'TWO');
+  expect(await undo(program(MARK, OTHER))).toBe(1);
 });
 
 test('a home tells which mark it has, if that is a later one', async () => {

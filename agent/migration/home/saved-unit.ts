@@ -12,7 +12,7 @@ import { toldName } from '../../linux/user-names';
 import { FRAME } from '../../native/frames';
 import { pagesId } from '../../native/native-link';
 import type { Pages } from '../../native/pages-link';
-import { hasServed, type MarkedProgram } from '../../rooms/file-servers';
+import type { MarkedProgram } from '../../rooms/file-servers';
 import type { Machine } from '../../units/machine';
 import { connectSender } from '../data-link';
 import { sendRound } from '../round-transfer';
@@ -117,8 +117,9 @@ export class SavedUnit implements MoveSource {
     const units = awayUnits.all().filter(({ record }) => record.fileServer === number);
     const isGivenUp = number !== undefined && !units.some((unit) => unit.isJoined);
     if (isGivenUp) awayUnits.giveUp(units);
-    const cut = isGivenUp ? await fileServers.cut(number, this.programsOf(number, units)) : undefined;
-    const mixed = (cut?.left ?? 0) + (await this.undoElsewhere(isGivenUp ? number : undefined));
+    const lost = units.flatMap(({ record }) => markOf(record.pid, record.saved, number) ?? []);
+    const cut = isGivenUp ? await fileServers.cut(number, lost, before.pid) : 0;
+    const mixed = cut + (await this.undoElsewhere(isGivenUp ? number : undefined));
     const why = 'others have changed them as well, there were too many, or it ran at home meanwhile';
     if (mixed > 0)
       journal.add(
@@ -134,23 +135,12 @@ export class SavedUnit implements MoveSource {
     const servers = served.map(({ server }) => server);
     let left = 0;
     for (const server of new Set([...servers].reverse())) {
-      if (server === done) continue;
+      const program = markOf(this.plan.before.pid, this.saved, server);
+      if (server === done || program === undefined) continue;
       const next = served[servers.lastIndexOf(server) + 1];
-      left += await this.agent.fileServers.undo(server, this.programsOf(server), next?.mark); // marks are times
+      left += await this.agent.fileServers.undo(server, program, next?.mark); // marks are times
     }
     return left;
-  }
-
-  // All that this server knows; `lost`: those whose changes are undone, default this one's alone.
-  private programsOf(
-    server: number,
-    lost = [this.agent.awayUnits.get(this.plan.before.pid)],
-  ): MarkedProgram[] {
-    const known = this.agent.awayUnits.all().filter(({ record }) => hasServed(record, server));
-    return known.map((unit) => {
-      const since = unit.record.saved?.served.find((one) => one.server === server);
-      return { mark: lost.includes(unit) ? (since?.mark ?? 0) : 0, pids: unit.record.members };
-    });
   }
 
   // The next attempt finds it as it is, and is only made for a unit whose host is looked after.
@@ -162,6 +152,12 @@ export class SavedUnit implements MoveSource {
   discard(): Promise<void> {
     return Promise.resolve(); // a host that comes back asks this home, and ends what it has of it
   }
+}
+
+// Since when a program has had its files from this server, as far as that was after its save.
+function markOf(pid: number, saved: SavedRecord | undefined, server?: number): MarkedProgram | undefined {
+  const since = saved?.served.find((one) => one.server === server);
+  return since && { pid, mark: since.mark };
 }
 
 function givenUp(pages: Pages): Promise<never> {

@@ -80,7 +80,7 @@ export class UnitMove {
       const heardMs = await this.awaitHeld();
       // now it runs nowhere: what comes later it does there
       if (this.old?.saved?.survives === true)
-        this.served = await this.agent.fileServers.mark(this.files?.number);
+        this.served = await this.agent.fileServers.mark(this.files?.number, this.pid);
       if (performance.now() - heardMs >= FRESH_MS) await this.askStillHeld();
       this.lookHome();
       away = this.commit(dumped);

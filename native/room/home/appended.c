@@ -3,6 +3,7 @@
 
 #include "room/home/contents.h"
 #include "room/home/nodes.h"
+#include "room/home/programs.h"
 #include "room/keeper.h"
 
 #include <fcntl.h>
@@ -22,7 +23,8 @@ static const struct length UNKNOWN;
 
 struct file {
     uint64_t dev, ino; /* 0: none */
-    uint32_t node, pid;
+    uint32_t node;
+    uint32_t program;        /* who has appended last */
     uint64_t end;            /* of what was appended last */
     struct timespec changed; /* by that */
     uint64_t mixed;          /* the last mark since which others wrote in between */
@@ -31,11 +33,9 @@ struct file {
 };
 
 static struct {
-    uint64_t mark, lost;
-    bool given_up;
     struct file files[MOST_FILES];
 } *appended; /* shared */
-static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER, losing = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER;
 
 void prepare_appended(void) {
     appended = share_memory(sizeof *appended, true);
@@ -62,10 +62,14 @@ static struct file *find_file(uint64_t dev, uint64_t ino) {
     return found != NULL ? found : &appended->files[ino % MOST_FILES];
 }
 
-void note_appended(uint32_t pid, int fd, const struct stat *before, size_t size) {
+static const struct length *last_length(const struct file *file) {
+    return &file->lengths[(file->count + MOST_LENGTHS - 1) % MOST_LENGTHS];
+}
+
+void note_appended(uint32_t program, int fd, const struct stat *before, size_t size) {
     struct stat now;
     uint64_t dev = before->st_dev, ino = before->st_ino, length = (uint64_t)before->st_size;
-    if (appended->mark == 0) return;
+    if (!is_marked(program)) return;
     pthread_mutex_lock(&using);
     struct file *file = find_file(dev, ino);
     if (file->ino != ino || file->dev != dev) {
@@ -74,56 +78,26 @@ void note_appended(uint32_t pid, int fd, const struct stat *before, size_t size)
         *file = (struct file){.dev = dev, .node = id};
         if (take_node(id) >= 0) file->ino = ino; /* held, so that it is found again */
     }
-    const struct length *last = &file->lengths[(file->count + MOST_LENGTHS - 1) % MOST_LENGTHS];
-    if (file->count > 0 && length != file->end) file->mixed = last->mark;
-    if (file->count == 0 || last->mark != appended->mark)
-        file->lengths[file->count++ % MOST_LENGTHS] =
-            (struct length){appended->mark, length, before->st_mtim};
-    file->pid = file->pid == 0 || file->pid == pid ? pid : SEVERAL;
+    const struct length *last = last_length(file);
+    bool takes_over = file->count > 0 && file->program != program;
+    if (takes_over) leave_since(file->program, last->mark);
+    if (takes_over || (file->count > 0 && length != file->end)) file->mixed = last->mark;
+    if (file->count == 0 || last->mark != last_mark())
+        file->lengths[file->count++ % MOST_LENGTHS] = (struct length){last_mark(), length, before->st_mtim};
+    file->program = program;
     file->end = length + size;
     if (fstat(fd, &now) == 0) file->changed = now.st_mtim;
     pthread_mutex_unlock(&using);
 }
 
-void forget_appended(const struct stat *removed) {
+void forget_appended(uint32_t program, const struct stat *removed) {
     pthread_mutex_lock(&using);
     struct file *file = find_file(removed->st_dev, removed->st_ino);
-    if (file->ino == removed->st_ino && file->dev == removed->st_dev) forget(file);
-    pthread_mutex_unlock(&using);
-}
-
-void take_mark(const struct frame *frame) {
-    struct reader reader = make_reader(frame->payload, frame->size);
-    uint64_t mark = read_u64(&reader);
-    pthread_mutex_lock(&using);
-    if (reader.good && mark > appended->mark) appended->mark = mark;
-    pthread_mutex_unlock(&using);
-}
-
-uint64_t last_mark(void) {
-    return appended->mark;
-}
-
-void lose_since(uint64_t mark) { /* under the lock of contents.c, which cut() needs as well */
-    pthread_mutex_lock(&losing);
-    if (mark > appended->lost) appended->lost = mark;
-    pthread_mutex_unlock(&losing);
-}
-
-uint64_t last_lost(void) {
-    return appended->lost;
-}
-
-struct claim claim_of(uint32_t pid, struct reader units) {
-    struct claim claim = {.sure = true};
-    for (unsigned unit = 0; bytes_left(&units) > 0 && units.good; unit++) {
-        uint64_t mark = read_u64(&units);
-        if (mark != 0 && (claim.mark == 0 || mark < claim.mark)) claim.mark = mark;
-        claim.sure = unit == 0;
-        for (unsigned left = read_u16(&units); left > 0 && units.good; left--)
-            if (read_u32(&units) == pid) return (struct claim){mark, true};
+    if (file->ino == removed->st_ino && file->dev == removed->st_dev) {
+        if (file->program != program) leave_since(file->program, last_length(file)->mark);
+        forget(file);
     }
-    return claim;
+    pthread_mutex_unlock(&using);
 }
 
 /* How long it was then; NULL: nothing came since, UNKNOWN: too much was saved since. */
@@ -155,7 +129,7 @@ static bool cut(struct file *file, struct length then) {
         /* Whoever looks whether others have changed it goes by its time, also where it was before. */
         bool own = is_same_time(&now.st_mtim, &file->changed);
         futimens(writer, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, own ? then.modified : now.st_mtim});
-        if (own) note_changed(writer);
+        if (own) note_changed(file->program, writer);
     }
     if (writer >= 0) close(writer);
     if (!done) return false;
@@ -165,23 +139,13 @@ static bool cut(struct file *file, struct length then) {
     return true;
 }
 
-uint32_t cut_appended(const struct frame *frame) {
-    uint32_t left = 0;
+void cut_appended(void) {
     pthread_mutex_lock(&using);
     for (struct file *file = appended->files; file < appended->files + MOST_FILES; file++) {
-        struct claim claim = claim_of(file->pid, make_reader(frame->payload, frame->size));
-        const struct length *then = file->ino == 0 || claim.mark == 0 ? NULL : length_at(file, claim.mark);
-        if (then == NULL) continue;
-        left += !claim.sure || then == &UNKNOWN || file->mixed >= claim.mark || !cut(file, *then);
+        uint64_t mark = file->ino == 0 ? 0 : undone_mark(file->program);
+        const struct length *then = mark == 0 ? NULL : length_at(file, mark);
+        if (then != NULL && (then == &UNKNOWN || file->mixed >= mark || !cut(file, *then)))
+            count_left(file->program);
     }
     pthread_mutex_unlock(&using);
-    return left;
-}
-
-void note_given_up(void) {
-    appended->given_up = true;
-}
-
-bool is_given_up(void) {
-    return appended->given_up;
 }

@@ -30,14 +30,14 @@ int do_getattr(struct request *request) {
     return result;
 }
 
-static int change_size(const struct fuse_setattr_in *in, uint32_t pid, int fd) {
+static int change_size(const struct fuse_setattr_in *in, uint32_t program, int fd) {
     if ((in->valid & FATTR_FH) == 0) {
-        note_contents(pid, fd, in->size, TO_THE_END);
+        note_contents(program, fd, in->size, TO_THE_END);
         return truncate(proc_path(fd), (off_t)in->size);
     }
     int file = take_handle(in->fh);
     if (file < 0) return errno = -file, -1;
-    note_contents(pid, file, in->size, TO_THE_END);
+    note_contents(program, file, in->size, TO_THE_END);
     int result = ftruncate(file, (off_t)in->size);
     put_handle(in->fh);
     return result;
@@ -49,13 +49,13 @@ static struct timespec time_to_set(uint32_t valid, uint32_t given, uint32_t now,
 }
 
 /* Returns as a system call does. */
-static int change_attributes(const struct fuse_setattr_in *in, uint32_t pid, int fd) {
+static int change_attributes(const struct fuse_setattr_in *in, uint32_t program, int fd) {
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
     if ((in->valid & (FATTR_UID | FATTR_GID)) != 0 && fchownat(fd, "", uid, gid, AT_EMPTY_PATH) != 0)
         return -1;
     if ((in->valid & FATTR_MODE) != 0 && chmod(proc_path(fd), in->mode & 07777) != 0) return -1;
-    if ((in->valid & FATTR_SIZE) != 0 && change_size(in, pid, fd) != 0) return -1;
+    if ((in->valid & FATTR_SIZE) != 0 && change_size(in, program, fd) != 0) return -1;
     if ((in->valid & (FATTR_ATIME | FATTR_MTIME)) == 0) return 0;
     const struct timespec times[2] = {
         time_to_set(in->valid, FATTR_ATIME, FATTR_ATIME_NOW, in->atime, in->atimensec),
@@ -70,7 +70,7 @@ int do_setattr(struct request *request) {
     uint32_t changes = in->valid & (FATTR_SIZE | FATTR_MTIME);
     if (changes == FATTR_MTIME) note_growth(request->in.pid, fd);
     int result = change_attributes(in, request->in.pid, fd) != 0 ? -errno : answer_attributes(request, fd);
-    if (changes != 0) note_changed(fd);
+    if (changes != 0) note_changed(request->in.pid, fd);
     put_node(request->in.nodeid);
     return result;
 }

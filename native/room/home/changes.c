@@ -227,7 +227,7 @@ static void tell_of_change(uint32_t directory, const char *name, uint64_t what) 
     if (fd < 0) return;
     bool found = fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
     put_node(directory);
-    if (found && (what & FAN_MODIFY) != 0) note_others(&file);
+    if (found && (what & FAN_MODIFY) != 0) note_others(NO_PROGRAM, &file);
     uint32_t id = found ? find_node(&file) : 0;
     if (id == 0) return;
     count_change(id);
@@ -248,7 +248,7 @@ static void take_event(const struct fanotify_event_metadata *event, pid_t self) 
     const char *at = (const char *)(event + 1), *end = (const char *)event + event->event_len;
     const struct fanotify_event_info_fid *info;
     if ((event->mask & FAN_Q_OVERFLOW) != 0) {
-        note_others(NULL);
+        note_others(NO_PROGRAM, NULL);
         tell_of_all();
     }
     /* What the programs of the room do themselves their kernel knows. */

@@ -1,9 +1,9 @@
 /* What was in files that programs of the room have written over since each was saved. */
 #include "room/home/contents.h"
 
-#include "room/home/appended.h"
 #include "room/home/changes.h"
 #include "room/home/nodes.h"
+#include "room/home/programs.h"
 #include "room/keeper.h"
 
 #include <errno.h>
@@ -15,6 +15,7 @@
 
 enum { BLOCK = 1 << 16, MOST_CHANGES = 4096, BUCKETS = 4096 };
 
+static const uint32_t ANY = UINT32_MAX; /* program */
 static const uint64_t WHOLE = UINT64_MAX, MOST_CUT_BYTES = 1 << 26;
 
 struct change {
@@ -23,10 +24,10 @@ struct change {
     uint64_t place; /* of the block; WHOLE: of the file as a whole, noted before its blocks */
     uint64_t size;
     struct timespec modified;
-    struct timespec changed; /* by the room, for the last time: of the last one of the file as a whole */
+    struct timespec changed; /* by the program, for the last time: of the last one of the file as a whole */
     uint32_t doing;          /* requests of the room that are changing it */
     uint64_t others_ms;      /* when somebody else has changed it, for the first time since; 0: nobody has */
-    uint32_t node, pid;
+    uint32_t node, program;
     bool held;     /* the node, so that the file is found again */
     uint32_t next; /* in its bucket: 1 + its index */
     bool stays;    /* nothing of it is put back: it is new, or is made anew each time */
@@ -64,7 +65,7 @@ static void enter(struct change *change) {
 void restore_contents(void) {
     /* A killed worker may have written half of the next one. */
     struct change *next = &contents->last[contents->count % MOST_CHANGES];
-    if (next->ino != 0) lose_since(next->mark);
+    if (next->ino != 0) lose_since(next->program, next->mark);
     next->ino = 0;
     uint64_t first = contents->count > MOST_CHANGES ? contents->count - MOST_CHANGES : 0;
     for (uint64_t i = first; i < contents->count; i++) {
@@ -74,15 +75,19 @@ void restore_contents(void) {
         enter(change);
         if (!change->held || take_node(change->node) >= 0) continue;
         change->held = false;
-        lose_since(last_mark());
+        lose_since(change->program, last_mark());
     }
 }
 
-/* The last of this file and place. */
-static struct change *find(const struct stat *file, uint64_t place) {
+static bool is_of(const struct change *change, const struct stat *file) {
+    return change->ino == file->st_ino && change->dev == file->st_dev;
+}
+
+/* The last of this program, file and place. */
+static struct change *find(uint32_t program, const struct stat *file, uint64_t place) {
     for (uint32_t at = *bucket_of(file->st_ino, place); at != 0; at = contents->last[at - 1].next) {
         struct change *change = &contents->last[at - 1];
-        if (change->ino == file->st_ino && change->dev == file->st_dev && change->place == place)
+        if (is_of(change, file) && change->place == place && (program == ANY || change->program == program))
             return change;
     }
     return NULL;
@@ -98,18 +103,21 @@ bool is_same_time(const struct timespec *one, const struct timespec *other) {
     return one->tv_sec == other->tv_sec && one->tv_nsec == other->tv_nsec;
 }
 
-/* The last one of this file, which that process changes now: what others have done by way of mappings nobody
- * tells. Of several processes nobody knows here whether they are one program. */
-static struct change *find_whole(const struct stat *file, uint32_t *pid) {
-    struct change *last = find(file, WHOLE);
-    if (last == NULL) return NULL;
+/* What somebody writes would be lost with what another program has written. The one before that has been told
+ * when that wrote. */
+static void note_others_locked(uint32_t program, const struct stat *file) {
+    struct change *last = find(ANY, file, WHOLE);
+    if (last != NULL && last->program != program && last->others_ms == 0) last->others_ms = now_ms();
+}
+
+/* The last one of this file if it is of the program that changes it now: what others have done by way of
+ * mappings nobody tells. */
+static struct change *find_whole(uint32_t program, const struct stat *file) {
+    note_others_locked(program, file);
+    struct change *last = find(ANY, file, WHOLE);
+    if (last == NULL || last->program != program) return NULL;
     bool others = last->doing++ == 0 && !is_same_time(&file->st_mtim, &last->changed);
     if (others && last->others_ms == 0) last->others_ms = now_ms();
-    if (last->pid == *pid) return last;
-    *pid = SEVERAL;
-    if (last->pid == SEVERAL) return last;
-    for (struct change *at = contents->last; at < contents->last + MOST_CHANGES; at++)
-        if (at->ino == file->st_ino && at->dev == file->st_dev) at->pid = SEVERAL;
     return last;
 }
 
@@ -128,7 +136,7 @@ static void drop(struct change *change) {
 static struct change *next_change(void) {
     struct change *change = &contents->last[contents->count % MOST_CHANGES];
     if (change->ino == 0) return change;
-    lose_since(change->mark);
+    lose_since(change->program, change->mark);
     drop(change);
     return change;
 }
@@ -156,7 +164,7 @@ static bool keep_block(const struct change *whole, int reader, uint64_t place) {
 }
 
 /* As it was before its first change since the last mark. */
-static struct change make_whole(uint32_t id, uint32_t pid, const struct stat *file, bool stays) {
+static struct change make_whole(uint32_t id, uint32_t program, const struct stat *file, bool stays) {
     return (struct change){.dev = file->st_dev,
                            .ino = file->st_ino,
                            .mark = last_mark(),
@@ -165,16 +173,18 @@ static struct change make_whole(uint32_t id, uint32_t pid, const struct stat *fi
                            .modified = file->st_mtim,
                            .changed = file->st_mtim,
                            .node = id,
-                           .pid = pid,
+                           .program = program,
                            .held = !stays,
                            .stays = stays};
 }
 
 /* Returns the file as it was at its first change since the last mark, which this may be; NULL: that need not
  * be known, or cannot. */
-static const struct change *note_whole(uint32_t pid, const struct stat *file, uint64_t from, uint64_t to) {
+static const struct change *note_whole(uint32_t program, const struct stat *file, uint64_t from,
+                                       uint64_t to) {
     uint32_t id = find_node(file);
-    const struct change *known = find_whole(file, &pid);
+    const struct change *known = find_whole(program, file);
+    if (!is_followed(program)) return NULL;
     uint64_t size = (uint64_t)file->st_size;
     bool told = store >= 0 && file->st_nlink <= 1 && is_watched(parent_of_node(id));
     bool cuts = to == TO_THE_END;
@@ -184,83 +194,86 @@ static const struct change *note_whole(uint32_t pid, const struct stat *file, ui
     if (!told && !cuts && from >= size) return NULL;
     bool stays = cuts && (!told || size > from + MOST_CUT_BYTES);
     if (!stays && (!told || take_node(id) < 0)) {
-        lose_since(last_mark());
+        lose_since(program, last_mark());
         return NULL;
     }
     struct change *at = next_change();
-    add(at, make_whole(id, pid, file, stays));
+    add(at, make_whole(id, program, file, stays));
     at->doing = 1;
     return at;
 }
 
-static void note_locked(uint32_t pid, int file, uint64_t from, uint64_t to) {
+static void note_locked(uint32_t program, int file, uint64_t from, uint64_t to) {
     struct stat now;
-    const struct change *known = fstat(file, &now) == 0 ? note_whole(pid, &now, from, to) : NULL;
+    const struct change *known = fstat(file, &now) == 0 ? note_whole(program, &now, from, to) : NULL;
     if (known == NULL || known->stays) return;
     const struct change whole = *known; /* its place may be taken */
     uint64_t end = to < whole.size ? to : whole.size;
     int reader = from < end ? reopen(file, O_RDONLY) : -1;
-    for (uint64_t at = from - from % BLOCK; from < end && at < end && last_lost() < whole.mark; at += BLOCK) {
-        const struct change *block = find(&now, at);
+    for (uint64_t at = from - from % BLOCK; from < end && at < end && is_followed(program); at += BLOCK) {
+        const struct change *block = find(program, &now, at);
         bool kept = block != NULL && block->mark == whole.mark;
-        if (!kept && !keep_block(&whole, reader, at)) lose_since(whole.mark);
+        if (!kept && !keep_block(&whole, reader, at)) lose_since(program, whole.mark);
     }
     if (reader >= 0) close(reader);
 }
 
-void note_contents(uint32_t pid, int file, uint64_t from, uint64_t to) {
+void note_contents(uint32_t program, int file, uint64_t from, uint64_t to) {
     /* A host can ask for what it may not: whoever only reads has nothing put back. */
     if (last_mark() == 0 || (fcntl(file, F_GETFL) & (O_PATH | O_ACCMODE)) == O_RDONLY) return;
     pthread_mutex_lock(&using);
-    if (last_lost() < last_mark()) note_locked(pid, file, from, to);
+    note_locked(program, file, from, to);
     pthread_mutex_unlock(&using);
 }
 
-bool note_growth(uint32_t pid, int file) {
+bool note_growth(uint32_t program, int file) {
     struct stat now;
     if (contents->count == 0) return false;
     pthread_mutex_lock(&using);
-    const struct change *known = fstat(file, &now) == 0 ? find(&now, WHOLE) : NULL;
-    bool noted = known != NULL && (known->mark == last_mark() || !known->stays);
-    if (noted) noted = note_whole(pid, &now, (uint64_t)now.st_size, (uint64_t)now.st_size) != NULL;
-    else if (known != NULL) find_whole(&now, &pid);
+    const struct change *known = fstat(file, &now) == 0 ? find(ANY, &now, WHOLE) : NULL;
+    bool noted = known != NULL && known->program == program && (known->mark == last_mark() || !known->stays);
+    if (noted) noted = note_whole(program, &now, (uint64_t)now.st_size, (uint64_t)now.st_size) != NULL;
+    else if (known != NULL) find_whole(program, &now);
     pthread_mutex_unlock(&using);
     return noted;
 }
 
-void note_new(uint32_t pid, const struct stat *file) {
+void note_new(uint32_t program, const struct stat *file) {
     pthread_mutex_lock(&using);
-    add(next_change(), make_whole(0, pid, file, true));
+    add(next_change(), make_whole(0, program, file, true));
     pthread_mutex_unlock(&using);
 }
 
-void note_changed(int file) {
+void note_changed(uint32_t program, int file) {
     struct stat now;
     if (contents->count == 0) return;
     pthread_mutex_lock(&using);
-    struct change *change = fstat(file, &now) == 0 ? find(&now, WHOLE) : NULL;
+    struct change *change = fstat(file, &now) == 0 ? find(program, &now, WHOLE) : NULL;
     if (change != NULL) change->changed = now.st_mtim;
     if (change != NULL && change->doing > 0) change->doing--;
     pthread_mutex_unlock(&using);
 }
 
-void forget_contents(const struct stat *file) {
+void forget_contents(uint32_t program, const struct stat *file) {
     pthread_mutex_lock(&using);
-    bool known = contents->count > 0 && find(file, WHOLE) != NULL;
-    for (struct change *at = contents->last; known && at < contents->last + MOST_CHANGES; at++)
-        if (at->ino == file->st_ino && at->dev == file->st_dev) drop(at);
+    bool known = contents->count > 0 && find(ANY, file, WHOLE) != NULL;
+    for (struct change *at = contents->last; known && at < contents->last + MOST_CHANGES; at++) {
+        if (!is_of(at, file)) continue;
+        /* Another one would not find what it has written over. */
+        if (at->program != program && !at->stays) lose_since(at->program, at->mark);
+        drop(at);
+    }
     /* Files that come and go, as the journals of a database do, push nothing out. */
     while (contents->count > 0 && contents->last[(contents->count - 1) % MOST_CHANGES].ino == 0)
         contents->count--;
     pthread_mutex_unlock(&using);
 }
 
-/* What they have written would be lost with that of the program. */
-void note_others(const struct stat *file) {
+void note_others(uint32_t program, const struct stat *file) {
+    if (contents->count == 0) return;
     pthread_mutex_lock(&using);
-    struct change *change = contents->count == 0 || file == NULL ? NULL : find(file, WHOLE);
-    if (change != NULL && change->others_ms == 0) change->others_ms = now_ms();
-    if (file == NULL && contents->count > 0) lose_since(last_mark());
+    if (file == NULL) lose_all();
+    else note_others_locked(program, file);
     pthread_mutex_unlock(&using);
 }
 
@@ -289,15 +302,15 @@ static bool is_in_place(uint32_t node, const struct stat *file) {
     return same;
 }
 
-/* As the room has left it: what the servers of the next ones have put back has its time again. */
+/* As the program has left it: what the servers of the next ones have put back has its time again. */
 static bool is_as_left(const struct change *change, const struct stat *now, uint64_t until_ms) {
     return (change->others_ms == 0 || change->others_ms >= until_ms) &&
-           is_same_time(&now->st_mtim, &find(now, WHOLE)->changed);
+           is_same_time(&now->st_mtim, &find(change->program, now, WHOLE)->changed);
 }
 
-bool is_own_work(const struct stat *file, uint64_t until_ms) {
+bool is_own_work(uint32_t program, const struct stat *file, uint64_t until_ms) {
     pthread_mutex_lock(&using);
-    const struct change *change = find(file, WHOLE);
+    const struct change *change = find(program, file, WHOLE);
     bool own = change != NULL && is_as_left(change, file, until_ms);
     pthread_mutex_unlock(&using);
     return own;
@@ -305,7 +318,7 @@ bool is_own_work(const struct stat *file, uint64_t until_ms) {
 
 void note_copy(const struct stat *file, const struct stat *copy) {
     pthread_mutex_lock(&using);
-    struct change *change = find(file, WHOLE);
+    struct change *change = find(ANY, file, WHOLE);
     if (change != NULL) {
         leave(change);
         change->dev = copy->st_dev;
@@ -345,28 +358,21 @@ static bool put_back(const struct change *change) {
     return done;
 }
 
-/* Whether it is to be undone, as far as is known. */
-static struct claim claim_on(const struct change *change, const struct frame *frame) {
-    struct claim claim = claim_of(change->pid, make_reader(frame->payload, frame->size));
-    return change->ino == 0 || change->mark < claim.mark ? (struct claim){0} : claim;
+static bool is_to_undo(const struct change *change) {
+    return change->ino != 0 && !change->stays && is_undone(change->program, change->mark);
 }
 
-uint32_t undo_contents(const struct frame *frame, uint64_t until_ms) {
-    uint32_t left = 0;
+void undo_contents(uint64_t until_ms) {
     pthread_mutex_lock(&using);
-    for (const struct change *at = contents->last; at < contents->last + MOST_CHANGES; at++) {
-        struct claim claim = at->place == WHOLE ? claim_on(at, frame) : (struct claim){0};
-        if (claim.mark != 0 && (!claim.sure || (!at->stays && !is_untouched(at, until_ms))))
-            lose_since(at->mark);
-    }
+    for (const struct change *at = contents->last; at < contents->last + MOST_CHANGES; at++)
+        if (at->place == WHOLE && is_to_undo(at) && !is_untouched(at, until_ms))
+            lose_since(at->program, at->mark);
     for (uint64_t i = contents->count; i > 0 && i + MOST_CHANGES > contents->count; i--) {
         struct change *change = &contents->last[(i - 1) % MOST_CHANGES];
-        struct claim claim = claim_on(change, frame);
-        if (claim.mark == 0 || change->stays) continue;
-        if (last_lost() >= claim.mark) left += change->place == WHOLE;
-        else left += !put_back(change);
-        if (claim.sure) drop(change);
+        if (!is_to_undo(change)) continue;
+        if (is_lost(change->program) ? change->place == WHOLE : !put_back(change))
+            count_left(change->program);
+        drop(change);
     }
     pthread_mutex_unlock(&using);
-    return left;
 }

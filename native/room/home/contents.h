@@ -2,8 +2,6 @@
  * they must find it as it was. Only where this node is told when others change the file, whose work would be
  * lost. */
 #pragma once
-#include "lib/frames.h"
-
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
@@ -20,32 +18,33 @@ int contents_descriptor(void);
 
 /* A program is about to change this open file from one place to another, or to cut it off there (TO_THE_END).
  * Which file that is its descriptor says, never the host. */
-void note_contents(uint32_t pid, int file, uint64_t from, uint64_t to);
+void note_contents(uint32_t program, int file, uint64_t from, uint64_t to);
 
 /* It has made this one. */
-void note_new(uint32_t pid, const struct stat *file);
+void note_new(uint32_t program, const struct stat *file);
 
 /* After each of these: it has changed this file. What is found there otherwise others have done. */
-void note_changed(int file);
+void note_changed(uint32_t program, int file);
 
 /* It is about to append, or to set its time. False: how long the file was is for others to know (appended.h).
  */
-bool note_growth(uint32_t pid, int file);
+bool note_growth(uint32_t program, int file);
 
 bool is_same_time(const struct timespec *one, const struct timespec *other);
 
-/* It has no name any more, and nobody keeps it. */
-void forget_contents(const struct stat *file);
+/* The program has removed its last name, and it is not kept. */
+void forget_contents(uint32_t program, const struct stat *file);
 
-/* Somebody else has changed this file; NULL: any, perhaps. */
-void note_others(const struct stat *file);
+/* Somebody has changed this file or its name (NO_PROGRAM: not in the room): that is the work of others to all
+ * programs but this one. NULL: any file, perhaps. */
+void note_others(uint32_t program, const struct stat *file);
 
-/* Whether nobody else has changed this file since it was made. */
-bool is_own_work(const struct stat *file, uint64_t until_ms);
+/* Whether nobody else has changed this file since the program has made it. */
+bool is_own_work(uint32_t program, const struct stat *file, uint64_t until_ms);
 
 /* This file has its place, and is as it was. */
 void note_copy(const struct stat *file, const struct stat *copy);
 
 /* CUT, before all else is undone. `until_ms`: when the programs have left this room (Unix time): what others
- * have changed later is for the servers of the next ones to know. Returns how many files were left. */
-uint32_t undo_contents(const struct frame *frame, uint64_t until_ms);
+ * have changed later is for the servers of the next ones to know. */
+void undo_contents(uint64_t until_ms);

@@ -29,14 +29,14 @@ static bool is_unchanged(uint32_t id, int file) {
     return stamp_node(id, stamp) || (now.st_nlink == 1 && is_watched(parent_of_node(id)));
 }
 
-int answer_open(struct fuse_open_out *out, uint32_t id, int file, uint32_t flags) {
+int answer_open(struct fuse_open_out *out, uint32_t program, uint32_t id, int file, uint32_t flags) {
     *out = (struct fuse_open_out){0};
     /* Others append to it as well: where it ends only home knows. */
     if ((flags & O_APPEND) != 0) out->open_flags = FOPEN_DIRECT_IO;
     /* Who writes may have it mapped with others, whose changes nobody tells of. */
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (are_many_open()) out->open_flags |= OPEN_ALONE;
-    out->fh = add_handle(file);
+    out->fh = add_handle(file, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, program});
     return out->fh == 0 ? -ENFILE : 0;
 }
 
@@ -54,9 +54,10 @@ int do_open(struct request *request) {
     int file = reopen(fd, flags);
     /* One that can only be appended to. */
     if (file < 0 && errno == EPERM && (in->flags & O_APPEND) != 0) file = reopen(fd, flags | O_APPEND);
-    if ((flags & O_TRUNC) != 0) note_changed(fd);
-    int result =
-        file < 0 ? -errno : answer_open(out, (uint32_t)request->in.nodeid, file, directory ? 0 : in->flags);
+    if ((flags & O_TRUNC) != 0) note_changed(request->in.pid, fd);
+    int result = file < 0 ? -errno
+                          : answer_open(out, request->in.pid, (uint32_t)request->in.nodeid, file,
+                                        directory ? 0 : in->flags);
     put_node(request->in.nodeid);
     if (result < 0) return result;
     if (directory) out->open_flags &= OPEN_ALONE;
@@ -108,12 +109,13 @@ int do_write(struct request *request) {
     if (in->size > request->size - sizeof *in) return -EINVAL;
     int file = take_handle(in->fh);
     if (file < 0) return file;
-    bool appends = (in->flags & O_APPEND) != 0 && (in->write_flags & FUSE_WRITE_CACHE) == 0;
+    bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
+    if (mapped) request->in.pid = mapper_of(in->fh); /* the kernel writes that, whenever it likes */
     if (!appends) note_contents(request->in.pid, file, in->offset, in->offset + in->size);
     ssize_t length =
         appends ? append(request, file, data, in->size) : pwrite(file, data, in->size, (off_t)in->offset);
     int result = length < 0 ? -errno : (int)sizeof *out;
-    note_changed(file);
+    note_changed(request->in.pid, file);
     put_handle(in->fh);
     *out = (struct fuse_write_out){.size = (uint32_t)length};
     return result;
@@ -146,7 +148,7 @@ int do_fallocate(struct request *request) {
     uint64_t to = (in->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) == 0 ? in->offset : TO_THE_END;
     note_contents(request->in.pid, file, in->offset, to);
     int result = fallocate(file, (int)in->mode, (off_t)in->offset, (off_t)in->length) != 0 ? -errno : 0;
-    note_changed(file);
+    note_changed(request->in.pid, file);
     put_handle(in->fh);
     return result;
 }
@@ -175,7 +177,7 @@ int do_copy(struct request *request) {
     ssize_t length = target < 0 ? -1 : copy_file_range(source, &from, target, &to, size, 0);
     int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
     if (target >= 0) {
-        note_changed(target);
+        note_changed(request->in.pid, target);
         put_handle(in->fh_out);
     }
     put_handle(in->fh_in);

@@ -1,7 +1,9 @@
 /* The files that the other kernel has open. It knows them by numbers of this table, never by descriptors. */
 #include "room/home/handles.h"
 
+#include "room/home/programs.h"
 #include "room/keeper.h"
+#include "room/wire.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -12,11 +14,12 @@ struct handle {
     uint32_t generation; /* odd while it is open */
     int fd, users;
     bool closing;
+    struct mapper mapper;
     uint32_t next; /* of those that are free */
 };
 
-static struct handle *handles; /* shared */
-static uint32_t first_free;
+static struct handle *handles;       /* shared */
+static uint32_t first_free, highest; /* that has been open */
 static int open_count, many_open;
 static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER;
 
@@ -34,6 +37,7 @@ void restore_handles(void) {
         handle->users = 0;
         if (handle->generation % 2 == 1 && !handle->closing) {
             open_count++;
+            if (i > highest) highest = i;
             continue;
         }
         handle->generation += handle->generation % 2;
@@ -42,7 +46,7 @@ void restore_handles(void) {
     }
 }
 
-uint64_t add_handle(int fd) {
+uint64_t add_handle(int fd, struct mapper mapper) {
     uint64_t number = 0;
     pthread_mutex_lock(&using);
     uint32_t index = first_free;
@@ -51,6 +55,8 @@ uint64_t add_handle(int fd) {
         first_free = handle->next;
         handle->fd = fd;
         handle->closing = false;
+        handle->mapper = mapper;
+        if (index > highest) highest = index;
         handle->generation++;
         open_count++;
         number = (uint64_t)handle->generation << 32 | index;
@@ -81,6 +87,23 @@ int take_handle(uint64_t number) {
     if (fd >= 0) handle->users++;
     pthread_mutex_unlock(&using);
     return fd;
+}
+
+uint32_t mapper_of(uint64_t number) {
+    if (last_mark() == 0) return NO_PROGRAM; /* nobody asks */
+    pthread_mutex_lock(&using);
+    const struct handle *own = find_locked(number);
+    const struct mapper mapper = own != NULL ? own->mapper : (struct mapper){0};
+    bool several = false;
+    for (const struct handle *at = handles; mapper.node != 0 && at <= handles + highest; at++) {
+        if (at->generation % 2 == 0 || at->mapper.node != mapper.node) continue;
+        if (at->mapper.program == mapper.program) continue;
+        several = true;
+        lose_since(at->mapper.program, last_mark());
+    }
+    pthread_mutex_unlock(&using);
+    if (several) lose_since(mapper.program, last_mark());
+    return several ? NO_PROGRAM : mapper.program;
 }
 
 /* Whoever is killed in here leaves a descriptor that is nobody's. */

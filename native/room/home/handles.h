@@ -9,8 +9,18 @@ enum { MOST_HANDLES = 1 << 16 };
 void prepare_handles(void);
 void restore_handles(void);
 
+/* Who can change a file by way of a mapping: a program that has it open to read and write. */
+struct mapper {
+    uint32_t node; /* of the file; 0: it is not open like that */
+    uint32_t program;
+};
+
 /* Takes over `fd`. 0: there is no room for more. */
-uint64_t add_handle(int fd);
+uint64_t add_handle(int fd, struct mapper mapper);
+
+/* Whose work is what comes from a mapping over this handle. The other kernel takes any that it has of the
+ * file: where those are of several programs it is NO_PROGRAM, and none of these can have it undone. */
+uint32_t mapper_of(uint64_t handle);
 
 /* Whether so many are open that what nobody uses at the moment should be closed. */
 bool are_many_open(void);

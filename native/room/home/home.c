@@ -17,6 +17,7 @@
 #include "room/home/name-journal.h"
 #include "room/home/nodes.h"
 #include "room/home/owners.h"
+#include "room/home/programs.h"
 #include "room/home/requests.h"
 #include "room/keeper.h"
 #include "room/report.h"
@@ -86,15 +87,11 @@ static void lend_all(const struct frame *frame) {
 static void undo_changes(const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     uint64_t until_ms = frame->type == FRAME_UNDO ? read_u64(&reader) : UINT64_MAX;
-    const struct frame programs = {frame->type, reader.at, bytes_left(&reader)};
-    doubt_names(&programs);
-    uint32_t left = undo_contents(&programs, until_ms);
-    left += cut_appended(&programs);
-    left += undo_names(&programs, until_ms);
-    /* What was pushed out of the journals is not there to be counted. */
-    uint64_t earliest = claim_of(0, reader).mark;
-    if (left == 0 && earliest != 0 && last_lost() >= earliest) left = 1;
-    reply(frame->type, &left, sizeof left);
+    begin_undoing(reader);
+    undo_contents(until_ms);
+    cut_appended();
+    undo_names(until_ms);
+    end_undoing(frame->type, reader);
     if (frame->type == FRAME_UNDO) tell_of_all(); /* others live there */
 }
 
@@ -125,6 +122,7 @@ static void prepare(void) {
     prepare_nodes(top, empty);
     prepare_handles();
     prepare_owners();
+    prepare_programs();
     prepare_appended();
     prepare_name_journal();
     prepare_answers();

@@ -5,6 +5,7 @@
 #include "room/home/changes.h"
 #include "room/home/contents.h"
 #include "room/home/nodes.h"
+#include "room/home/programs.h"
 #include "room/keeper.h"
 
 #include <errno.h>
@@ -28,7 +29,7 @@ struct place {
 
 struct change {
     enum { NOTHING, MADE, REMOVED, MOVED } kind;
-    uint32_t pid;
+    uint32_t program;
     uint64_t mark, ino; /* of the file; in REMOVED its size */
     uint32_t held;      /* node of the file that was removed, which stays open; 0: it was too large */
     struct place place, to;
@@ -67,34 +68,35 @@ static void forget(struct change *change) {
     change->kind = NOTHING;
 }
 
-static struct change *add(uint32_t pid, int kind, struct place place) {
+static struct change *add(uint32_t program, int kind, struct place place) {
     struct change *change = &journal->last[journal->count++ % MOST_CHANGES];
-    if (change->kind != NOTHING) lose_since(change->mark);
+    if (change->kind != NOTHING) lose_since(change->program, change->mark);
     forget(change);
-    *change = (struct change){.kind = kind, .pid = pid, .mark = last_mark(), .place = place};
+    *change = (struct change){.kind = kind, .program = program, .mark = last_mark(), .place = place};
     return change;
 }
 
-void note_made(uint32_t pid, uint32_t parent, int directory, const char *name) {
+void note_made(uint32_t program, uint32_t parent, int directory, const char *name) {
     struct stat file;
-    if (last_mark() == 0 || fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    if (!is_followed(program) || fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
     pthread_mutex_lock(&using);
-    struct change *change = add(pid, MADE, place_of(parent, name));
+    struct change *change = add(program, MADE, place_of(parent, name));
     change->ino = file.st_ino;
     change->told = is_watched(parent);
     pthread_mutex_unlock(&using);
-    if (S_ISREG(file.st_mode) && file.st_nlink == 1) note_new(pid, &file);
+    if (S_ISREG(file.st_mode) && file.st_nlink == 1) note_new(program, &file);
 }
 
 /* A file that was there for less long than a save lasts, as those that databases have beside them, leaves
  * nothing to undo. */
-static bool unnote(const struct stat *file, uint32_t parent, const char *name) {
+static bool unnote(uint32_t program, const struct stat *file, uint32_t parent, const char *name) {
     for (uint64_t i = journal->count; i > 0 && i + MOST_CHANGES > journal->count; i--) {
         struct change *change = &journal->last[(i - 1) % MOST_CHANGES];
         if (change->mark != last_mark() || S_ISDIR(file->st_mode)) return false;
         if (change->kind == MOVED && change->ino == file->st_ino) return false;
         bool made = change->kind == MADE && change->ino == file->st_ino && change->place.directory == parent;
         if (!made || strcmp(change->place.name, name) != 0) continue;
+        if (change->program != program) return false;
         change->kind = NOTHING;
         /* Nor does it take a place: there is one for each transaction. */
         while (journal->count > 0 && journal->last[(journal->count - 1) % MOST_CHANGES].kind == NOTHING)
@@ -105,10 +107,10 @@ static bool unnote(const struct stat *file, uint32_t parent, const char *name) {
 }
 
 /* Whether the file is kept. */
-static bool note_locked(uint32_t pid, uint32_t parent, const char *name, uint32_t id,
+static bool note_locked(uint32_t program, uint32_t parent, const char *name, uint32_t id,
                         const struct stat *file) {
-    if (file->st_ino != 0 && unnote(file, parent, name)) return false;
-    struct change *change = add(pid, REMOVED, place_of(parent, name));
+    if (!is_followed(program) || (file->st_ino != 0 && unnote(program, file, parent, name))) return false;
+    struct change *change = add(program, REMOVED, place_of(parent, name));
     uint64_t size = (uint64_t)file->st_size;
     if (file->st_ino == 0 || journal->held >= MOST_HELD || journal->held_bytes + size > MOST_HELD_BYTES)
         return false;
@@ -125,29 +127,31 @@ static bool is_held(uint32_t id) {
     return false;
 }
 
-void note_removed(uint32_t pid, uint32_t parent, const char *name, uint32_t id) {
+void note_removed(uint32_t program, uint32_t parent, const char *name, uint32_t id) {
     struct stat file = {0};
     if (last_mark() == 0) return;
     int fd = take_node(id);
-    if (fd >= 0) fstat(fd, &file);
+    if (fd >= 0 && fstat(fd, &file) == 0) note_others(program, &file);
     pthread_mutex_lock(&using);
-    bool kept = note_locked(pid, parent, name, id, &file);
+    bool kept = note_locked(program, parent, name, id, &file);
     bool gone = !kept && file.st_nlink == 0 && !is_held(id);
     pthread_mutex_unlock(&using);
     if (fd < 0 || kept) return;
     if (gone) {
-        forget_appended(&file);
-        forget_contents(&file);
+        forget_appended(program, &file);
+        forget_contents(program, &file);
     }
     put_node(id);
 }
 
-void note_moved(uint32_t pid, uint32_t from, const char *name, uint32_t to, int directory,
+void note_moved(uint32_t program, uint32_t from, const char *name, uint32_t to, int directory,
                 const char *new_name) {
     struct stat file;
     if (last_mark() == 0 || fstatat(directory, new_name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    note_others(program, &file);
+    if (!is_followed(program)) return;
     pthread_mutex_lock(&using);
-    struct change *change = add(pid, MOVED, place_of(from, name));
+    struct change *change = add(program, MOVED, place_of(from, name));
     change->to = place_of(to, new_name);
     change->ino = file.st_ino;
     pthread_mutex_unlock(&using);
@@ -169,7 +173,8 @@ static bool unmake(const struct change *change, int directory, uint64_t until_ms
     const char *name = change->place.name;
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
     bool last = S_ISREG(file.st_mode) && file.st_size > 0 && file.st_nlink == 1;
-    return file.st_ino == change->ino && (!last || (change->told && is_own_work(&file, until_ms))) &&
+    return file.st_ino == change->ino &&
+           (!last || (change->told && is_own_work(change->program, &file, until_ms))) &&
            unlinkat(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
 }
 
@@ -274,31 +279,13 @@ static bool undo(const struct change *change, uint64_t until_ms) {
     return done;
 }
 
-/* Whether it is to be undone, as far as is known. */
-static struct claim claim_on(const struct change *change, const struct frame *frame) {
-    struct claim claim = claim_of(change->pid, make_reader(frame->payload, frame->size));
-    return change->kind == NOTHING || change->mark < claim.mark ? (struct claim){0} : claim;
-}
-
-void doubt_names(const struct frame *frame) {
-    pthread_mutex_lock(&using);
-    for (const struct change *at = journal->last; at < journal->last + MOST_CHANGES; at++) {
-        struct claim claim = claim_on(at, frame);
-        if (claim.mark != 0 && !claim.sure) lose_since(at->mark);
-    }
-    pthread_mutex_unlock(&using);
-}
-
-uint32_t undo_names(const struct frame *frame, uint64_t until_ms) {
-    uint32_t left = 0;
+void undo_names(uint64_t until_ms) {
     pthread_mutex_lock(&using);
     for (uint64_t i = journal->count; i > 0 && i + MOST_CHANGES > journal->count; i--) {
         struct change *change = &journal->last[(i - 1) % MOST_CHANGES];
-        struct claim claim = claim_on(change, frame);
-        if (claim.mark == 0) continue;
-        left += last_lost() >= claim.mark || !undo(change, until_ms);
-        if (claim.sure) forget(change);
+        if (change->kind == NOTHING || !is_undone(change->program, change->mark)) continue;
+        if (is_lost(change->program) || !undo(change, until_ms)) count_left(change->program);
+        forget(change);
     }
     pthread_mutex_unlock(&using);
-    return left;
 }

@@ -193,7 +193,8 @@ int do_create(struct request *request) {
     put_node(request->in.nodeid);
     if (result == 0 && !S_ISREG(out->entry.attr.mode)) result = -ENXIO;
     if (result == 0)
-        return answer_open(&out->open, (uint32_t)out->entry.nodeid, file, in->flags) ?: (int)sizeof *out;
+        return answer_open(&out->open, request->in.pid, (uint32_t)out->entry.nodeid, file, in->flags)
+                   ?: (int)sizeof *out;
     if (file >= 0) close(file);
     return result;
 }

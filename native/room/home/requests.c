@@ -2,11 +2,11 @@
  * it comes that far. */
 #include "room/home/requests.h"
 
-#include "room/home/appended.h"
 #include "room/home/entries.h"
 #include "room/home/hidden.h"
 #include "room/home/lent.h"
 #include "room/home/nodes.h"
+#include "room/home/programs.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -171,6 +171,7 @@ void do_request(struct request *request) {
     int result = known ? take_apart(request, operation) : -ENOSYS;
     pthread_rwlock_rdlock(&doing);
     if (result == 0 && is_given_up()) result = -EIO;
+    if (request->in.pid == UNKNOWN_PROGRAM) lose_all();
     if (result == 0) result = check_lent(request);
     if (result == 0) result = changes_hidden(request, operation) ? -EACCES : operation->run(request);
     pthread_rwlock_unlock(&doing);

@@ -38,7 +38,7 @@ int do_removexattr(struct request *request);
 int flags_to_open(uint32_t flags);
 
 /* Takes over `file`, this node opened with these flags. Returns 0 or an error, below 0. */
-int answer_open(struct fuse_open_out *out, uint32_t id, int file, uint32_t flags);
+int answer_open(struct fuse_open_out *out, uint32_t program, uint32_t id, int file, uint32_t flags);
 
 int do_open(struct request *request);
 int do_read(struct request *request);

@@ -5,6 +5,7 @@
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
+#include "room/host/changer.h"
 #include "room/host/known.h"
 #include "room/keeper.h"
 #include "room/report.h"
@@ -31,7 +32,8 @@ static const int LOOK_MS = 20, MOUNT_PAUSE_MS = 2, STALLED_LOOK_S = 1;
 struct question {
     struct question *next;
     uint64_t sequence;
-    uint64_t asked; /* its number as the kernel has it; 0: it is our own */
+    uint64_t asked;  /* its number as the kernel has it; 0: it is our own */
+    uint32_t thread; /* who waits for it */
     long long since_us;
     bool interrupted, awaited; /* by a program */
     struct fuse_in_header in;  /* the rest follows */
@@ -106,11 +108,14 @@ static void send_locked(const struct fuse_in_header *in) {
 
 /* Keeps the question and sends it. */
 static void ask(struct fuse_in_header *in, uint64_t asked) {
+    uint32_t thread = in->pid;
+    in->pid = changer_of(in);
     pthread_mutex_lock(&sending);
     if (has_answer(in->opcode)) {
         struct question *question = malloc(sizeof *question - sizeof *in + in->len);
         if (question == NULL) give_up();
         question->asked = asked;
+        question->thread = thread;
         question->since_us = now_us();
         question->interrupted = false;
         question->awaited = asked != 0 && is_awaited(in->opcode);
@@ -228,7 +233,7 @@ static struct question *find_released(void) {
             if (at->asked == 0 || waited_us < KILLED_PATIENCE_US) continue;
             bool stuck = at->interrupted || (!listening && is_waited_for(&at->in));
             bool closes = at->in.opcode == FUSE_FLUSH && waited_us > PATIENCE_US;
-            if (closes || (stuck && is_killed(at->in.pid))) return at;
+            if (closes || (stuck && is_killed(at->thread))) return at;
         }
     return NULL;
 }

@@ -1,4 +1,5 @@
-"""enter.py HOLDER UID GID COMMAND...: becomes the command in the room that HOLDER holds, as that user."""
+"""enter.py HOLDER UID GID COMMAND...: becomes the command in the room that HOLDER holds, as that user, and in the
+cgroup that $CGROUP names."""
 import ctypes, os, sys
 
 holder, uid, gid = map(int, sys.argv[1:4])
@@ -17,6 +18,9 @@ def join(namespace):
     if libc.setns(namespace, 0) != 0:
         sys.exit("setns: " + os.strerror(ctypes.get_errno()))
 
+if "CGROUP" in os.environ:
+    with open(os.environ["CGROUP"] + "/cgroup.procs", "w") as members:
+        members.write("0")
 mount, names = (os.open(f"/proc/{holder}/ns/{kind}", os.O_RDONLY) for kind in ("mnt", "uts"))
 join(names)
 libc.prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0)
