@@ -71,7 +71,7 @@ export async function fetchSave(
   const away = awayUnits.get(pid);
   const atHome = lookAtHome(away); // by now: with `kill` it may have ended when its save comes
   let served: ServedSince[] = [];
-  const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+  const copies = new FileCopies(agent, pid, place, room, (paths) => writtenByOthers(agent, [pid], paths));
   const takeMark = async (rewritten: readonly string[]): Promise<void> => {
     await agent.failpoints.pass('home-marking');
     if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, rewritten);

@@ -12,6 +12,8 @@ export interface Room {
   readonly mostBytes: number;
   /** Why not more. */
   readonly why: string;
+  /** Of a job: temporary files that were changed since then (Unix time) are in its save as well. */
+  readonly temporarySinceMs?: number;
 }
 
 /** `share`: of a user whose part is bounded. */

@@ -14,6 +14,7 @@ import type { FoundFile } from '../native/user-files';
 import type { Machine } from '../units/machine';
 import type { Room } from './disk-room';
 import { copiesPlace, newBytes, REWRITTEN, type Place } from './store';
+import { TemporaryCopies } from './temporary-files';
 
 const MOST_FILES = 64; // native/files/keep.c
 const MOST_BYTES = 64 << 20; // of all: the job stands still while they are copied
@@ -83,20 +84,24 @@ export class FileCopies {
   private taking: Promise<void> | undefined;
   private isClosed = false;
   private readonly directory: string;
+  private readonly temporary: TemporaryCopies;
 
-  /** `writtenByOthers`: which of some files somebody else has open for writing. */
+  /** `pid`: of the job. `writtenByOthers`: which of some files somebody else has open for writing. */
   constructor(
     private readonly agent: Pick<Machine, 'files'>,
+    private readonly pid: number,
     private readonly place: Place,
     private readonly room: Room,
     private readonly writtenByOthers: (paths: ReadonlySet<string>) => Promise<Iterable<string>>,
   ) {
     this.directory = copiesPlace(place);
+    this.temporary = new TemporaryCopies(agent, place, room);
   }
 
   /**
-   * Copies these files of a job that stands still, in place of earlier copies. Of root's there are none (`user` null): it
-   * does not begin by itself. `mayWrite`: whether the job could have such a file. Rejects when a file system is silent.
+   * Copies these files of a job that stands still, and its temporary ones, in place of earlier copies. Of root's there are
+   * none (`user` null): it does not begin by itself. `mayWrite`: whether the job could have such a file. Rejects
+   * when a file system is silent.
    */
   async take(
     user: FileUser | null,
@@ -105,9 +110,13 @@ export class FileCopies {
   ): Promise<void> {
     if (this.isClosed || this.taking !== undefined) throw new Error('its files are not to be copied now');
     this.taken = undefined;
-    if (user === null || paths.length === 0) return;
-    this.taking = this.copy(user, paths, mayWrite)
-      .then((taken) => void (this.taken = taken))
+    if (user === null) return;
+    this.taking = this.temporary
+      .take(user, this.pid)
+      .then(
+        async () =>
+          void (this.taken = paths.length === 0 ? undefined : await this.copy(user, paths, mayWrite)),
+      )
       .finally(() => (this.taking = undefined));
     await this.taking;
   }
@@ -121,8 +130,12 @@ export class FileCopies {
   /** Makes them a part of the complete images, if there is room for both. The job may run again by now. */
   async add(): Promise<void> {
     await this.close();
-    const { taken, room, place } = this;
-    if (taken === undefined) return;
+    if (this.taken !== undefined) await this.addRewritten(this.taken);
+    await this.temporary.add();
+  }
+
+  private async addRewritten(taken: Rewritten): Promise<void> {
+    const { room, place } = this;
     const isFitting = bytesOf(taken.copied) + (await newBytes(place.complete)) <= room.mostBytes;
     const kept = isFitting || taken.whyNot !== '' ? taken : noRoom(room);
     const shared = [...(await this.writtenByOthers(new Set(kept.copied.map(({ path }) => path))))];

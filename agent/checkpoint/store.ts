@@ -12,10 +12,12 @@ import { packMemory, removeOldCopies } from '../criu/packed-memory';
 import { makeRootDirectory, openRootDirectory } from './root-directory';
 
 const MANIFEST = 'checkpoint.json';
-const ADDED = /\.zst$|^open-\d+$|^rewritten$/; // packed-memory.ts, native/files/keep.c, REWRITTEN
-const UNFINISHED = /^\.v\d+(\.images|\.copies)?$/;
+const ADDED = /\.zst$|^open-\d+$|^(rewritten|temporary)$/; // packed-memory.ts, native/files/keep.c, and below
+const UNFINISHED = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
 /** The directory in a job's save with copies of what it reads and writes (rewritten-files.ts). */
 export const REWRITTEN = 'rewritten';
+/** The one with copies of its temporary files (temporary-files.ts). */
+export const TEMPORARY = 'temporary';
 /** Of the manifest. */
 export const FORMAT = 2;
 
@@ -93,6 +95,11 @@ export function copiesPlace({ complete }: Pick<Place, 'complete'>): string {
   return `${complete}.copies`;
 }
 
+/** The same of temporary files. */
+export function temporaryPlace({ complete }: Pick<Place, 'complete'>): string {
+  return `${complete}.temporary`;
+}
+
 /** The images are whole: they stay when the program goes on, which `letGoOn` sees to as soon as it may. */
 export async function completeImages(
   { images, complete }: Place,
@@ -125,7 +132,8 @@ export async function keep({ complete, directory }: Place): Promise<void> {
 
 /** Removes what did not become a checkpoint, and the directory of a PID that has none. */
 export async function tidy({ images, complete, directory }: Place): Promise<void> {
-  for (const path of [images, complete, copiesPlace({ complete })]) await remove(path);
+  for (const path of [images, complete, copiesPlace({ complete }), temporaryPlace({ complete })])
+    await remove(path);
   await rmdir(dirname(directory)).catch(() => undefined); // it has some
 }
 

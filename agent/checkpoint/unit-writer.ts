@@ -133,7 +133,7 @@ export class UnitWriter {
   /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
   keeperOfJob(place: Place, { pid }: NodeProcess, room: Room): Keeper {
     const { agent } = this;
-    const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+    const copies = new FileCopies(agent, pid, place, room, (paths) => writtenByOthers(agent, [pid], paths));
     return {
       ...this.ownDisk,
       markFiles: ({ user }) => copies.take(user, rewrittenPaths(place.images)),

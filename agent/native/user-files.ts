@@ -185,9 +185,9 @@ export class UserFiles {
   }
 
   /** Runs a command of krg-files (native/files/main.c). Rejects with what it says. */
-  async run(words: readonly string[]): Promise<void> {
+  async run(words: readonly string[], limitMs = RUN_LIMIT_MS): Promise<void> {
     const line = ['krg-files', ...words].map((word) => `=${word}`);
-    const told = await this.ask(['run', ...line], RUN_LIMIT_MS).catch((error: unknown) => {
+    const told = await this.ask(['run', ...line], limitMs).catch((error: unknown) => {
       throw error instanceof Silence ? new Error('handing it over takes too long') : error;
     });
     const [said = ''] = told;

@@ -11,6 +11,7 @@ import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
 import type { Restarts } from '../checkpoint/restarts';
 import type { Found, Manifest } from '../checkpoint/store';
 import { writeAheadReason } from '../checkpoint/rewritten-files';
+import { restoreTemporaryFiles } from '../checkpoint/temporary-files';
 import { writtenFiles } from '../criu/images';
 import { spawn } from '../linux/child-process';
 import { readArgs } from '../linux/proc/proc';
@@ -64,6 +65,11 @@ export async function beginAgain(
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
   if (!prepared.ok) return prepared;
   const { images, words } = prepared.value;
+  const missing = await restoreTemporaryFiles(agent, images, rights.value);
+  if (missing !== undefined) {
+    await removeCopy(images);
+    return refuse('cannot-move', missing);
+  }
   const back = await orRemoveCopy(images, () =>
     preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, diedByMs),
   );

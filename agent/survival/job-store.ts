@@ -21,7 +21,9 @@ export interface JobRecord {
   readonly pid: number;
   readonly comm: string;
   readonly uid: number;
-  /** The same of the process that it is now. */
+  /** Unix time of that start. */
+  readonly startedMs?: number;
+  /** Boot id and start time of the process that it is now. */
   readonly bootId: string;
   readonly startTicks: number;
   /** Of one that is to be begun again: Unix time of the first start of its home after its death. */

@@ -12,7 +12,7 @@ import type { Checkpoints } from '../checkpoint/checkpoints';
 import type { Restarts } from '../checkpoint/restarts';
 import { awakeMs } from '../daemon/awake-clock';
 import { every } from '../daemon/ticker';
-import { bootedMs } from '../linux/proc/clocks';
+import { bootedMs, startedMs } from '../linux/proc/clocks';
 import { readBootId } from '../linux/proc/machine';
 import { readStat } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
@@ -136,7 +136,8 @@ export class Jobs {
     if (this.jobs.has(pid)) return;
     const { bootId } = this;
     const id = `${bootId}.${startTicks}.${pid}`;
-    this.add({ id, pid, comm, uid, bootId, startTicks, costMs: GUESSED_COST_MS, appended: {} }, FIRST_MS);
+    const record = { id, pid, comm, uid, bootId, startTicks, startedMs: startedMs(startTicks) };
+    this.add({ ...record, costMs: GUESSED_COST_MS, appended: {} }, FIRST_MS);
   }
 
   private intervalMs({ costMs }: JobRecord): number {

@@ -13,6 +13,7 @@ import type { JobRecord, JobStore } from './job-store';
 import type { Room } from '../checkpoint/disk-room';
 import { makeRoom } from './ration';
 
+const COARSE_MS = 2000; // times of files are, and that of a start
 const KEPT_VERSIONS = 2; // beside the one that is being made
 
 export interface Saved {
@@ -41,7 +42,9 @@ export async function saveJob(
   });
   const appended = isAway ? [] : await findAppended(agent, unit);
   await store.write(noted(appended));
-  const saved = await save(agent, checkpoints, record.pid, store.directoryOf(record), room.value.room);
+  const temporarySinceMs = (record.startedMs ?? 0) - COARSE_MS;
+  const given = room.value.room && { ...room.value.room, temporarySinceMs };
+  const saved = await save(agent, checkpoints, record.pid, store.directoryOf(record), given);
   if (!saved.ok) return saved;
   const { directory, frozenMs } = saved.value;
   const found = isAway ? await findAppendedAway(agent, record.pid, directory) : appended;

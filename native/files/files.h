@@ -76,6 +76,15 @@ void copy_files(char *user, const char *directory, char *const *files);
  * long. */
 void make_files(char *user, const char *directory, char *const *files);
 
+/* Writes the temporary files that this user has changed since then (ms since 1970) into an archive of root's:
+ * those in `places`, and in the $TMPDIR of this process. */
+void save_temporary(char *user, const char *archive, const char *pid, const char *since_ms,
+                    char *const *places);
+
+/* Makes those again that are gone, and of which the program in these images knows. Refuses when one is
+ * another user's by now, or cannot be made. */
+void restore_temporary(char *user, const char *archive, const char *images);
+
 /* Reads what its input names, "OFFSET LENGTH PATH" each, with the rights of that user and where this process
  * finds it. What cannot be read is left out. */
 void fetch_files(long neighbour, unsigned uid, unsigned gid);

@@ -93,11 +93,15 @@ void run_command(int argc, char **argv) {
         copy_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "make") == 0) {
         make_files(argv[2], argv[3], argv + 4);
+    } else if (argc > 6 && strcmp(argv[1], "save-temporary") == 0) {
+        save_temporary(argv[2], argv[3], argv[4], argv[5], argv + 6);
+    } else if (argc == 5 && strcmp(argv[1], "restore-temporary") == 0) {
+        restore_temporary(argv[2], argv[3], argv[4]);
     } else if (argc == 5 && strcmp(argv[1], "fetch") == 0) {
         fetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "wanted: krg-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, copy, make or fetch, with what belongs to it");
+            "wanted: krg-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, copy, make, save-temporary, restore-temporary or fetch, with what belongs to it");
     }
 }
 

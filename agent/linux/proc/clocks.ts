@@ -11,7 +11,12 @@ export const NO_CLOCKS: ClocksUs = { monotonicUs: 0, boottimeUs: 0 };
 
 /** When this node was started, in ms since 1970. A container is when its first process is. */
 export function bootedMs(): number {
-  return Date.now() - readUptimeMs() + (readStat(1)?.startTicks ?? 0) * TICK_MS;
+  return startedMs(readStat(1)?.startTicks ?? 0);
+}
+
+/** When a process was started, in ms since 1970, by the ticks that /proc/PID/stat has. */
+export function startedMs(startTicks: number): number {
+  return Date.now() - readUptimeMs() + startTicks * TICK_MS;
 }
 
 /** Those of a process now, or a moment later: they must never go back. */

@@ -52,12 +52,25 @@ os.pwrite(file, b'%d' % (int(os.pread(file, 1, 0)) + 1), 0)
 reach('changed', 'lost')
 print(int(os.pread(file, 1, 0)))`;
 
+// As a compiler between two of its steps.
+const STEPPING = `${STEPS}
+import shutil, tempfile
+directory = tempfile.mkdtemp()
+with open(directory + '/' + path, 'w') as file: file.write('first step')
+reach('ready', 'saved')
+with open(directory + '/' + path) as file: text = file.read()
+shutil.rmtree(directory)
+reach('changed', 'lost')
+print(text)`;
+
 const JOBS = [
   { name: 'home', user: 'anna', node: 'n1', program: 'rows.py', file: 'home.db' },
   { name: 'away', user: 'anna', node: 'n2', program: 'rows.py', file: 'away.db' },
   { name: 'logged', user: 'anna', node: 'n2', program: 'logged.py', file: 'logged.db' },
   { name: 'shared', user: 'anna', node: 'n1', program: 'counter.py', file: 'shared' },
   { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
+  { name: 'steps-home', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
+  { name: 'steps-away', user: 'bob', node: 'n2', program: 'steps.py', file: 'step' },
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
 
@@ -91,6 +104,7 @@ beforeAll(async () => {
   await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
   await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: LOGGED });
+  await lab.output('n1', ['tee', '/srv/jobs/steps.py'], { cwd: '/', stdin: STEPPING });
   await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
   await asUser('anna', 'exec 3<> shared; sleep 1000 > /dev/null 2>&1 &');
   await asUser('bob', 'echo 0 > later');
@@ -140,6 +154,14 @@ describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
     expect(await asUser('anna', `python3 -c "import sqlite3; ${read}"`)).toBe(`200 ${200 * 900}`);
   }, 120_000);
 });
+
+test.each(['home', 'away'])(
+  'a job finds the temporary files that it has removed since its save, %s',
+  async (name) => {
+    expect(await written(`steps-${name}.out`)).toBe('first step');
+  },
+  120_000,
+);
 
 test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;

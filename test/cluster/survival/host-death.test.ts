@@ -191,9 +191,13 @@ for number, line in enumerate(sys.stdin):
     with open('config', 'w') as config: print(line.strip(), file=config)
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone(), count + 1)`;
 
-test('it does not write twice to what it changes in place', async () => {
+// Its children are gone before anybody at home hears of them.
+const NEIGHBOUR = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
+
+test('it does not write twice to what it changes in place, whatever else its user has there', async () => {
   const folder = mkdtempSync(join(scratch.path, 'rows'));
   writeFileSync(join(folder, 'config'), '0\n');
+  await lab.spawn('n1', ['krgrun', '--node', 'n3', 'bash', '-c', NEIGHBOUR], { cwd: folder }).printed(/made/);
   const command = ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', ROWS];
   const run = lab.spawn('n1', command, { cwd: folder });
   const give = async (from: number, to: number): Promise<void> => {
@@ -207,9 +211,9 @@ test('it does not write twice to what it changes in place', async () => {
   run.stdin.end('101\n');
   const numbers = Array.from({ length: 101 }, (_, index) => `${index}\n`).join('');
   expect((await run.result(90_000)).stdout).toBe(`${numbers}ok 101 101\n`);
+  expect(readdirSync(folder)).toContain('1.o');
 }, 120_000);
 
-// Their home does not know of what a program has left there.
 test('what others have done since its save, and have ended, stays', async () => {
   const folder = mkdtempSync(join(scratch.path, 'others'));
   const file = (name: string): string => readQuietly(join(folder, name));

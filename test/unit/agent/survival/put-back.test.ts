@@ -30,7 +30,7 @@ async function saved({
     names.map((path) => there[path] && { ...FILE, path, ...there[path] });
   const place = { version: 1, images: '', complete, directory: '' };
   const room = { mostBytes, why: 'it is full' };
-  const copies = new FileCopies({ files: { find, run } } as never, place, room, async () => []);
+  const copies = new FileCopies({ files: { find, run } } as never, 7, place, room, async () => []);
   await copies.take(ANNA, ['/a/base'], mayWrite);
   await copies.add();
   await expect(copies.take(ANNA, ['/a/base'])).rejects.toThrow('not to be copied now');
@@ -62,7 +62,7 @@ test.each<[string, Circumstances]>([
 
 test('a file whose name no program could be told is not copied', async () => {
   const place = { version: 1, images: '', complete: mkdtempSync(join(scratch.path, 'odd-')), directory: '' };
-  const copies = new FileCopies({} as never, place, { mostBytes: Infinity, why: '' }, async () => []);
+  const copies = new FileCopies({} as never, 7, place, { mostBytes: Infinity, why: '' }, async () => []);
   await copies.take(ANNA, ['/a/\udcff']);
   await copies.add();
   expect((await readRewritten(place.complete)).whyNot).toContain('is no UTF-8');
@@ -70,7 +70,7 @@ test('a file whose name no program could be told is not copied', async () => {
 
 test('nobody is asked anything for a job without such files', async () => {
   const place = { version: 1, images: '', complete: join(scratch.path, 'none'), directory: '' };
-  const copies = new FileCopies({} as never, place, { mostBytes: 0, why: '' }, jest.fn());
+  const copies = new FileCopies({} as never, 7, place, { mostBytes: 0, why: '' }, jest.fn());
   await copies.take(ANNA, []);
   await copies.add();
   expect(existsSync(place.complete)).toBe(false);

@@ -1,0 +1,99 @@
+// The temporary files of a job are there again when it is begun again, and those of nobody else.
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+const KRG_FILES = join(__dirname, '../../native/build/krg-files');
+const scratch = scratchDirectory();
+chmodSync(scratch.path, 0o755);
+afterAll(() => scratch.remove());
+
+/** All that a script says in `tmp`, a disk of its own that is written as TMP. `known`: what the job has in its memory. */
+function said(script: string): string {
+  const begin = `
+    mkdir -m 700 saved; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0; job=$$
+    mount -t tmpfs -o size=40m,mode=1777 disk tmp; cd tmp
+    anna() { setpriv --reuid 51000 --regid 51000 --clear-groups sh -c "$1"; }
+    bob() { setpriv --reuid 51001 --regid 51001 --clear-groups sh -c "$1"; }
+    known() { printf "$top/tmp/%s\\0" "$@" > $top/images/pre-1/pages-1.img; }
+    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/files $job $since \${1-$top/tmp}; }
+    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/files $top/images; }`;
+  const cwd = mkdtempSync(join(scratch.path, 'node-'));
+  chmodSync(cwd, 0o755);
+  const { stdout } = spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${begin}\n${script}`], {
+    cwd,
+    encoding: 'utf8',
+  });
+  return stdout.replaceAll(join(cwd, 'tmp'), 'TMP');
+}
+
+test('files, directories and links are as they were', () => {
+  const [before, after] = said(`
+    show() { find . -mindepth 1 -printf '%p %y %m %U %l\\n' -type f -printf '%T@\\n' -exec cksum {} \\; | sort; }
+    anna 'seq 99999 > cc.s; : > empty; mkdir -p build/a; echo b > "build/a/new
+line"; ln -s a build/link; chmod 500 build/a cc.s'
+    known cc.s empty /build/a; save; show; rm -r *; echo =; restore; show`).split('=\n');
+  expect(before).toContain('./build/link l');
+  expect(after).toBe(before);
+});
+
+test('what is there stays as it is, and a directory gets what it lacks', () => {
+  expect(
+    said(`
+      anna 'mkdir build; echo then | tee file build/one > build/two'; known file build; save
+      anna 'echo now | tee file > build/one; rm build/two'; restore; cat file build/*`),
+  ).toBe('now\nnow\nthen\n');
+});
+
+test("what the job does not know, what is older than it, and other users' stay away", () => {
+  expect(
+    said(`
+      anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
+      anna ': > own; : > lock; : > ow'; bob ': > bobs'
+      known old own bobs; save; rm *; restore; ls`),
+  ).toBe('own\n');
+});
+
+test('those in its $TMPDIR are there as well', () => {
+  expect(
+    said(`
+      exec 3< <(TMPDIR=$top/tmp/ exec sh -c 'echo; exec sleep 60'); job=$!; read <&3; sleep 0.1
+      anna ': > own'; known own; save /nowhere; kill $job; rm *; restore; ls`),
+  ).toBe('own\n');
+});
+
+test.each([
+  ['a file', ': > own', ': > own; chmod 666 own'],
+  ['a directory', 'mkdir own; echo secret > own/file', 'mkdir -m 777 own'],
+  ['a link', 'mkdir own; echo secret > own/file', 'mkdir -m 777 his; ln -s his own'],
+])('a job waits where another user has taken the name for %s', (_kind, own, his) => {
+  expect(said(`anna '${own}'; known own; save; rm -r *; bob '${his}'; restore; grep -r secret .`)).toBe(
+    "krg-files: TMP/own, a temporary file of its, is another user's by now\n",
+  );
+});
+
+test('of a directory that is too large it has nothing, and waits for it', () => {
+  expect(
+    said(`
+      anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
+      save; rm -r *; restore; anna 'mkdir large'; restore; find . -type f`),
+  ).toMatch(/^krg-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
+});
+
+test('a full disk leaves no half of a file', () => {
+  expect(
+    said(`
+      anna 'head -c 10M /dev/zero > own'; known own; save; rm own; head -c 35M /dev/zero > full
+      restore; ls -A; rm full; restore; wc -c own`),
+  ).toMatch(/cannot be made again: No space left on device\nfull\n10485760 own\n$/);
+});
+
+test('no link is followed, no FIFO opened and no mount entered', () => {
+  expect(
+    said(`
+      anna 'mkfifo fifo; mkdir mounted; ln -s /etc link'; mount -t tmpfs -o uid=51000 other mounted
+      anna 'echo secret > mounted/file'; known fifo mounted link; save; echo $?
+      umount mounted; rm -r *; restore; find . -mindepth 1 -printf '%p %y\\n'`),
+  ).toBe('0\n./link l\n');
+});
