@@ -247,7 +247,7 @@ function buildMigration(node: Awaited<ReturnType<typeof openNode>>) {
     incomingMigrations,
     memory,
   });
-  const execPlacement = new ExecPlacement(agent, balancer);
+  const execPlacement = new ExecPlacement(agent, balancer, capabilities);
   const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
   const coordinator = new Coordinator(agent, sourceOutcome, (pid) =>
     chooseNode(agent, requests, balancer, pid),

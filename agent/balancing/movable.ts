@@ -11,6 +11,7 @@ import { talksTooMuch, trafficRate, type Traffic } from '../../scheduler/load/tr
 import { rateText } from '../../scheduler/state/quantities';
 import type { Agent } from '../tasks/agent';
 import type { CapabilityStore, Rights } from '../units/capability-store';
+import { jobAbove } from '../units/job-members';
 import type { NodeProcess } from '../linux/process-table';
 import { withoutHosts } from '../cluster/hosts';
 import { readPosixLocks } from '../linux/proc/machine';
@@ -176,18 +177,22 @@ export class MovableProcesses {
     const mayStay = mayRunOn(nodes, this.agent.peers.self.id);
     return (
       (mayStay
-        ? (this.spreads(root, unit, load) ?? this.agent.homeStays.why(root.pid, performance.now()))
+        ? (this.partOfJob(root) ??
+          this.spreads(root, unit, load) ??
+          this.agent.homeStays.why(root.pid, performance.now()))
         : undefined) ?? reason()
     );
   }
 
+  private partOfJob(root: NodeProcess): string | undefined {
+    const job = jobAbove(this.agent.table, this.capabilities, root);
+    return job && `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that (SURVIVE)`;
+  }
+
   private spreads(root: NodeProcess, unit: readonly NodeProcess[], load: LoadSample): string | undefined {
-    if (
-      unit.length < 2 ||
-      root.place !== 'native' ||
-      !hasCapability(this.capabilities.sets(root).effective, 'DISTANT_FORK')
-    )
-      return undefined;
+    if (unit.length < 2 || root.place !== 'native') return undefined;
+    const { effective } = this.capabilities.sets(root);
+    if (!hasCapability(effective, 'DISTANT_FORK') || hasCapability(effective, 'SURVIVE')) return undefined;
     const running = unit.filter(
       (member) => (load.usage.get(member.hostPid)?.runnable ?? 0) >= BUSY_CPUS,
     ).length;

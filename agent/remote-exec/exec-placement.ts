@@ -7,6 +7,8 @@ import { decodeSets } from '../../proto/capability-cgroup';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
 import { ProgramNames } from '../../scheduler/load/program-lifetimes';
 import { withoutHosts } from '../cluster/hosts';
+import type { CapabilityStore } from '../units/capability-store';
+import { jobAbove } from '../units/job-members';
 import type { Machine } from '../units/machine';
 import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../linux/cgroups';
@@ -34,6 +36,7 @@ export class ExecPlacement {
   constructor(
     private readonly agent: Machine,
     private readonly balancer: Pick<Balancer, 'view' | 'place' | 'placeProgram' | 'ended'>,
+    private readonly capabilities: Pick<CapabilityStore, 'sets'>,
   ) {}
 
   /**
@@ -103,7 +106,7 @@ export class ExecPlacement {
     if (isKrgrun(pid)) return false; // it has just been told where its command begins
     const verdict = this.names.verdict(name, workMs, performance.now());
     if (verdict === 'never') this.tell(name, false);
-    if (verdict !== 'long') return false;
+    if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
     const { cgroups } = this.agent;
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
     if (record === undefined) return false;
@@ -117,6 +120,13 @@ export class ExecPlacement {
     if (place.nodeId === this.agent.peers.self.id) return false;
     this.claims.set(pid, { place, name, untilMs: performance.now() + CLAIM_MS });
     return true;
+  }
+
+  private isPartOfJob(hostPid: number): boolean {
+    const { table } = this.agent;
+    table.refreshRan();
+    const process = table.byHostPid(hostPid);
+    return process !== undefined && jobAbove(table, this.capabilities, process) !== undefined;
   }
 
   /** Where krgrun, which the program has become, is to have it born; undefined: here. */

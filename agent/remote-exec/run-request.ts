@@ -93,6 +93,8 @@ export function whoPlaces(
     readonly mayStay: boolean;
     /** What lives in a body was born with it: where it goes is decided for the body. */
     readonly isInBody: boolean;
+    /** What a job starts is saved with it, and stays with it. */
+    readonly isInJob: boolean;
     /** What it starts finds places of its own, from here. */
     readonly startsOthers: boolean;
   },
@@ -100,7 +102,7 @@ export function whoPlaces(
   if (wish === 'home' || wish === 'node') return 'user';
   if (wish === 'distant') return 'reserved';
   if (!at.mayStay) return 'best'; // also while nothing is born away by itself
-  return at.isInBody || (wish === 'auto' && at.startsOthers) ? 'nobody' : wish;
+  return at.isInBody || (wish === 'auto' && (at.isInJob || at.startsOthers)) ? 'nobody' : wish;
 }
 
 /**

@@ -6,6 +6,7 @@ import { mayRunOn, setsText, type NodeSets } from '../../proto/node-sets';
 import { exitCodeOf, ok, refuse, type Refusal, type Result } from '../../proto';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
 import { isStarter } from '../../scheduler/load/program-lifetimes';
+import { jobAbove } from '../units/job-members';
 import type { Machine } from '../units/machine';
 import type { ExecPlacement } from './exec-placement';
 import type { Balancer } from '../balancing/balancer';
@@ -71,7 +72,7 @@ export class RunServer {
 
   constructor(
     private readonly agent: Machine,
-    private readonly capabilities: Pick<CapabilityStore, 'nodeSets' | 'makeMigratable' | 'adopt'>,
+    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'nodeSets' | 'makeMigratable' | 'adopt'>,
     private readonly births: Births,
     private readonly execPlacement: ExecPlacement,
     private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'admits'>,
@@ -209,8 +210,11 @@ export class RunServer {
     const decider = whoPlaces(wish.wish, {
       mayStay: mayRunOn(sets, this.agent.peers.self.id),
       isInBody: process.place !== 'native',
+      isInJob: jobAbove(this.agent.table, this.capabilities, process) !== undefined,
       startsOthers:
-        wish.wish === 'auto' && startsOthers((await this.agent.files.memory.arguments([process])).flat()),
+        wish.wish === 'auto' &&
+        !wish.capabilities.includes('SURVIVE') &&
+        startsOthers((await this.agent.files.memory.arguments([process])).flat()),
     });
     switch (decider) {
       case 'nobody':

@@ -153,6 +153,18 @@ test('krgrun make -j of an ordinary user spreads with no other word', async () =
   expect(await births('make')).toBe(0);
 }, 120_000);
 
+// While some of it ran elsewhere it could not be saved.
+test('what a job starts is neither born elsewhere nor moved by itself', async () => {
+  await teach('./busy 400 0 < /dev/null', 'busy');
+  const before = await births('busy');
+  const { stdout } = await shell(`
+    ${GIVE}; krgcapset -k $$ -e +SURVIVE; ${SIX}; krgrun ${PLACE}
+    ./busy 60000 0 < /dev/null > /dev/null &
+    for try in $(seq 60); do krgadm why $! | grep -o 'saved as one with' && break; sleep 0.5; done; kill $!`);
+  expect(stdout).toBe(`${await right()}n1\nsaved as one with\n`);
+  expect(await births('busy')).toBe(before);
+}, 120_000);
+
 test('memory that never answers who reads it holds up nobody else', async () => {
   const far = join(scratch.path, 'far');
   writeFileSync(far, '');

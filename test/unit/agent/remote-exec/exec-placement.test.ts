@@ -34,6 +34,7 @@ async function placedBy(workMs: number): Promise<string> {
   const agent = {
     nativeDirectory: scratch.path,
     peers: { self: { id: 1 }, others: [{ id: 2 }], nodes: [] },
+    table: { refreshRan: () => undefined, byHostPid: () => undefined },
     cgroups: { recorded: () => [path], pathOf: () => path, recordAt: () => record },
   };
   let placement: ExecPlacement | undefined;
@@ -44,6 +45,7 @@ async function placedBy(workMs: number): Promise<string> {
       placement = new ExecPlacement(
         agent as unknown as Machine,
         { ...balancer, place: by('any CPU'), placeProgram: by('CPUs it could come home from') } as never,
+        {} as never,
       );
       void placement.look();
     });

@@ -111,7 +111,7 @@ test('the least burdened node has the least load for its CPUs and their speed', 
   ]);
 });
 
-const AT_HOME = { mayStay: true, isInBody: false, startsOthers: false };
+const AT_HOME = { mayStay: true, isInBody: false, isInJob: false, startsOthers: false };
 const MUST_GO = { ...AT_HOME, mayStay: false };
 
 test.each([
@@ -125,6 +125,8 @@ test.each([
   ['auto', { ...AT_HOME, startsOthers: true }, 'nobody'],
   ['best', { ...AT_HOME, startsOthers: true }, 'best'],
   ['best', { ...AT_HOME, isInBody: true }, 'nobody'],
+  ['auto', { ...AT_HOME, isInJob: true }, 'nobody'],
+  ['best', { ...AT_HOME, isInJob: true }, 'best'],
   ['auto', { ...MUST_GO, isInBody: true, startsOthers: true }, 'best'],
 ] as const)('with the wish %s, %j, its place is said by: %s', (wish, at, decider) => {
   expect(whoPlaces(wish, at)).toBe(decider);
