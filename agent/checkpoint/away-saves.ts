@@ -162,9 +162,9 @@ export async function takeIn(
   await refuseAdded(place.images);
   await completeImages(place, manifest);
   buildOn(place.complete, ahead > 0 ? round : 0);
+  await copies?.add();
   const gone = await keepServedFiles(agent, place.complete, description.user, atHome.fileServer);
   if (gone !== undefined && !kill) return refuse('busy', gone); // one that has ended has no other
-  await copies?.add();
   await keep(place);
   return ok({ description, manifest });
 }

@@ -65,7 +65,8 @@ void cut_files(char *user, char *const *files);
 /* Takes the rights of "UID:GID:GROUP,GROUP...", for good. */
 void become(char *user);
 
-/* keep.c: copies files of this user into a directory of root's. Refuses when one is not there any more. */
+/* keep.c: copies files of this user into a directory of root's. Refuses when one is not there any more, nor
+ * among the temporary files in that directory. */
 void keep_files(char *user, const char *directory, char *const *files);
 
 /* The same for a program that stands still, "SIZE:FILE" each: so much at most, and without waiting for the

@@ -1,11 +1,13 @@
 /* Copies of what a program has open to write to when it is saved: by the time it is begun again that may have
  * another name, or be gone, as temporary files are, or have been written over. */
 #include "files/files.h"
+#include "files/temporary.h"
 #include "lib/cut-file.h"
 #include "lib/errors.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/sendfile.h>
@@ -35,13 +37,20 @@ static bool copy(int from, int to) {
 
 void keep_files(char *user, const char *directory, char *const *files) {
     int copies[MOST_FILES];
+    char path[PATH_MAX];
     const char *gone = NULL;
+    snprintf(path, sizeof path, "%s/temporary/files", directory); /* agent/checkpoint/temporary-files.ts */
+    int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     open_copies(directory, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
     become(user);
     for (size_t i = 0; files[i] != NULL; i++) {
         struct stat found;
         int file = open_meant(files[i], O_RDONLY, 0, &found);
-        if (file < 0 && errno == ENOENT) gone = files[i];
+        if (file < 0 && errno == ENOENT) {
+            /* Else a program whose temporary files come and go all the time would hardly ever be saved. */
+            if (extract_temporary(archive, files[i], copies[i]) && fsync(copies[i]) == 0) continue;
+            gone = files[i];
+        }
         /* An empty one is none, if there was something in the file. */
         if (copies[i] >= 0 &&
             (file < 0 || found.st_size > MOST_BYTES || !copy(file, copies[i]) || fsync(copies[i]) != 0) &&

@@ -167,6 +167,20 @@ static void make(int directory, const char *name, const struct file *file, const
     if (!done) die(EXIT_REFUSED, "%s, a temporary file of its, cannot be made again: %m", outermost);
 }
 
+bool extract_temporary(int archive, const char *path, int to) {
+    struct file file;
+    for (struct span span = map(archive); next_file(&span, &file);) {
+        size_t length = file.entry.name_bytes;
+        if (strncmp(path, file.name, length) != 0) continue;
+        if (S_ISREG(file.entry.mode) && path[length] == '\0')
+            return write(to, file.contents.at, file.entry.bytes) == (ssize_t)file.entry.bytes;
+        if (!S_ISDIR(file.entry.mode) || path[length] != '/') continue;
+        span = file.contents;
+        path += length + 1;
+    }
+    return false;
+}
+
 /* Then its memory need not be searched for that. */
 static bool is_there(const struct file *file) {
     struct stat found;

@@ -2,6 +2,7 @@
  * contents. Those of a directory are the entries in it, those of a link is where it leads. The outermost have
  * whole paths for names, as the job would write them. It is read on the machine that has written it. */
 #pragma once
+#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 
@@ -13,3 +14,6 @@ struct entry {
     uint64_t bytes; /* of its contents */
     struct timespec modified;
 };
+
+/* Writes what the open archive has of the regular file with this path to another one; false: nothing. */
+bool extract_temporary(int archive, const char *path, int to);

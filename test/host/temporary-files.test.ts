@@ -12,13 +12,13 @@ afterAll(() => scratch.remove());
 /** All that a script says in `tmp`, a disk of its own that is written as TMP. `known`: what the job has in its memory. */
 function said(script: string): string {
   const begin = `
-    mkdir -m 700 saved; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0; job=$$
+    mkdir -m 700 saved saved/temporary; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0; job=$$
     mount -t tmpfs -o size=40m,mode=1777 disk tmp; cd tmp
     anna() { setpriv --reuid 51000 --regid 51000 --clear-groups sh -c "$1"; }
     bob() { setpriv --reuid 51001 --regid 51001 --clear-groups sh -c "$1"; }
     known() { printf "$top/tmp/%s\\0" "$@" > $top/images/pre-1/pages-1.img; }
-    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/files $job $since \${1-$top/tmp}; }
-    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/files $top/images; }`;
+    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/temporary/files $job $since \${1-$top/tmp}; }
+    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }`;
   const cwd = mkdtempSync(join(scratch.path, 'node-'));
   chmodSync(cwd, 0o755);
   const { stdout } = spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${begin}\n${script}`], {
@@ -79,6 +79,15 @@ test('of a directory that is too large it has nothing, and waits for it', () => 
       anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
       save; rm -r *; restore; anna 'mkdir large'; restore; find . -type f`),
   ).toMatch(/^krg-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
+});
+
+test('a save is of use though a temporary file that was open is gone before it is copied', () => {
+  const keep = `${KRG_FILES} keep 51000:51000: $top/saved`;
+  expect(
+    said(`
+      anna 'mkdir cc; echo one > cc.s; echo two > cc/cc.s'; save; rm -r *
+      ${keep} $PWD/cc.s $PWD/cc/cc.s; cat $top/saved/open-*; ${keep} $PWD/cc/cc`),
+  ).toBe('one\ntwo\nkrg-files: TMP/cc/cc was there for a moment only\n');
 });
 
 test('a full disk leaves no half of a file', () => {
