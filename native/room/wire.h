@@ -14,7 +14,7 @@ struct hello {
     uint64_t magic, session, notices;
 };
 
-#define HELLO_MAGIC 0x316d6f6f72677268ULL
+#define HELLO_MAGIC 0x326d6f6f72677268ULL
 
 /* Sent again: the request may have been done. It is the kernel's own mark (FUSE_UNIQUE_RESEND). */
 #define SENT_AGAIN (1ULL << 63)

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type TLSSocket } from 'node:tls';
 
-const MAGIC = 0x316d6f6f72677268n;
+const MAGIC = 0x326d6f6f72677268n;
 const HELLO_BYTES = 24;
 const HEADER_BYTES = 40;
 const ANSWER_HEADER_BYTES = 16;

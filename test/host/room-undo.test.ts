@@ -198,6 +198,9 @@ describe.each([true, false])('beside a program that is saved (%s)', (isSaved) =>
     { job: 'echo job >> old', other: 'echo other >> old' },
     { job: 'echo job > new', other: 'echo other >> new' },
     { job: 'echo job > new', other: 'echo O 1<> new' },
+    { job: 'echo job > new; mv new old', other: 'echo other >> old' },
+    { job: 'ln -s job new', other: 'sleep 0.02; rm new; ln -s other new' },
+    { job: 'echo job 1<> old', other: 'echo half > old-journal' },
   ])('what that has done stays, and is told of: $job; $other', async ({ job, other }) => {
     const directory = ownDirectory();
     await run(directory, 'echo old > old');
@@ -219,6 +222,21 @@ describe.each([true, false])('beside a program that is saved (%s)', (isSaved) =>
     expect([await undoTo(1), treeOf(directory)]).toEqual([0, before]);
   });
 });
+
+test('a log that was forgotten for those of another job is said to be left', async () => {
+  const directory = ownDirectory();
+  await run(directory, 'echo old > log');
+  for (let name = 1; name <= 9000; name++) {
+    writeFileSync(join(directory, String(name)), '');
+    chownSync(join(directory, String(name)), UID, UID);
+  }
+  await markAs(1);
+  await markAs(2, room, OTHER);
+  await run(directory, 'echo job >> log');
+  await runAs(`${OTHER}.1`, directory, 'for name in $(seq 9000); do echo >> $name; done');
+  const left = await undoTo(1);
+  expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
+}, 60_000);
 
 test('a file that two programs have mapped stays as it is', async () => {
   const directory = ownDirectory();

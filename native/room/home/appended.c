@@ -74,6 +74,7 @@ void note_appended(uint32_t program, int fd, const struct stat *before, size_t s
     struct file *file = find_file(dev, ino);
     if (file->ino != ino || file->dev != dev) {
         uint32_t id = find_node(before);
+        if (file->ino != 0) leave_since(file->program, last_length(file)->mark);
         forget(file);
         *file = (struct file){.dev = dev, .node = id};
         if (take_node(id) >= 0) file->ino = ino; /* held, so that it is found again */

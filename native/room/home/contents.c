@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -288,16 +289,27 @@ static int take_file(const struct change *change) {
     return -ESTALE;
 }
 
+/* Another program has died in the middle of a change of this database, or is in it: SQLite would play that
+ * journal into what is put back. */
+static bool has_others_journal(uint32_t program, int directory, const char *name) {
+    char beside[NAME_MAX + sizeof "-journal"];
+    struct stat found;
+    snprintf(beside, sizeof beside, "%s-journal", name);
+    if (fstatat(directory, beside, &found, AT_SYMLINK_NOFOLLOW) != 0 || found.st_size == 0) return false;
+    const struct change *last = find(ANY, &found, WHOLE);
+    return last == NULL || last->program != program;
+}
+
 /* Unless the room has removed it. Whoever has moved it may have changed it where nobody tells of that. */
-static bool is_in_place(uint32_t node, const struct stat *file) {
+static bool is_in_place(const struct change *change, const struct stat *file) {
     struct stat found;
     char name[NAME_MAX + 1];
-    uint32_t directory = name_of_node(node, name);
+    uint32_t directory = name_of_node(change->node, name);
     if (directory == 0) return true;
     int fd = take_node(directory);
     if (fd < 0) return false;
     bool same = fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW) == 0 && found.st_ino == file->st_ino &&
-                found.st_dev == file->st_dev;
+                found.st_dev == file->st_dev && !has_others_journal(change->program, fd, name);
     put_node(directory);
     return same;
 }
@@ -316,6 +328,14 @@ bool is_own_work(uint32_t program, const struct stat *file, uint64_t until_ms) {
     return own;
 }
 
+bool is_mixed_work(uint32_t program, const struct stat *file, uint64_t until_ms) {
+    pthread_mutex_lock(&using);
+    const struct change *change = find(program, file, WHOLE);
+    bool mixed = change != NULL && !is_as_left(change, file, until_ms);
+    pthread_mutex_unlock(&using);
+    return mixed;
+}
+
 void note_copy(const struct stat *file, const struct stat *copy) {
     pthread_mutex_lock(&using);
     struct change *change = find(ANY, file, WHOLE);
@@ -332,8 +352,7 @@ static bool is_untouched(const struct change *change, uint64_t until_ms) {
     struct stat now;
     int fd = take_file(change);
     if (fd < 0) return false;
-    bool untouched =
-        fstat(fd, &now) == 0 && is_in_place(change->node, &now) && is_as_left(change, &now, until_ms);
+    bool untouched = fstat(fd, &now) == 0 && is_in_place(change, &now) && is_as_left(change, &now, until_ms);
     put_node(change->node);
     return untouched;
 }

@@ -42,6 +42,9 @@ void note_others(uint32_t program, const struct stat *file);
 /* Whether nobody else has changed this file since the program has made it. */
 bool is_own_work(uint32_t program, const struct stat *file, uint64_t until_ms);
 
+/* Whether somebody else has changed it since the program has made it or written over it. */
+bool is_mixed_work(uint32_t program, const struct stat *file, uint64_t until_ms);
+
 /* This file has its place, and is as it was. */
 void note_copy(const struct stat *file, const struct stat *copy);
 

@@ -88,6 +88,7 @@ static void undo_changes(const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     uint64_t until_ms = frame->type == FRAME_UNDO ? read_u64(&reader) : UINT64_MAX;
     begin_undoing(reader);
+    doubt_names(until_ms);
     undo_contents(until_ms);
     cut_appended();
     undo_names(until_ms);

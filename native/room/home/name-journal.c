@@ -1,6 +1,7 @@
 /* Names that programs of the room have made, changed and removed since each was saved. */
 #include "room/home/name-journal.h"
 
+#include "lib/birth-time.h"
 #include "room/home/appended.h"
 #include "room/home/changes.h"
 #include "room/home/contents.h"
@@ -32,6 +33,7 @@ struct change {
     uint32_t program;
     uint64_t mark, ino; /* of the file; in REMOVED its size */
     uint32_t held;      /* node of the file that was removed, which stays open; 0: it was too large */
+    int64_t born_ns;    /* of what was made; 0: not known */
     struct place place, to;
     bool told; /* this node is told when others change what was made */
 };
@@ -82,6 +84,7 @@ void note_made(uint32_t program, uint32_t parent, int directory, const char *nam
     pthread_mutex_lock(&using);
     struct change *change = add(program, MADE, place_of(parent, name));
     change->ino = file.st_ino;
+    change->born_ns = born_ns(directory, name);
     change->told = is_watched(parent);
     pthread_mutex_unlock(&using);
     if (S_ISREG(file.st_mode) && file.st_nlink == 1) note_new(program, &file);
@@ -172,6 +175,7 @@ static bool unmake(const struct change *change, int directory, uint64_t until_ms
     struct stat file;
     const char *name = change->place.name;
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
+    if (change->born_ns != 0 && born_ns(directory, name) != change->born_ns) return false;
     bool last = S_ISREG(file.st_mode) && file.st_size > 0 && file.st_nlink == 1;
     return file.st_ino == change->ino &&
            (!last || (change->told && is_own_work(change->program, &file, until_ms))) &&
@@ -236,8 +240,10 @@ static void replace(const struct change *removed, const struct stat *file, int d
     identify_node(new.directory, &new.dev, &new.ino);
     note_copy(file, &now);
     for (struct change *change = journal->last; change < journal->last + MOST_CHANGES; change++) {
-        if ((change->kind == MADE || change->kind == MOVED) && change->ino == file->st_ino)
+        if ((change->kind == MADE || change->kind == MOVED) && change->ino == file->st_ino) {
             change->ino = now.st_ino;
+            change->born_ns = 0;
+        }
         lead_to(&change->place, removed->held, &new);
         if (change->kind == MOVED) lead_to(&change->to, removed->held, &new);
     }
@@ -277,6 +283,20 @@ static bool undo(const struct change *change, uint64_t until_ms) {
                                           : move_back(change, directory);
     put_node(change->place.directory);
     return done;
+}
+
+void doubt_names(uint64_t until_ms) {
+    struct stat file;
+    pthread_mutex_lock(&using);
+    for (const struct change *at = journal->last; at < journal->last + MOST_CHANGES; at++) {
+        int to = at->kind == MOVED && is_undone(at->program, at->mark) ? take_directory(&at->to) : -1;
+        if (to < 0) continue;
+        if (fstatat(to, at->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == at->ino &&
+            is_mixed_work(at->program, &file, until_ms))
+            lose_since(at->program, at->mark);
+        put_node(at->to.directory);
+    }
+    pthread_mutex_unlock(&using);
 }
 
 void undo_names(uint64_t until_ms) {

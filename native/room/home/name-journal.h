@@ -19,6 +19,10 @@ void note_removed(uint32_t program, uint32_t parent, const char *name, uint32_t 
 void note_moved(uint32_t program, uint32_t from, const char *name, uint32_t to, int directory,
                 const char *new_name);
 
+/* CUT, first: a program that has given its place to a file with the work of others has nothing undone. Under
+ * the name that it had the program would write over that. */
+void doubt_names(uint64_t until_ms);
+
 /* CUT: undoes that, the last one first, unless what was written over cannot be put back: names beside a
  * database tell whether it is whole. What others have changed as well is left. */
 void undo_names(uint64_t until_ms);
