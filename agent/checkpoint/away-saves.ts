@@ -34,7 +34,7 @@ import type { AwayUnit } from '../units/away-unit';
 import type { Machine } from '../units/machine';
 import type { Room } from './disk-room';
 import { buildOn, linkEarlier, type Earlier } from './earlier-save';
-import { FileCopies, isOfJob } from './rewritten-files';
+import { FileCopies, isOfJob, type JobFileNames } from './rewritten-files';
 import {
   completeImages,
   FORMAT,
@@ -71,10 +71,10 @@ export async function fetchSave(
   const away = awayUnits.get(pid);
   const atHome = lookAtHome(away); // by now: with `kill` it may have ended when its save comes
   let served: ServedSince[] = [];
-  const copies = new FileCopies(agent, pid, place, room, (paths) => writtenByOthers(agent, [pid], paths));
-  const takeMark = async (rewritten: readonly string[]): Promise<void> => {
+  const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+  const takeMark = async (names: JobFileNames): Promise<void> => {
     await agent.failpoints.pass('home-marking');
-    if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, rewritten);
+    if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, names);
     served = await agent.fileServers.mark(atHome?.fileServer, pid);
   };
   try {
@@ -133,11 +133,12 @@ async function copyRewritten(
   copies: FileCopies,
   node: number,
   atHome: AtHome | undefined,
-  paths: readonly string[],
+  names: JobFileNames,
 ): Promise<void> {
   const { user = null, fileServer } = atHome ?? {};
-  if (paths.length === 0 || node === agent.peers.self.id) return copies.take(user, paths);
-  if (fileServer !== undefined) await copies.take(user, paths, await judgeWriting(agent, user, fileServer));
+  const namesNone = names.rewritten.length + names.variables.length === 0;
+  if (namesNone || node === agent.peers.self.id) return copies.take(user, names);
+  if (fileServer !== undefined) await copies.take(user, names, await judgeWriting(agent, user, fileServer));
 }
 
 /** What has come from `node` counts from now on; refused when it is not what its home knows. */
@@ -176,15 +177,21 @@ function whyNotSaved(refusal: Refusal, failure: string | undefined, { why }: Roo
 
 /**
  * On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones,
- * and has copied those that are `rewritten`.
+ * and has copied those of a job.
  */
 export async function markFiles(
   { peers }: Pick<Machine, 'peers'>,
   { pid, port, token }: CheckpointRequest__Output,
-  rewritten: string[],
+  names?: JobFileNames,
 ): Promise<void> {
+  const [rewritten, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
   const limitMs = rewritten.length === 0 ? MARK_LIMIT_MS : COPY_LIMIT_MS;
-  const answer = await peers.ask(homeNode(pid) ?? 0, 'MarkFiles', { port, token, rewritten }, limitMs);
+  const answer = await peers.ask(
+    homeNode(pid) ?? 0,
+    'MarkFiles',
+    { port, token, rewritten, variables },
+    limitMs,
+  );
   const refusal = outcomeOf(answer);
   if (refusal === undefined) return;
   const sentence = `${pid} was not saved: its home has not noted how its files are: ${refusal.sentence}`;

@@ -21,7 +21,7 @@ import { failure } from '../../proto/errors';
 import { KeyedMutex } from '../daemon/keyed-mutex';
 import { fullReason, makeOwnDirectory, removeOwnDirectory } from '../daemon/own-directory';
 import { fetchSave, markFiles, sendSave } from './away-saves';
-import { isOfJob, rewrittenPaths } from './rewritten-files';
+import { isOfJob, jobFileNames } from './rewritten-files';
 import { SentSaves } from './sent-saves';
 import { UnitWriter, whyTooLarge, type WriterParts } from './unit-writer';
 
@@ -213,7 +213,12 @@ export class Checkpoints {
       return await this.writer.write(place, request, root, await roomIn(directory, undefined), {
         isApart: false,
         linkEarlier: () => this.sent.take(pid, request.earlier, images),
-        markFiles: () => markFiles(this.agent, request, isOfJob(request) ? rewrittenPaths(images) : []),
+        markFiles: async () =>
+          markFiles(
+            this.agent,
+            request,
+            isOfJob(request) ? await jobFileNames(this.agent, root, images) : undefined,
+          ),
         keep: async () => {
           await sendSave(this.agent, request, complete);
           await this.sent.keep(pid, request.token, complete);

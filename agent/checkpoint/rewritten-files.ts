@@ -8,13 +8,14 @@ import { isPlain } from '../../proto/byte-text';
 import { bytesText } from '../../scheduler/state/quantities';
 import { rewrittenFiles } from '../criu/images';
 import type { FileUser } from '../linux/proc/user-rights';
+import type { NodeProcess } from '../linux/process-table';
 import { isOnDisk, userText } from '../migration/home/open-files';
 import { SYSTEM_ACTOR } from '../native/may-signal';
 import type { FoundFile } from '../native/user-files';
 import type { Machine } from '../units/machine';
 import type { Room } from './disk-room';
 import { copiesPlace, newBytes, REWRITTEN, type Place } from './store';
-import { TemporaryCopies } from './temporary-files';
+import { readTemporaryVariables, TemporaryCopies, temporaryVariables } from './temporary-files';
 
 const MOST_FILES = 64; // native/files/keep.c
 const MOST_BYTES = 64 << 20; // of all: the job stands still while they are copied
@@ -43,6 +44,14 @@ export interface Rewritten {
   readonly whyNot: string;
 }
 
+/** What the node where a job runs says of its files. */
+export interface JobFileNames {
+  /** Paths of those that it has open to read and write. */
+  readonly rewritten: readonly string[];
+  /** What its environment says of temporary ones (temporary-files.ts). */
+  readonly variables: readonly string[];
+}
+
 const NONE: Rewritten = { copied: [], absent: [], shared: [], whyNot: '' };
 
 /** Whether this is the save of a job, which nobody has asked for. */
@@ -50,12 +59,17 @@ export function isOfJob({ actor }: Pick<CheckpointRequest__Output, 'actor'>): bo
   return actor?.pid === SYSTEM_ACTOR.pid;
 }
 
-/** Paths of those that a program had open, by its images: one more than can be copied, at most. */
-export function rewrittenPaths(images: string): string[] {
-  return rewrittenFiles(images)
+/** Of a job that stands still here, by its images. Of those that it has open: one more than can be copied, at most. */
+export async function jobFileNames(
+  agent: Pick<Machine, 'files'>,
+  root: NodeProcess,
+  images: string,
+): Promise<JobFileNames> {
+  const rewritten = rewrittenFiles(images)
     .filter(({ path, mode }) => isRegular(mode) && isOnDisk(path))
     .map(({ path }) => path)
     .slice(0, MOST_FILES + 1);
+  return { rewritten, variables: await readTemporaryVariables(agent, root) };
 }
 
 /** The database to which a journal belongs; of any other file its own path. Pure. */
@@ -86,10 +100,9 @@ export class FileCopies {
   private readonly directory: string;
   private readonly temporary: TemporaryCopies;
 
-  /** `pid`: of the job. `writtenByOthers`: which of some files somebody else has open for writing. */
+  /** `writtenByOthers`: which of some files somebody else has open for writing. */
   constructor(
     private readonly agent: Pick<Machine, 'files'>,
-    private readonly pid: number,
     private readonly place: Place,
     private readonly room: Room,
     private readonly writtenByOthers: (paths: ReadonlySet<string>) => Promise<Iterable<string>>,
@@ -105,14 +118,14 @@ export class FileCopies {
    */
   async take(
     user: FileUser | null,
-    paths: readonly string[],
+    { rewritten: paths, variables }: JobFileNames,
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
     if (this.isClosed || this.taking !== undefined) throw new Error('its files are not to be copied now');
     this.taken = undefined;
     if (user === null) return;
     this.taking = this.temporary
-      .take(user, this.pid)
+      .take(user, temporaryVariables(variables, mayWrite))
       .then(
         async () =>
           void (this.taken = paths.length === 0 ? undefined : await this.copy(user, paths, mayWrite)),

@@ -28,7 +28,7 @@ import { criuVersion, dumpObstacle } from '../criu/criu';
 import { MemoryFailure, type RunningMemory } from '../criu/running-memory';
 import { copyRunning } from './copy-running';
 import { buildOn, linkEarlier } from './earlier-save';
-import { FileCopies, rewrittenPaths } from './rewritten-files';
+import { FileCopies, isOfJob, jobFileNames } from './rewritten-files';
 import { writtenByOthers } from '../migration/home/appended-files';
 import { runDump } from '../migration/outgoing/dump';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
@@ -131,12 +131,13 @@ export class UnitWriter {
   }
 
   /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
-  keeperOfJob(place: Place, { pid }: NodeProcess, room: Room): Keeper {
+  keeperOfJob(place: Place, root: NodeProcess, room: Room): Keeper {
     const { agent } = this;
-    const copies = new FileCopies(agent, pid, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+    const { pid } = root;
+    const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
     return {
       ...this.ownDisk,
-      markFiles: ({ user }) => copies.take(user, rewrittenPaths(place.images)),
+      markFiles: async ({ user }) => copies.take(user, await jobFileNames(agent, root, place.images)),
       keep: async () => {
         await copies.add();
         await keep(place);
@@ -197,6 +198,9 @@ export class UnitWriter {
       const sinceMs = performance.now();
       const dumped = await this.dump(unit, root, place.version, memory, keeper.markFiles);
       if (!dumped.ok) return dumped;
+      const members = unit.record.members.map(({ hostPid }) => hostPid);
+      // What it has left to itself, such as a daemon, is not begun again with it, and so its work is not to be undone.
+      if (!unit.record.native && isOfJob(request)) agent.bodies.leaveBehind({ pid, incarnation }, members);
       let frozenMs = 0;
       await completeImages(place, dumped.value, () => {
         if (!kill && unit !== undefined) sourceOutcome.release(unit);
@@ -211,7 +215,6 @@ export class UnitWriter {
       await keeper.keep(place);
       if (unit !== undefined) {
         if (!unit.record.native) agent.bodies.get(pid)?.resume(); // its shim tells of its end
-        const members = unit.record.members.map(({ hostPid }) => hostPid);
         agent.bodies.leaveBehind({ pid, incarnation }, members); // was not saved, and goes on
         await Cgroups.kill(unit.freezeCgroup);
         frozen.forget(unit);

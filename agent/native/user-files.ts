@@ -16,6 +16,7 @@ const LIMIT_MS = 1_000; // for one question; most take less than one millisecond
 const LOOK_AGAIN_MS = 100;
 const MOST_MS = 10_000; // for one that finds no CPU on a busy machine
 const RUN_LIMIT_MS = 10_000;
+const DONE = /(?:^|\n)0$/; // native/files/answer.c
 const SILENT_MS = 10_000; // a file system that did not answer is not asked again for so long
 const MOST_HELPERS = 16; // at a time
 const MOST_STUCK = 16; // that wait for dead servers, and may outlive their signals
@@ -184,14 +185,20 @@ export class UserFiles {
     });
   }
 
-  /** Runs a command of krg-files (native/files/main.c). Rejects with what it says. */
-  async run(words: readonly string[], limitMs = RUN_LIMIT_MS): Promise<void> {
+  /** Runs a command of krg-files (native/files/main.c). Resolves with what it warns of, rejects with why it has failed. */
+  async run(words: readonly string[], limitMs = RUN_LIMIT_MS): Promise<string> {
     const line = ['krg-files', ...words].map((word) => `=${word}`);
     const told = await this.ask(['run', ...line], limitMs).catch((error: unknown) => {
       throw error instanceof Silence ? new Error('handing it over takes too long') : error;
     });
     const [said = ''] = told;
-    if (said !== '0') throw new Error(said.trim().replace(/^krg-files: /, '') || 'krg-files was ended');
+    const sentences = said
+      .replace(DONE, '')
+      .trim()
+      .replaceAll(/^krg-files: /gm, '')
+      .replaceAll('\n', '; ');
+    if (!DONE.test(said)) throw new Error(sentences || 'krg-files was ended');
+    return sentences;
   }
 
   /**

@@ -13,7 +13,7 @@ import { sendGo } from '../migration/home/send-go';
 import type { BorrowedServer } from '../rooms/file-servers';
 import { deputyId } from '../native/native-sockets';
 import type { ClusterNode } from '../cluster/member-names';
-import { readProcLink, readStat } from '../linux/proc/proc';
+import { isKrgrun, readStat } from '../linux/proc/proc';
 import type { HomeRecord, NodeOwn } from '../daemon/record-store';
 import { outcomeOf } from '../cluster/peer-client';
 import { failure } from '../../proto/errors';
@@ -246,9 +246,4 @@ export class Births {
 
 function gone({ unit, program }: Birth): Refusal {
   return { code: 'not-found', sentence: `${unit.pid} (${program.comm}) was ended before it began` };
-}
-
-/** Whether a process is krgrun, and so neither its command yet nor the deputy that it was told to become. */
-export function isKrgrun(pid: number): boolean {
-  return /\/krgrun( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
 }

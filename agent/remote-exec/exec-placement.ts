@@ -2,7 +2,7 @@
 // each at its execve and asks here; the answer goes by what its name computed so far.
 import { basename } from 'node:path';
 import { hasCapability } from '../../proto/capabilities';
-import { isKrgrun } from './births';
+import { isKrgrun } from '../linux/proc/proc';
 import { decodeSets } from '../../proto/capability-cgroup';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
 import { ProgramNames } from '../../scheduler/load/program-lifetimes';

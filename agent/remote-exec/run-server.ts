@@ -173,9 +173,21 @@ export class RunServer {
     const isHere = place.value.node.id === self.id;
     const allowed = this.allow(wish, process, wish.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
+    this.tellUnsaved(wish, process);
     if (!isHere) return this.beginElsewhere(client, wish, process, sets.value, place.value);
     await this.execPlacement.watch(); // so that what it starts is seen
     client.end('ok\n');
+  }
+
+  // It runs all the same: a script must not fail for having been moved.
+  private tellUnsaved({ pid, capabilities }: Wish, process: NodeProcess): void {
+    const { journal, table } = this.agent;
+    if (process.place !== 'guest' || !capabilities.includes('SURVIVE')) return;
+    if (jobAbove(table, this.capabilities, process) === undefined && this.agent.bodies.get(pid) === undefined)
+      journal.add(
+        'refused',
+        `${pid} is not saved: what has started it runs away from its home, and is no job`,
+      );
   }
 
   // It is born there; else it begins here if it may, or CRIU carries it there if that can be.

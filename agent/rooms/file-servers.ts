@@ -17,10 +17,11 @@ import { FRAME, type Frame } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
 import type { UserFiles } from '../native/user-files';
 import { endRoomEnd, findRoomEnd, startRoomEnd, type RoomHost } from './room-end';
-import { isLent, TEMPORARY_DIRECTORIES } from './lent-paths';
+import { isLent } from './lent-paths';
 import { visibleMounts } from './shared-files';
 
 const TOKEN_BYTES = 32;
+const TEMPORARY = ['/tmp', '/var/tmp', '/dev/shm'];
 const ASK_LIMIT_MS = 2000;
 const UNDO_LIMIT_MS = 60_000; // it may write hundreds of MiB
 const LENT_MS = 5000; // until who asked for it has asked the target as well, which says then that somebody comes
@@ -347,7 +348,7 @@ export class FileServers {
     const server = { ...record, port: payload.readUInt16LE(0), networkPort };
     this.recordStore.write(server.number, server);
     const served = this.served(server, link, network?.link);
-    await this.lendFiles(served, TEMPORARY_DIRECTORIES);
+    await this.lendFiles(served, TEMPORARY);
     return served;
   }
 

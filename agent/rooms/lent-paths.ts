@@ -1,8 +1,5 @@
 // Which files a host can write to, by their names, as native/room/home/lent.c has it by their numbers. Pure.
 
-/** Where programs have temporary files: every host is lent these. */
-export const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
-
 /** `lent`: what a host was lent. `home`: the home directory of the user, if he has one. */
 export function isLent(path: string, lent: readonly string[], home = '/'): boolean {
   return lent.some((place) => {

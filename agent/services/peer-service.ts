@@ -236,8 +236,8 @@ function handlers({
     ),
     HandSockets: done(({ pid }) => agent.homeSockets.pass(pid)),
     MarkFiles: done(
-      ({ token, rewritten }) =>
-        agent.awayUnits.marks.get(token)?.(rewritten) ?? {
+      ({ token, rewritten, variables }) =>
+        agent.awayUnits.marks.get(token)?.({ rewritten, variables }) ?? {
           code: 'not-found',
           sentence: 'its home does not save it',
         },

@@ -11,7 +11,7 @@ import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
 import type { Restarts } from '../checkpoint/restarts';
 import type { Found, Manifest } from '../checkpoint/store';
 import { writeAheadReason } from '../checkpoint/rewritten-files';
-import { restoreTemporaryFiles } from '../checkpoint/temporary-files';
+import { restoreTemporaryFiles, temporaryNote } from '../checkpoint/temporary-files';
 import { writtenFiles } from '../criu/images';
 import { spawn } from '../linux/child-process';
 import { readArgs } from '../linux/proc/proc';
@@ -65,10 +65,10 @@ export async function beginAgain(
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
   if (!prepared.ok) return prepared;
   const { images, words } = prepared.value;
-  const missing = await restoreTemporaryFiles(agent, images, rights.value);
-  if (missing !== undefined) {
+  const temporary = await restoreTemporaryFiles(agent, images, rights.value);
+  if (!temporary.ok) {
     await removeCopy(images);
-    return refuse('cannot-move', missing);
+    return temporary;
   }
   const back = await orRemoveCopy(images, () =>
     preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, diedByMs),
@@ -92,7 +92,9 @@ export async function beginAgain(
   const shared = [...appended.filter(({ isShared }) => isShared).map(({ path }) => path), ...back.shared];
   const left = shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
   const all = back.whyNot === '' ? '' : `what it has written over is left as it is: ${back.whyNot}`;
-  return ok([sentences, left, all].filter(Boolean).join('; '));
+  return ok(
+    [sentences, left, all, temporary.value, await temporaryNote(directory)].filter(Boolean).join('; '),
+  );
 }
 
 // Of a save that is damaged its checksums tell, and the one before is taken then.

@@ -4,6 +4,7 @@ import type { Checkpoints } from '../checkpoint/checkpoints';
 import { keepOpenFiles } from '../migration/home/open-files';
 import { readRewritten } from '../checkpoint/rewritten-files';
 import { bytesOnDisk, checkpointAt, discard } from '../checkpoint/store';
+import { temporaryNote } from '../checkpoint/temporary-files';
 import { readStatus } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import { SYSTEM_ACTOR } from '../native/may-signal';
@@ -50,7 +51,11 @@ export async function saveJob(
   const found = isAway ? await findAppendedAway(agent, record.pid, directory) : appended;
   const costMs = (record.costMs + frozenMs) / 2;
   const { whyNot } = await readRewritten(directory);
-  const notes = [room.value.note, whyNot && `what it writes over would stay if its home died: ${whyNot}`];
+  const notes = [
+    room.value.note,
+    whyNot && `what it writes over would stay if its home died: ${whyNot}`,
+    await temporaryNote(directory),
+  ];
   return ok({ record: { ...noted(found), costMs }, frozenMs, note: notes.filter(Boolean).join('; ') });
 }
 

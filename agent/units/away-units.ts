@@ -29,7 +29,10 @@ export class AwayUnits {
   /** Those under way, by PID: whoever wants to move the program waits. None of them rejects. */
   readonly saves = new Map<number, Promise<unknown>>();
   /** Of those, by the token of the transfer: what its home notes while the program stands still. */
-  readonly marks = new Map<string, (rewritten: readonly string[]) => Promise<void>>();
+  readonly marks = new Map<
+    string,
+    (files: Record<'rewritten' | 'variables', readonly string[]>) => Promise<void>
+  >();
   readonly appended = new AppendedFiles(() => this.all());
   /** Has a unit saved now, whose deputies cannot keep more; set by who saves. */
   saveSoon: (pid: number) => void = () => undefined;

@@ -16,7 +16,7 @@ export function jobAbove(
     at !== undefined;
     at = table.byHostPid(at.parentHostPid)
   ) {
-    if (at.place !== 'native' || seen.has(at.hostPid)) return undefined;
+    if (at.place !== process.place || seen.has(at.hostPid)) return undefined;
     if (hasCapability(capabilities.sets(at).effective, 'SURVIVE')) return at;
     seen.add(at.hostPid);
   }

@@ -65,7 +65,8 @@ bool answer_apart(int *status) {
     return false;
 }
 
-/* Of a command of krg-files, each word behind a "=", for it may be empty: "0", or what the command says. */
+/* Of a command of krg-files, each word behind a "=", for it may be empty: what the command says, and "0" if
+ * it has done its work. */
 static void tell_outcome(void) {
     size_t count;
     int status;

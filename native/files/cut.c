@@ -6,6 +6,7 @@
 #include <grp.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 enum { MOST_GROUPS = 1024 };
@@ -19,8 +20,13 @@ void become(char *text) {
     while ((*at == ':' || *at == ',') && at[1] != '\0' && count < MOST_GROUPS)
         groups[count++] = (gid_t)strtoul(at + 1, &at, 10);
     if (gid == (gid_t)-1 || (*at != '\0' && at[1] != '\0')) die(EXIT_USAGE, "%s is no user", text);
+    int ending = 0;
+    pid_t parent = getppid();
+    prctl(PR_GET_PDEATHSIG, &ending);
     if (setgroups(count, groups) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
         die(EXIT_REFUSED, "cannot become user %u: %m", uid);
+    /* Which the kernel forgets with other rights (answer_apart). */
+    if (ending != 0 && prctl(PR_SET_PDEATHSIG, ending) == 0 && getppid() != parent) exit(EXIT_REFUSED);
 }
 
 void cut_files(char *user, char *const *files) {

@@ -77,10 +77,9 @@ void copy_files(char *user, const char *directory, char *const *files);
  * long. */
 void make_files(char *user, const char *directory, char *const *files);
 
-/* Writes the temporary files that this user has changed since then (ms since 1970) into an archive of root's:
- * those in `places`, and in the $TMPDIR of this process. */
-void save_temporary(char *user, const char *archive, const char *pid, const char *since_ms,
-                    char *const *places);
+/* Writes the temporary files that this user has made since then (ms since 1970) into an archive of root's.
+ * `words`: directories, then NAME=VALUE of the job's environment, whose TMPDIR is one more. */
+void save_temporary(char *user, const char *archive, int64_t since_ms, char *const *words);
 
 /* Makes those again that are gone, and of which the program in these images knows. Refuses when one is
  * another user's by now, or cannot be made. */

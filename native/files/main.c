@@ -27,6 +27,7 @@
 #include <errno.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -93,8 +94,8 @@ void run_command(int argc, char **argv) {
         copy_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "make") == 0) {
         make_files(argv[2], argv[3], argv + 4);
-    } else if (argc > 6 && strcmp(argv[1], "save-temporary") == 0) {
-        save_temporary(argv[2], argv[3], argv[4], argv[5], argv + 6);
+    } else if (argc > 5 && strcmp(argv[1], "save-temporary") == 0) {
+        save_temporary(argv[2], argv[3], atoll(argv[4]), argv + 5);
     } else if (argc == 5 && strcmp(argv[1], "restore-temporary") == 0) {
         restore_temporary(argv[2], argv[3], argv[4]);
     } else if (argc == 5 && strcmp(argv[1], "fetch") == 0) {

@@ -3,10 +3,11 @@
  * whole paths for names, as the job would write them. It is read on the machine that has written it. */
 #pragma once
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <time.h>
 
-enum { MOST_TEMPORARY = 256, MOST_DEPTH = 16, MOST_TEMPORARY_BYTES = 16 << 20 };
+enum { MOST_TEMPORARY = 4096, MOST_DEPTH = 16 };
 
 struct entry {
     uint32_t mode; /* 0: it was there, and was too large */
@@ -17,3 +18,13 @@ struct entry {
 
 /* Writes what the open archive has of the regular file with this path to another one; false: nothing. */
 bool extract_temporary(int archive, const char *path, int to);
+
+/* known-paths.c: notes a path for which a program's images are to be searched; MOST_TEMPORARY at most. It is
+ * not copied. */
+void want_path(const char *path);
+
+/* Searches the open directory of CRIU's images, and closes it. */
+void search_images(int images);
+
+/* Whether the program has this path in its memory, or that of its series: part-7 is one of part-N. */
+bool is_known(const char *path);

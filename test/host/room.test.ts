@@ -300,7 +300,7 @@ test('locks of a program that comes are handed over when the home has heard of i
   const locks = new HomeLocks(
     {
       nativeSockets: { address: (kind, id) => `${kind}-${id}` },
-      files: { run: (words) => Promise.resolve(void handed.push(words)) },
+      files: { run: (words) => (handed.push(words), Promise.resolve('')) },
       peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
     },
     {

@@ -12,13 +12,14 @@ afterAll(() => scratch.remove());
 /** All that a script says in `tmp`, a disk of its own that is written as TMP. `known`: what the job has in its memory. */
 function said(script: string): string {
   const begin = `
-    mkdir -m 700 saved saved/temporary; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0; job=$$
+    mkdir -m 700 saved saved/temporary; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0
     mount -t tmpfs -o size=40m,mode=1777 disk tmp; cd tmp
     anna() { setpriv --reuid 51000 --regid 51000 --clear-groups sh -c "$1"; }
     bob() { setpriv --reuid 51001 --regid 51001 --clear-groups sh -c "$1"; }
     known() { printf "$top/tmp/%s\\0" "$@" > $top/images/pre-1/pages-1.img; }
-    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/temporary/files $job $since \${1-$top/tmp}; }
-    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }`;
+    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/temporary/files $since $top/tmp "$@"; }
+    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }
+    again() { restore 2> /dev/null; }`;
   const cwd = mkdtempSync(join(scratch.path, 'node-'));
   chmodSync(cwd, 0o755);
   const { stdout } = spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${begin}\n${script}`], {
@@ -33,7 +34,7 @@ test('files, directories and links are as they were', () => {
     show() { find . -mindepth 1 -printf '%p %y %m %U %l\\n' -type f -printf '%T@\\n' -exec cksum {} \\; | sort; }
     anna 'seq 99999 > cc.s; : > empty; mkdir -p build/a; echo b > "build/a/new
 line"; ln -s a build/link; chmod 500 build/a cc.s'
-    known cc.s empty /build/a; save; show; rm -r *; echo =; restore; show`).split('=\n');
+    known cc.s empty /build/a; save; show; rm -r *; echo =; again; show`).split('=\n');
   expect(before).toContain('./build/link l');
   expect(after).toBe(before);
 });
@@ -42,25 +43,75 @@ test('what is there stays as it is, and a directory gets what it lacks', () => {
   expect(
     said(`
       anna 'mkdir build; echo then | tee file build/one > build/two'; known file build; save
-      anna 'echo now | tee file > build/one; rm build/two'; restore; cat file build/*`),
+      anna 'echo now | tee file > build/one; rm build/two'; again; cat file build/*`),
   ).toBe('now\nnow\nthen\n');
 });
 
-test("what the job does not know, what is older than it, and other users' stay away", () => {
+test("what the job does not know, was handed or is older than it, and other users' stay away", () => {
   expect(
     said(`
       anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
-      anna ': > own; : > lock; : > ow'; bob ': > bobs'
-      known old own bobs; save; rm *; restore; ls`),
-  ).toBe('own\n');
+      anna ': > own; : > lock; : > ow; : > ticket; echo changed > old'; bob ': > bobs'
+      known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket; rm *; restore; ls`),
+  ).toMatch(/^krg-files: 1 of its temporary files .*\nkrg-files: 2 .* not seen to know\nown\n$/);
 });
 
-test('those in its $TMPDIR are there as well', () => {
+test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where it knows %s', (known) => {
+  expect(
+    said(
+      `anna 'seq -f part-%g.txt 300 | xargs touch; : > partner-1'; known '${known}'; save; rm *; again; ls | wc -l`,
+    ),
+  ).toBe('300\n');
+});
+
+test('a journal comes back with its database alone', () => {
   expect(
     said(`
-      exec 3< <(TMPDIR=$top/tmp/ exec sh -c 'echo; exec sleep 60'); job=$!; read <&3; sleep 0.1
-      anna ': > own'; known own; save /nowhere; kill $job; rm *; restore; ls`),
-  ).toBe('own\n');
+      anna 'mkdir own; touch base base-journal own/base own/base-wal'; known base base-journal own; save
+      rm base-journal own/base-wal; again; echo base* own/*; rm -r *; again; echo base* own/*`),
+  ).toBe('base own/base\nbase base-journal own/base own/base-wal\n');
+});
+
+const IN_TMPDIR = `
+  anna 'mkdir -p a/b; echo secret > a/b/own'; known a/b/own a/b; save TMPDIR=$PWD/a/b/ PWD=$PWD/a; rm -r *`;
+
+test('its $TMPDIR is there again, with them', () => {
+  expect(said(`${IN_TMPDIR}; again; stat -c '%n %u %a' a a/b/own`)).toBe('a 51000 700\na/b/own 51000 644\n');
+});
+
+test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])('not where another user says: %s', (his) => {
+  expect(said(`${IN_TMPDIR}; bob '${his}'; restore; grep -r secret .`)).toMatch(
+    /^krg-files: .* is another user's by now\n$/,
+  );
+});
+
+test('a $TMPDIR that is a link leads to nothing', () => {
+  expect(
+    said(`
+      anna 'mkdir hidden; ln -s hidden link'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
+      anna 'echo secret > hidden/own'; save TMPDIR=$PWD/link; grep -r secret $top/saved`),
+  ).toMatch(/^krg-files: .* there is a link on the way\n$/);
+});
+
+test('a job never goes on with a name that another user takes and drops', () => {
+  const racing =
+    'import os, contextlib\nwhile True:\n  with contextlib.suppress(OSError): os.symlink("x", "own"); os.unlink("own")';
+  expect(
+    said(`
+      anna 'mkdir own; : > own/file'; known own; save; rm -r own
+      setpriv --reuid 51001 /usr/bin/python3 -c '${racing}' & sleep 0.2
+      for try in $(seq 200); do again && { [ -e own/file ] || echo without; rm -rf own; }; done; kill $!`),
+  ).toBe('');
+});
+
+test('it is told when there are too many names to look at', () => {
+  expect(said(`bob 'seq 9000 | xargs touch'; save`)).toMatch(/^krg-files: TMP has too many names/);
+});
+
+test("another program's large file does not take the room of the job's", () => {
+  expect(said(`anna 'echo own > own; truncate -s 16360K large'; known own; save; rm *; again; cat own`)).toBe(
+    'own\n',
+  );
 });
 
 test.each([
@@ -77,7 +128,7 @@ test('of a directory that is too large it has nothing, and waits for it', () => 
   expect(
     said(`
       anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
-      save; rm -r *; restore; anna 'mkdir large'; restore; find . -type f`),
+      save; rm -r *; restore; anna 'mkdir large'; again; find . -type f`),
   ).toMatch(/^krg-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
 });
 
@@ -94,7 +145,7 @@ test('a full disk leaves no half of a file', () => {
   expect(
     said(`
       anna 'head -c 10M /dev/zero > own'; known own; save; rm own; head -c 35M /dev/zero > full
-      restore; ls -A; rm full; restore; wc -c own`),
+      restore; ls -A; rm full; again; wc -c own`),
   ).toMatch(/cannot be made again: No space left on device\nfull\n10485760 own\n$/);
 });
 
@@ -103,6 +154,6 @@ test('no link is followed, no FIFO opened and no mount entered', () => {
     said(`
       anna 'mkfifo fifo; mkdir mounted; ln -s /etc link'; mount -t tmpfs -o uid=51000 other mounted
       anna 'echo secret > mounted/file'; known fifo mounted link; save; echo $?
-      umount mounted; rm -r *; restore; find . -mindepth 1 -printf '%p %y\\n'`),
+      umount mounted; rm -r *; again; find . -mindepth 1 -printf '%p %y\\n'`),
   ).toBe('0\n./link l\n');
 });

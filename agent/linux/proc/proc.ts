@@ -426,3 +426,8 @@ export function readSocketTable(pid: number, family: SocketFamily): string[] {
 export function readUptimeMs(): number {
   return 1000 * Number.parseFloat(uptime.read());
 }
+
+/** Whether a process is krgrun, and so neither its command yet nor the deputy that it was told to become. */
+export function isKrgrun(pid: number): boolean {
+  return /\/krgrun( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
+}

@@ -28,7 +28,7 @@ import { codeOf, reliedFeatures } from './relied-features';
 import { ownFeatures } from '../../linux/cpu-features';
 import type { NodeProcess } from '../../linux/process-table';
 import { clocksOf } from '../../linux/proc/clocks';
-import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../linux/proc/proc';
+import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../linux/proc/proc';
 import { isReadByKeys } from '../../linux/terminal';
 import { findSharer, isDatabaseMemory, isEnvironment } from '../../preflight/databases';
 import { DescriptorIndex } from '../../preflight/descriptor-index';
@@ -77,6 +77,9 @@ export class UnitInspector {
     // It would go on elsewhere, and here nobody could become its deputy.
     if (root.place === 'native' && !this.frozen.holds(root) && this.agent.cgroups.isFrozen(root.hostPid))
       return refuse('cannot-move', heldSentence(ref.pid, root.stat.comm));
+    const inJob = this.whyInJob(root);
+    if (inJob !== undefined)
+      return refuse('cannot-move', `${ref.pid} (${root.stat.comm}) cannot move: ${inJob}`);
     let first = await this.facts(root);
     for (let look = 1; look < LOOKS && first.reason?.startsWith(UNKNOWN_SOCKET) === true; look++)
       first = await this.facts(root);
@@ -210,6 +213,18 @@ export class UnitInspector {
     return around === undefined || around.incarnation < 0 || foreignRoom(this.agent, root) === null
       ? undefined
       : `unless it is told to, it leaves only with ${around.pid} (${around.comm}), which started it and could not follow`;
+  }
+
+  // If this node died its job would be begun again with it, while it ran on elsewhere. A krgrun has not begun yet.
+  private whyInJob(root: NodeProcess): string | undefined {
+    const around = isNested(this.agent, root) ? bodyOf(this.agent, root)?.record : undefined;
+    const job =
+      around === undefined || around.incarnation < 0 ? undefined : this.agent.table.byPid(around.pid);
+    if (job === undefined || isKrgrun(root.hostPid)) return undefined;
+    const sets = effectiveSetsFor(this.capabilityName(job.pid, job), job.pid) ?? defaultSets();
+    return hasCapability(sets.effective, 'SURVIVE')
+      ? `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that`
+      : undefined;
   }
 
   // Its home cannot give along what it has open there.

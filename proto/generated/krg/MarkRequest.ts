@@ -11,6 +11,10 @@ export interface MarkRequest {
    * of a job: files that it has open to read and write, which its home copies now
    */
   'rewritten'?: (string)[];
+  /**
+   * of its environment, NAME=VALUE: those that say where temporary files are
+   */
+  'variables'?: (string)[];
 }
 
 export interface MarkRequest__Output {
@@ -23,4 +27,8 @@ export interface MarkRequest__Output {
    * of a job: files that it has open to read and write, which its home copies now
    */
   'rewritten': (string)[];
+  /**
+   * of its environment, NAME=VALUE: those that say where temporary files are
+   */
+  'variables': (string)[];
 }

@@ -56,6 +56,7 @@ print(int(os.pread(file, 1, 0)))`;
 const STEPPING = `${STEPS}
 import shutil, tempfile
 directory = tempfile.mkdtemp()
+assert directory.startswith('/home/')
 with open(directory + '/' + path, 'w') as file: file.write('first step')
 reach('ready', 'saved')
 with open(directory + '/' + path) as file: text = file.read()
@@ -110,7 +111,10 @@ beforeAll(async () => {
   await asUser('bob', 'echo 0 > later');
   for (const { name, user, node, program, file } of JOBS) {
     const start = node === 'n1' ? '' : `krgrun --node ${node}`;
-    await asUser(user, `${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`);
+    await asUser(
+      user,
+      `mkdir ~/${name}; TMPDIR=~/${name} ${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`,
+    );
   }
   for (const { name, node } of JOBS)
     await lab.output(node, ['krgcapset', '-k', await written(`${name}.ready`), '-e', '+SURVIVE']);

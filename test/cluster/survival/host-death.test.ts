@@ -242,6 +242,30 @@ test('what others have done since its save, and have ended, stays', async () => 
   expect(file('log')).toBe('1\nothers\n2\n3\n');
 }, 120_000);
 
+test('a job stays together, and the work of a daemon that it has started before its save stays', async () => {
+  const folder = mkdtempSync(join(scratch.path, 'daemon'));
+  const daemon =
+    '( (until [ -e saved ]; do sleep 0.1; done; echo whole > result) < /dev/null > /dev/null 2>&1 & )';
+  const script = `${daemon}; sleep 1000 & echo $$ $!; read line; cat result; kill $!`;
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], { cwd: folder });
+  await run.printed(/\d\n/);
+  const [pid = '', child = ''] = run.stdout.trim().split(' ');
+  await eventually(
+    async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Job[],
+    (all) => all.some((job) => String(job.pid) === pid && 'savedMs' in job && job.savedMs !== 0),
+    60_000,
+  );
+  expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toContain(`is saved as one with ${pid}`);
+  writeFileSync(join(folder, 'saved'), '');
+  await eventually(
+    () => Promise.resolve(readQuietly(join(folder, 'result'))),
+    (text) => text === 'whole\n',
+  );
+  await loseN3();
+  run.stdin.end('\n');
+  expect((await run.result(90_000)).stdout).toBe(`${pid} ${child}\nwhole\n`);
+}, 120_000);
+
 // What it has written there its host may not have told the home before the save is made.
 const MAPS = `
 import mmap, sys

@@ -1,10 +1,16 @@
 // Which files of a job are copied when it is saved, and which of them are put back.
 import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { FileCopies, readRewritten, type Rewritten } from '../../../../agent/checkpoint/rewritten-files';
+import {
+  FileCopies,
+  type JobFileNames,
+  readRewritten,
+  type Rewritten,
+} from '../../../../agent/checkpoint/rewritten-files';
 import { withoutShared } from '../../../../agent/survival/put-back';
 import { scratchDirectory } from '../../../helpers/scratch';
 
+const open = (...rewritten: string[]): JobFileNames => ({ rewritten, variables: [] });
 const ANNA = { uid: 1000, gid: 1000, groups: [] };
 const FILE = { mode: 0o100600, sizeBytes: 4096, mayRead: true, mayWrite: true };
 const scratch = scratchDirectory();
@@ -30,10 +36,10 @@ async function saved({
     names.map((path) => there[path] && { ...FILE, path, ...there[path] });
   const place = { version: 1, images: '', complete, directory: '' };
   const room = { mostBytes, why: 'it is full' };
-  const copies = new FileCopies({ files: { find, run } } as never, 7, place, room, async () => []);
-  await copies.take(ANNA, ['/a/base'], mayWrite);
+  const copies = new FileCopies({ files: { find, run } } as never, place, room, async () => []);
+  await copies.take(ANNA, open('/a/base'), mayWrite);
   await copies.add();
-  await expect(copies.take(ANNA, ['/a/base'])).rejects.toThrow('not to be copied now');
+  await expect(copies.take(ANNA, open('/a/base'))).rejects.toThrow('not to be copied now');
   return readRewritten(complete);
 }
 
@@ -62,16 +68,16 @@ test.each<[string, Circumstances]>([
 
 test('a file whose name no program could be told is not copied', async () => {
   const place = { version: 1, images: '', complete: mkdtempSync(join(scratch.path, 'odd-')), directory: '' };
-  const copies = new FileCopies({} as never, 7, place, { mostBytes: Infinity, why: '' }, async () => []);
-  await copies.take(ANNA, ['/a/\udcff']);
+  const copies = new FileCopies({} as never, place, { mostBytes: Infinity, why: '' }, async () => []);
+  await copies.take(ANNA, open('/a/\udcff'));
   await copies.add();
   expect((await readRewritten(place.complete)).whyNot).toContain('is no UTF-8');
 });
 
 test('nobody is asked anything for a job without such files', async () => {
   const place = { version: 1, images: '', complete: join(scratch.path, 'none'), directory: '' };
-  const copies = new FileCopies({} as never, 7, place, { mostBytes: 0, why: '' }, jest.fn());
-  await copies.take(ANNA, []);
+  const copies = new FileCopies({} as never, place, { mostBytes: 0, why: '' }, jest.fn());
+  await copies.take(ANNA, open());
   await copies.add();
   expect(existsSync(place.complete)).toBe(false);
 });

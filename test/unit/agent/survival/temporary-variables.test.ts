@@ -1,0 +1,18 @@
+// Which variables of a job say where its temporary files are, also by the word of a host.
+import { temporaryVariables } from '../../../../agent/checkpoint/temporary-files';
+
+test('$TMPDIR, and those that name something in such a directory', () => {
+  const environment = [
+    'HOME=/home/anna',
+    'OLDPWD=/tmp/a',
+    'TMPDIR=/scratch',
+    'OUT=/scratch/out',
+    'KEY=secret',
+  ];
+  expect(temporaryVariables(environment)).toEqual(['TMPDIR=/scratch', 'OLDPWD=/tmp/a', 'OUT=/scratch/out']);
+});
+
+test.each(['/home/anna', 'TMPDIR=/home/anna', 'TMPDIR=/lent/../home/anna', 'TMPDIR=/lent/\0', 'TMPDIR=lent'])(
+  'a host has nothing copied that it was not lent: %j',
+  (text) => expect(temporaryVariables([text], (path) => path.startsWith('/lent/'))).toEqual([]),
+);
