@@ -59,3 +59,22 @@ test('one that somebody is writing to under a lock is not copied', () => {
     /^krg-files: others write to \S+\nnow\n$/,
   );
 });
+
+test('nor one that somebody writes to without a lock meanwhile', () => {
+  const slowly = 'strace -o /dev/null -e inject=sendfile:delay_exit=1s';
+  const copy = `${TREE}/native/build/krg-files copy 0:0: new 4:$PWD/base`;
+  expect(
+    said(
+      `mkdir new; ${slowly} ${copy} & while kill -0 $! 2> /dev/null; do echo new 1<> base; sleep 0.02; done`,
+    ),
+  ).toMatch(/^krg-files: others write to \S+\n$/);
+});
+
+test.each([1, 2, 3, 4])(
+  'what was there is whole somewhere when putting back is killed (write %i)',
+  (when) => {
+    const killed = `strace -o /dev/null -e inject=sendfile:signal=KILL:when=${when}`;
+    const all = said(`back ${killed} &> /dev/null; cat base .krg-*-base 2> /dev/null`);
+    expect(all).toBe(['now\n', 'now\nnow\n', 'now\nnow\n', 'then\nnow\n'][when - 1]);
+  },
+);
