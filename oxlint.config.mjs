@@ -161,6 +161,7 @@ const onRootsOwnFiles = [
   'checkpoint/earlier-save',
   'checkpoint/sent-saves',
   'checkpoint/rewritten-files',
+  'checkpoint/temporary-files',
   'checkpoint/disk-room',
   // of /proc, and looks whose a process is when its files are open
   'procfs/user-namespace',

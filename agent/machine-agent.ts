@@ -359,7 +359,7 @@ async function serve(
   const priorities = new Priorities(agent);
   const homeLimits = new HomeLimits(agent);
   const checkpoints = new Checkpoints(agent, parts);
-  const jobs = new Jobs(agent, { ...parts, checkpoints });
+  const jobs = new Jobs(agent, { ...parts, checkpoints, requests });
   const netboot = new Netboot(agent, (act) =>
     membership.requests.asking({ act, number: '', machines: 0, seconds: 0, remember: false }),
   );

@@ -23,7 +23,7 @@ import { rankLines } from '../criu/user-images';
 import { connectSender } from '../migration/data-link';
 import { listenForData } from '../migration/incoming/receive-images';
 import { writtenByOthers } from '../migration/home/appended-files';
-import { judgeWriting, keepServedFiles } from '../migration/home/open-files';
+import { judgeWriting, keepOpenFiles, keepServedFiles } from '../migration/home/open-files';
 import { fromHost } from '../migration/host-word';
 import { readStreams, readUnitFiles, writeUnitFiles } from '../migration/unit-manifest';
 import type { ChannelKind, Direction } from '../native/channel';
@@ -164,7 +164,9 @@ export async function takeIn(
   await completeImages(place, manifest);
   buildOn(place.complete, ahead > 0 ? round : 0);
   await copies?.add();
-  const gone = await keepServedFiles(agent, place.complete, description.user, atHome.fileServer);
+  const gone = await (node === agent.peers.self.id
+    ? keepOpenFiles(agent, place.complete, description.user)
+    : keepServedFiles(agent, place.complete, description.user, atHome.fileServer));
   if (gone !== undefined && !kill) return refuse('busy', gone); // one that has ended has no other
   await keep(place);
   return ok({ description, manifest });

@@ -199,8 +199,7 @@ export class UnitWriter {
       const dumped = await this.dump(unit, root, place.version, memory, keeper.markFiles);
       if (!dumped.ok) return dumped;
       const members = unit.record.members.map(({ hostPid }) => hostPid);
-      // What it has left to itself, such as a daemon, is not begun again with it, and so its work is not to be undone.
-      if (!unit.record.native && isOfJob(request)) agent.bodies.leaveBehind({ pid, incarnation }, members);
+      this.leaveDaemons(request, unit, members);
       let frozenMs = 0;
       await completeImages(place, dumped.value, () => {
         if (!kill && unit !== undefined) sourceOutcome.release(unit);
@@ -231,6 +230,15 @@ export class UnitWriter {
       if (memory !== undefined) memory.stop();
       await tidy(place);
     }
+  }
+
+  // What a job has left to itself is not begun again with it, and so the work of that is not to be undone.
+  private leaveDaemons(
+    request: CheckpointRequest__Output,
+    unit: FrozenUnit,
+    members: readonly number[],
+  ): void {
+    if (!unit.record.native && isOfJob(request)) this.agent.bodies.leaveBehind(request, members);
   }
 
   private async dump(

@@ -52,7 +52,7 @@ export class ProcessRequests extends ClusterRequests {
     const own = await this.ownCapabilities(request);
     // so that what is executed next is seen
     if (own !== undefined && request.changes.length > 0) await this.execPlacement.watch();
-    if (own !== undefined) return this.tellHome(request, own, this.agent.peers.self.id);
+    if (own !== undefined) return this.tellHome(request, own);
     const { processes } = await this.clusterProcesses({
       pids: [request.pid],
       withReasons: false,
@@ -63,17 +63,16 @@ export class ProcessRequests extends ClusterRequests {
     if (node === undefined)
       return { refusal: toMessage(refuse('not-found', `there is no process ${request.pid}`).error) };
     const answer = await this.agent.peers.ask(node, 'Capabilities', request, LIMIT_MS);
-    return answer.ok ? this.tellHome(request, answer.value, node) : { refusal: toMessage(answer.error) };
+    return answer.ok ? this.tellHome(request, answer.value) : { refusal: toMessage(answer.error) };
   }
 
-  // Which saves what has SURVIVE, wherever that runs.
+  // Which saves what has SURVIVE, wherever that runs: one that has come home has a deputy there all the same.
   private async tellHome(
     request: CapabilityRequest__Output,
     reply: CapabilityReply,
-    node: number,
   ): Promise<CapabilityReply> {
     const home = homeNode(request.pid);
-    if (request.changes.length === 0 || reply.refusal || home === undefined || home === node) return reply;
+    if (request.changes.length === 0 || reply.refusal || home === undefined) return reply;
     const same = { ...request, deputy: true };
     if (home === this.agent.peers.self.id) await this.ownCapabilities(same);
     else await this.agent.peers.ask(home, 'Capabilities', same, LIMIT_MS);
@@ -87,7 +86,7 @@ export class ProcessRequests extends ClusterRequests {
     const alias = parseAlias(request.pid);
     const hostPid = alias?.node === peers.self.id ? alias.pid : request.deputy ? request.pid : undefined;
     const process = hostPid === undefined ? table.byPid(request.pid) : table.byHostPid(hostPid);
-    if (process === undefined) return undefined;
+    if (process === undefined || (request.deputy && process.place === 'native')) return undefined;
     const forbidden =
       request.changes.length === 0
         ? undefined

@@ -8,10 +8,14 @@ import { Cgroups } from '../linux/cgroups';
 import { TICK_MS } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import type { UnitInspector } from '../migration/outgoing/unit-inspector';
+import { SYSTEM_ACTOR } from '../native/may-signal';
 import { DescriptorIndex } from '../preflight/descriptor-index';
+import type { ProcessRequests } from '../processes/process-requests';
 import type { CapabilityStore } from '../units/capability-store';
 import type { Machine } from '../units/machine';
 
+const ASK_LIMIT_MS = 2000;
+const GIVEN = ['effective', 'inheritable_effective'].map((set) => ({ set, spec: '+SURVIVE' }));
 const LOOK_MS = 60_000;
 const LOOK_AGAIN_MS = 10 * LOOK_MS; // at one that could not be saved
 
@@ -67,6 +71,7 @@ export class LongRunners {
     private readonly agent: Machine,
     private readonly capabilities: CapabilityStore,
     private readonly unitInspector: UnitInspector,
+    private readonly requests: Pick<ProcessRequests, 'changeCapabilities'>,
   ) {}
 
   /** `jobs`: those that there are, by PID. */
@@ -76,6 +81,10 @@ export class LongRunners {
     const { table } = this.agent;
     table.refreshRan();
     for (const pid of this.judged.keys()) if (table.byPid(pid) === undefined) this.judged.delete(pid);
+    // No save waits for a node that is silent.
+    this.lookAway(afterMs, jobs).catch((error: unknown) =>
+      this.agent.log.error({ error: String(error) }, 'cannot look at what computes elsewhere'),
+    );
     const index = new DescriptorIndex(this.agent);
     const isLong = ({ pid, place, stat }: NodeProcess): boolean =>
       place === 'native' && stat.cpuTicks * TICK_MS >= afterMs && (this.judged.get(pid) ?? 0) <= nowMs;
@@ -90,16 +99,41 @@ export class LongRunners {
     const { pid, stat } = process;
     if (!this.capabilities.mayMigrate(process)) return;
     if ((await this.unitInspector.glance(process, index)).reason !== undefined) return;
-    const sets = ['effective', 'inheritable_effective'];
-    const given = this.capabilities.change(
-      process,
-      sets.map((set) => ({ set, spec: '+SURVIVE' })),
+    if (this.capabilities.change(process, GIVEN).ok) this.tell(pid, stat.comm, stat.cpuTicks * TICK_MS);
+  }
+
+  // What computes for long has mostly been moved by then. It is saved as one with all that has moved with it.
+  private async lookAway(afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
+    const { awayUnits, peers, table } = this.agent;
+    const units = awayUnits.all().flatMap(({ record }) => {
+      const deputy = table.byHostPid(record.pid);
+      return deputy === undefined || jobs.has(record.pid) || isBelow(table, deputy, jobs) ? [] : record;
+    });
+    const lookAt = async (node: number): Promise<void> => {
+      const there = units.filter((unit) => unit.node === node);
+      const request = { pids: there.flatMap(({ members }) => members), withReasons: false, node };
+      const answer = await peers.ask(node, 'ListProcesses', request, ASK_LIMIT_MS);
+      const long = answer.ok
+        ? answer.value.processes.filter((one) => one.mayMigrate && Number(one.cpuMs) >= afterMs)
+        : [];
+      for (const { pid, comm, members } of there) {
+        const found = long.find((one) => members.includes(one.pid));
+        if (found === undefined) continue;
+        const { refusal } = await this.requests.changeCapabilities({
+          pid,
+          changes: GIVEN,
+          actor: SYSTEM_ACTOR,
+        });
+        if (!refusal) this.tell(pid, comm, Number(found.cpuMs));
+      }
+    };
+    await Promise.all([...new Set(units.map(({ node }) => node))].map(lookAt));
+  }
+
+  private tell(pid: number, comm: string, cpuMs: number): void {
+    this.agent.journal.add(
+      'note',
+      `${pid} (${comm}) has computed for ${msText(cpuMs)}: it is saved from now on`,
     );
-    const cpu = msText(stat.cpuTicks * TICK_MS);
-    if (given.ok)
-      this.agent.journal.add(
-        'note',
-        `${pid} (${stat.comm}) has computed for ${cpu}: it is saved from now on`,
-      );
   }
 }

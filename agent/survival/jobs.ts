@@ -17,6 +17,7 @@ import { readBootId } from '../linux/proc/machine';
 import { readStat } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import type { UnitInspector } from '../migration/outgoing/unit-inspector';
+import type { ProcessRequests } from '../processes/process-requests';
 import type { CapabilityStore } from '../units/capability-store';
 import type { Machine } from '../units/machine';
 import { beginAgain, isBeginning } from './begin-again';
@@ -59,6 +60,7 @@ interface Parts {
   readonly restarts: Pick<Restarts, 'prepare'>;
   readonly capabilities: CapabilityStore;
   readonly unitInspector: UnitInspector;
+  readonly requests: Pick<ProcessRequests, 'changeCapabilities'>;
 }
 
 /** Where they are kept. */
@@ -84,7 +86,7 @@ export class Jobs {
   ) {
     this.store = jobStore(agent.config.paths);
     this.life = new NodeLife(join(agent.config.paths.lib, 'jobs'));
-    this.longRunners = new LongRunners(agent, parts.capabilities, parts.unitInspector);
+    this.longRunners = new LongRunners(agent, parts.capabilities, parts.unitInspector, parts.requests);
     agent.awayUnits.saveSoon = (pid) => this.saveSoon(pid);
   }
 

@@ -74,12 +74,8 @@ export class UnitInspector {
     const follows = this.follows(root);
     if (follows !== undefined)
       return refuse('busy', `${ref.pid} (${root.stat.comm}) cannot move yet: ${follows}`);
-    // It would go on elsewhere, and here nobody could become its deputy.
-    if (root.place === 'native' && !this.frozen.holds(root) && this.agent.cgroups.isFrozen(root.hostPid))
-      return refuse('cannot-move', heldSentence(ref.pid, root.stat.comm));
-    const inJob = this.whyInJob(root);
-    if (inJob !== undefined)
-      return refuse('cannot-move', `${ref.pid} (${root.stat.comm}) cannot move: ${inJob}`);
+    const held = this.whyHeld(root);
+    if (held !== undefined) return refuse('cannot-move', held);
     let first = await this.facts(root);
     for (let look = 1; look < LOOKS && first.reason?.startsWith(UNKNOWN_SOCKET) === true; look++)
       first = await this.facts(root);
@@ -95,6 +91,15 @@ export class UnitInspector {
     } catch (error) {
       return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot move`, error) };
     }
+  }
+
+  private whyHeld(root: NodeProcess): string | undefined {
+    const { pid, hostPid, place, stat } = root;
+    // It would go on elsewhere, and here nobody could become its deputy.
+    if (place === 'native' && !this.frozen.holds(root) && this.agent.cgroups.isFrozen(hostPid))
+      return heldSentence(pid, stat.comm);
+    const inJob = this.whyInJob(root);
+    return inJob && `${pid} (${stat.comm}) cannot move: ${inJob}`;
   }
 
   // Without it a move takes longer, no more.

@@ -52,6 +52,26 @@ test('what is away already is a job as soon as it is given SURVIVE there', async
   await eventually(jobs, (all) => all.length === 0);
 }, 60_000);
 
+test.each(['n2', 'n1'])(
+  'with survive.after so is what has computed for so long after it has left, on %s',
+  async (node) => {
+    const after = (span: string): string =>
+      `sed -i 's/^after = .*/after = "${span}"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
+    const pid = Number(
+      await inNode(
+        "krgrun --node n2 sh -c 'echo $$; exec > /dev/null; while :; do :; done' < /dev/null > /srv/jobs/pid 2> /dev/null & until [ -s /srv/jobs/pid ]; do sleep 0.1; done; cat /srv/jobs/pid; rm /srv/jobs/pid",
+      ),
+    );
+    if (node === 'n1') await move(lab, pid, node);
+    await inNode(after('1s'));
+    const jobs = async (): Promise<Job[]> => JSON.parse(await inNode('krgadm jobs --json')) as Job[];
+    await eventually(jobs, (all) => all.some((job) => job.pid === pid && job.savedMs > 0), 30_000);
+    await inNode(`${after('never')}; krgkill -9 ${pid}`);
+    await eventually(jobs, (all) => all.length === 0);
+  },
+  60_000,
+);
+
 test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {
   const point = '/run/krg/failpoints/save-arrived';
   const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';

@@ -64,6 +64,13 @@ shutil.rmtree(directory)
 reach('changed', 'lost')
 print(text)`;
 
+const RENAMING = `${STEPS}
+with open(path + '.new', 'w') as file:
+    print('before', file=file, flush=True); reach('ready', 'saved'); print('after', file=file)
+os.rename(path + '.new', path)
+reach('changed', 'lost')
+print(*open(path).read().split())`;
+
 const JOBS = [
   { name: 'home', user: 'anna', node: 'n1', program: 'rows.py', file: 'home.db' },
   { name: 'away', user: 'anna', node: 'n2', program: 'rows.py', file: 'away.db' },
@@ -72,6 +79,7 @@ const JOBS = [
   { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
   { name: 'steps-home', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
   { name: 'steps-away', user: 'bob', node: 'n2', program: 'steps.py', file: 'step' },
+  { name: 'returned', user: 'bob', node: 'n2', program: 'renaming.py', file: 'renamed' },
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
 
@@ -106,6 +114,7 @@ beforeAll(async () => {
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
   await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: LOGGED });
   await lab.output('n1', ['tee', '/srv/jobs/steps.py'], { cwd: '/', stdin: STEPPING });
+  await lab.output('n1', ['tee', '/srv/jobs/renaming.py'], { cwd: '/', stdin: RENAMING });
   await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
   await asUser('anna', 'exec 3<> shared; sleep 1000 > /dev/null 2>&1 &');
   await asUser('bob', 'echo 0 > later');
@@ -116,6 +125,7 @@ beforeAll(async () => {
       `mkdir ~/${name}; TMPDIR=~/${name} ${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`,
     );
   }
+  await inNode(`migrate ${await written('returned.ready')} n1`);
   for (const { name, node } of JOBS)
     await lab.output(node, ['krgcapset', '-k', await written(`${name}.ready`), '-e', '+SURVIVE']);
   await eventually(
@@ -166,6 +176,10 @@ test.each(['home', 'away'])(
   },
   120_000,
 );
+
+test('one that had come home finds the open file that it has renamed since', async () => {
+  expect(await written('returned.out')).toBe('before after');
+}, 120_000);
 
 test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
