@@ -266,9 +266,11 @@ function hasNoMore(
   return isHis && moreRights(user, own) === undefined;
 }
 
-function isToSurvive({ members: [root] }: UnitDescription__Output): boolean {
-  const sets = effectiveSetsFor(root?.capabilities ?? '', root?.pid ?? 0);
-  return sets !== undefined && hasCapability(sets.effective, 'SURVIVE');
+// A job may have moved with who started it.
+function isToSurvive({ members }: UnitDescription__Output): boolean {
+  return members.some(({ capabilities, pid }) =>
+    hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),
+  );
 }
 
 function manifestOf(description: UnitDescription__Output, version: number, node: string): Manifest {

@@ -1,7 +1,7 @@
 // The temporary files of a job, open or not: when its home has died it may have removed them since its save, and a machine
 // that starts empties /tmp. So its home copies them while it stands still, with the rights of its user.
 import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
-import { join, normalize } from 'node:path';
+import { join } from 'node:path';
 import { ok, refuse, type Result } from '../../proto';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { NodeProcess } from '../linux/process-table';
@@ -39,7 +39,8 @@ export function temporaryVariables(
 ): string[] {
   const all = environment.filter((text) => /^\w+=[^\0]*$/.test(text) && text.length < MOST_VARIABLE_BYTES);
   const own = all.find((text) => text.startsWith(`${OWN_PLACE}/`))?.slice(OWN_PLACE.length);
-  const owns = own !== undefined && mayWrite(normalize(own)) ? [own] : [];
+  // Of a home directory a host is not lent what begins with a dot.
+  const owns = own !== undefined && mayWrite(join(own, '.any')) ? [own] : [];
   const naming = all.filter(
     (text) => !text.startsWith(OWN_PLACE) && [...PLACES, ...owns].some((place) => text.includes(place)),
   );

@@ -28,7 +28,7 @@ import { criuVersion, dumpObstacle } from '../criu/criu';
 import { MemoryFailure, type RunningMemory } from '../criu/running-memory';
 import { copyRunning } from './copy-running';
 import { buildOn, linkEarlier } from './earlier-save';
-import { FileCopies, isOfJob, jobFileNames } from './rewritten-files';
+import { FileCopies, jobFileNames } from './rewritten-files';
 import { writtenByOthers } from '../migration/home/appended-files';
 import { runDump } from '../migration/outgoing/dump';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
@@ -198,8 +198,6 @@ export class UnitWriter {
       const sinceMs = performance.now();
       const dumped = await this.dump(unit, root, place.version, memory, keeper.markFiles);
       if (!dumped.ok) return dumped;
-      const members = unit.record.members.map(({ hostPid }) => hostPid);
-      this.leaveDaemons(request, unit, members);
       let frozenMs = 0;
       await completeImages(place, dumped.value, () => {
         if (!kill && unit !== undefined) sourceOutcome.release(unit);
@@ -214,6 +212,7 @@ export class UnitWriter {
       await keeper.keep(place);
       if (unit !== undefined) {
         if (!unit.record.native) agent.bodies.get(pid)?.resume(); // its shim tells of its end
+        const members = unit.record.members.map(({ hostPid }) => hostPid);
         agent.bodies.leaveBehind({ pid, incarnation }, members); // was not saved, and goes on
         await Cgroups.kill(unit.freezeCgroup);
         frozen.forget(unit);
@@ -230,15 +229,6 @@ export class UnitWriter {
       if (memory !== undefined) memory.stop();
       await tidy(place);
     }
-  }
-
-  // What a job has left to itself is not begun again with it, and so the work of that is not to be undone.
-  private leaveDaemons(
-    request: CheckpointRequest__Output,
-    unit: FrozenUnit,
-    members: readonly number[],
-  ): void {
-    if (!unit.record.native && isOfJob(request)) this.agent.bodies.leaveBehind(request, members);
   }
 
   private async dump(

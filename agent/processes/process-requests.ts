@@ -8,6 +8,8 @@ import {
   type ListRequest__Output,
   type Process,
 } from '../../proto';
+import { hasCapability, type CapabilitySets } from '../../proto/capabilities';
+import { isNested } from '../units/nested-units';
 import { jointSets, mayRunOn } from '../../proto/node-sets';
 import type { Balancer } from '../balancing/balancer';
 import { toMessage } from '../cluster/peer-client';
@@ -94,8 +96,24 @@ export class ProcessRequests extends ClusterRequests {
     if (forbidden !== undefined) return { refusal: toMessage(forbidden) };
     const done = this.capabilities.change(process, request.changes);
     return done.ok
-      ? { sets: done.value, note: this.noteOf(process, request) }
+      ? {
+          sets: done.value,
+          note: this.whyUnsaved(process, request, done.value) ?? this.noteOf(process, request),
+        }
       : { refusal: toMessage(done.error) };
+  }
+
+  // Only a process of which its home has a deputy becomes a job there.
+  private whyUnsaved(
+    process: NodeProcess,
+    { changes }: CapabilityRequest__Output,
+    { effective }: CapabilitySets,
+  ): string | undefined {
+    const isAsked = changes.some(({ spec }) => /^[^-].*SURVIVE|^SURVIVE/.test(spec));
+    const isJob = hasCapability(effective, 'SURVIVE') && !isNested(this.agent, process);
+    return isAsked && process.place === 'guest' && !isJob
+      ? 'what a program starts after it has been moved is saved only with that: give SURVIVE to the program itself'
+      : undefined;
   }
 
   // What the change of a node set comes to where the process is now.

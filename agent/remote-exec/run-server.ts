@@ -6,6 +6,8 @@ import { mayRunOn, setsText, type NodeSets } from '../../proto/node-sets';
 import { exitCodeOf, ok, refuse, type Refusal, type Result } from '../../proto';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
 import { isStarter } from '../../scheduler/load/program-lifetimes';
+import { homeNode } from '../../proto/pid';
+import { outcomeOf } from '../cluster/peer-client';
 import { jobAbove } from '../units/job-members';
 import type { Machine } from '../units/machine';
 import type { ExecPlacement } from './exec-placement';
@@ -173,21 +175,25 @@ export class RunServer {
     const isHere = place.value.node.id === self.id;
     const allowed = this.allow(wish, process, wish.locked && isHere, sets.value);
     if (!allowed.ok) return client.end(answerOf(allowed.error));
-    this.tellUnsaved(wish, process);
+    await this.tellOfJob(wish, process);
     if (!isHere) return this.beginElsewhere(client, wish, process, sets.value, place.value);
     await this.execPlacement.watch(); // so that what it starts is seen
     client.end('ok\n');
   }
 
-  // It runs all the same: a script must not fail for having been moved.
-  private tellUnsaved({ pid, capabilities }: Wish, process: NodeProcess): void {
-    const { journal, table } = this.agent;
+  // It is a home that saves. What is not saved runs all the same: a script must not fail for having been moved.
+  private async tellOfJob({ pid, capabilities, caller }: Wish, process: NodeProcess): Promise<void> {
+    const { bodies, journal, peers, table } = this.agent;
     if (process.place !== 'guest' || !capabilities.includes('SURVIVE')) return;
-    if (jobAbove(table, this.capabilities, process) === undefined && this.agent.bodies.get(pid) === undefined)
-      journal.add(
-        'refused',
-        `${pid} is not saved: what has started it runs away from its home, and is no job`,
-      );
+    if (jobAbove(table, this.capabilities, process) !== undefined) return;
+    const spec = `+${capabilities.join(',')}`;
+    const changes = ['effective', 'inheritable_effective'].map((set) => ({ set, spec }));
+    const request = { pid, changes, deputy: true, actor: { uid: caller.uid, gid: caller.gid, pid } };
+    const refusal =
+      bodies.get(pid) === undefined
+        ? { sentence: 'what has started it has been moved, and is no job' }
+        : outcomeOf(await peers.ask(homeNode(pid) ?? 0, 'Capabilities', request, ASK_LIMIT_MS));
+    if (refusal !== undefined) journal.add('refused', `${pid} is not saved: ${refusal.sentence}`);
   }
 
   // It is born there; else it begins here if it may, or CRIU carries it there if that can be.

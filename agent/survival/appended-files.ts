@@ -48,7 +48,7 @@ export async function findAppendedAway(
   pid: number,
   images: string,
 ): Promise<AppendedFile[]> {
-  const fileServer = agent.awayUnits.get(pid)?.record.fileServer;
+  const fileServer = agent.awayUnits.withMember(pid)?.record.fileServer;
   const lengths = await appendedLengths(agent, images, fileServer);
   const others = agent.table.all().filter(({ place }) => place !== 'krg' && place !== 'deputy');
   const shared = await writtenBy(others, new Set(lengths.map(({ path }) => path)));

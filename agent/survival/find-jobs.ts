@@ -34,7 +34,7 @@ export function findJobs({
   const surviving = new Map<number, NodeProcess>();
   for (const { hostPid, record } of members) {
     const process = table.byHostPid(hostPid);
-    const isAway = process?.place === 'deputy' && awayUnits.get(hostPid) !== undefined; // born there, maybe
+    const isAway = process?.place === 'deputy' && awayUnits.withMember(hostPid) !== undefined; // born there, maybe
     const isOwn = (process?.place === 'native' || isAway) && process?.pid === hostPid; // with a PID of this home
     const sets = isOwn ? effectiveSetsFor(record, hostPid) : undefined;
     if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))

@@ -165,7 +165,8 @@ export class Jobs {
 
   // What is no job any more is not kept waiting for a save.
   private saveSoon(pid: number): void {
-    const job = this.jobs.get(pid);
+    const members = this.agent.awayUnits.get(pid)?.record.members ?? [];
+    const [job] = [pid, ...members].flatMap((member) => this.jobs.get(member) ?? []);
     if (job === undefined) this.agent.awayUnits.endSaving(pid, undefined, true);
     else job.plan = { ...job.plan, dueMs: 0 };
   }
@@ -175,7 +176,7 @@ export class Jobs {
   private followMove(job: Job): void {
     const { awayUnits, peers } = this.agent;
     const place = this.placeOf(job.record);
-    if (job.place === place || awayUnits.get(job.record.pid)?.isJoined !== true) return;
+    if (job.place === place || awayUnits.withMember(job.record.pid)?.isJoined !== true) return;
     job.place = place;
     const dueMs = place === peers.self.name ? Infinity : performance.now();
     job.plan = { ...job.plan, dueMs: Math.min(job.plan.dueMs, dueMs) };
@@ -183,7 +184,7 @@ export class Jobs {
 
   private placeOf({ pid }: JobRecord): string {
     const { awayUnits, peers } = this.agent;
-    return peers.name(awayUnits.get(pid)?.record.node ?? peers.self.id);
+    return peers.name(awayUnits.withMember(pid)?.record.node ?? peers.self.id);
   }
 
   private async look(nowMs: number): Promise<void> {
@@ -277,8 +278,9 @@ export class Jobs {
     if (job.reason !== sentence && (job.state === 'held' || this.isThere(job)))
       this.agent.journal.add('refused', `${pid} (${comm}) ${what}: ${sentence}`);
     this.planned(job, 'failed', sentence);
-    const unit = this.agent.awayUnits.get(pid);
-    if (unit?.isFull === true && unit.isJoined) this.agent.awayUnits.endSaving(pid, undefined, true);
+    const unit = this.agent.awayUnits.withMember(pid);
+    if (unit?.isFull === true && unit.isJoined)
+      this.agent.awayUnits.endSaving(unit.record.pid, undefined, true);
   }
 
   private planned(job: Job, outcome: SaveOutcome, reason: string): void {
@@ -360,10 +362,10 @@ export class Jobs {
     const awaited =
       job.state === 'held'
         ? undefined
-        : (awayUnits.get(record.pid)?.whyLost() ?? inputOf(this.agent, record.pid));
+        : (awayUnits.withMember(record.pid)?.whyLost() ?? inputOf(this.agent, record.pid));
     return {
       ...{ pid: record.pid, uid: record.uid, command, sizeBytes, members: [...members] },
-      node: job.state === 'held' ? 0 : (awayUnits.get(record.pid)?.record.node ?? peers.self.id),
+      node: job.state === 'held' ? 0 : (awayUnits.withMember(record.pid)?.record.node ?? peers.self.id),
       savedMs: savedMs === 0 ? 0 : Math.max(1, now.unixMs - savedMs),
       nextMs: Math.max(1, plan.dueMs - now.ms),
       state: awaited === undefined ? job.state : 'waits',

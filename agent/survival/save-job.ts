@@ -78,7 +78,7 @@ async function save(
 
 // One that is away had that done before the save counted.
 async function keepAtHome(agent: Machine, pid: number, directory: string): Promise<string | undefined> {
-  if (agent.awayUnits.get(pid) !== undefined) return undefined;
+  if (agent.awayUnits.withMember(pid) !== undefined) return undefined;
   const found = await checkpointAt(directory, 0);
   const gone = found.ok
     ? await keepOpenFiles(agent, directory, found.value.manifest.user)
@@ -92,7 +92,7 @@ function find(
   { awayUnits, peers, table }: Machine,
   { pid, comm }: JobRecord,
 ): { readonly unit: readonly NodeProcess[]; readonly comm: string; readonly isAway: boolean } {
-  const away = awayUnits.get(pid)?.record;
+  const away = awayUnits.withMember(pid)?.record;
   const process = table.byPid(pid);
   return {
     unit: process === undefined ? [] : table.unitOf(process),

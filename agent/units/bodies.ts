@@ -159,7 +159,7 @@ export class Bodies extends EventEmitter<BodiesEvents> {
   }
 
   /**
-   * A body has moved on, or was saved, its `members` alone. What else is in its cgroup they have started here, and are no parents
+   * A body has moved on, its `members` alone. What else is in its cgroup they have started here, and are no parents
    * of any more, such as a daemon: that goes on, as it would have at home.
    */
   leaveBehind(
@@ -179,7 +179,7 @@ export class Bodies extends EventEmitter<BodiesEvents> {
       Cgroups.tryAdd(this.cgroups.make(`bodies/${pid}.${-incarnation}${own}`), hostPid);
     }
     if (left.limits !== undefined) this.cgroups.limit(`bodies/${pid}.${-incarnation}`, left.limits);
-    if (!this.left.has(`${pid}.${-incarnation}`)) this.keepLeft(left);
+    this.keepLeft(left);
   }
 
   // Until the last of them has ended.

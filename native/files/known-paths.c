@@ -13,8 +13,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* So long a name is the beginning of no other by chance. */
-enum { UNIQUE_BYTES = 8, LEAST_STEM_BYTES = 2, MOST_DIRECTORIES = 16 };
+/* So long a name is the beginning of no other by chance. A number that may be a PID of the cluster
+ * (proto/pid.ts), or a time, counts nothing. */
+enum { UNIQUE_BYTES = 8, LEAST_STEM_BYTES = 2, LEAST_PID = 1 << 16, MOST_DIRECTORIES = 16 };
 
 struct text {
     const char *at;
@@ -41,7 +42,8 @@ static struct name stem_of(const char *path) {
     const char *name = strrchr(path, '/') + 1;
     size_t length = strcspn(name, "0123456789"), digits = strspn(name + length, "0123456789");
     bool is_numbered = digits > 0 && length >= LEAST_STEM_BYTES && length <= NAME_MAX &&
-                       !isalpha((unsigned char)name[length + digits]);
+                       !isalpha((unsigned char)name[length + digits]) &&
+                       strtoull(name + length, NULL, 10) < LEAST_PID;
     return (struct name){.text = {name, is_numbered ? length : 0}, .is_stem = true};
 }
 
@@ -72,9 +74,17 @@ static struct name *find(struct name name) {
     return bsearch(&name, names, name_count, sizeof *names, compare);
 }
 
+static bool is_found(struct name name) {
+    const struct name *found = find(name);
+    return found != NULL && found->is_found;
+}
+
 bool is_known(const char *path) {
-    const struct name *name = find(name_of(path)), *stem = find(stem_of(path));
-    return (name != NULL && name->is_found) || (stem != NULL && stem->is_found);
+    return is_found(name_of(path));
+}
+
+bool is_of_known_series(const char *path) {
+    return is_found(stem_of(path));
 }
 
 static void note_found(struct name name) {

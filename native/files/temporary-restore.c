@@ -14,9 +14,14 @@
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 enum { NICER = 10 };
+
+/* Of a file that was made for a job which only knows its series: it gives way to that of one which knows it.
+ */
+static const char GUESSED[] = "user.krg.guessed";
 
 /* What is left to read of the archive, or of an entry. */
 struct span {
@@ -120,6 +125,7 @@ static bool make_regular(int directory, const char *name, const struct file *fil
 static bool make_one(int directory, const char *name, const struct file *file) {
     if (S_ISDIR(file->entry.mode)) return mkdirat(directory, name, 0700) == 0;
     if (S_ISREG(file->entry.mode)) return make_regular(directory, name, file);
+    if (S_ISFIFO(file->entry.mode)) return mkfifoat(directory, name, file->entry.mode & 0777) == 0;
     if (S_ISLNK(file->entry.mode))
         return symlinkat(strndup(file->contents.at, file->entry.bytes), directory, name) == 0;
     die(EXIT_REFUSED,
@@ -176,11 +182,45 @@ static void make(int directory, const char *name, const struct file *file, int d
     close(inner);
 }
 
+static bool is_guessed(const char *path) {
+    return lgetxattr(path, GUESSED, NULL, 0) >= 0;
+}
+
+/* Of a directory that was too large nobody knows what it lacks. */
+static bool is_unknown_inside(const struct file *file) {
+    struct stat found;
+    return file->entry.mode == 0 && lstat(file->name, &found) == 0 && S_ISDIR(found.st_mode) &&
+           found.st_uid == geteuid();
+}
+
+static struct {
+    int made, strange, unknown_inside;
+} counts;
+
+/* A job does not wait for what is only guessed to be its own. */
 static void make_outermost(const struct file *file) {
+    struct stat found;
+    bool known = is_known(file->name);
+    bool guessed = !known && S_ISREG(file->entry.mode) && is_of_known_series(file->name);
+    if (is_unknown_inside(file)) {
+        counts.unknown_inside += known;
+        return;
+    }
+    if (!known && lstat(file->name, &found) == 0) return;
+    counts.made += known || guessed;
+    counts.strange += !known && !guessed;
+    if (!known && !guessed) return;
     outermost = file->name;
     int above = open_above(file->name);
-    make(above, strrchr(file->name, '/') + 1, file, 0);
+    const char *name = strrchr(file->name, '/') + 1;
+    if (file->entry.mode != 0 && is_guessed(file->name)) unlinkat(above, name, 0);
+    make(above, name, file, 0);
+    if (guessed) lsetxattr(file->name, GUESSED, "", 0, 0); /* where its file system has such */
     close(above);
+}
+
+static bool needs_look(const struct file *file) {
+    return !is_whole(AT_FDCWD, file->name, file, 0) || is_guessed(file->name) || is_unknown_inside(file);
 }
 
 void restore_temporary(char *user, const char *path, const char *images) {
@@ -192,15 +232,16 @@ void restore_temporary(char *user, const char *path, const char *images) {
     setpriority(PRIO_PROCESS, 0, NICER); /* its user says how long the search takes */
     become(user);
     for (struct span span = map(archive); count < MOST_TEMPORARY && next_file(&span, &gone[count]);)
-        if (gone[count].name[0] == '/' && !is_whole(AT_FDCWD, gone[count].name, &gone[count], 0))
-            want_path(gone[count++].name);
+        if (gone[count].name[0] == '/' && needs_look(&gone[count])) want_path(gone[count++].name);
     search_images(directory);
     for (int journals = 1; journals >= 0; journals--)
         for (const struct file *file = gone; file < gone + count; file++)
-            if ((database_bytes(file->name) > 0) == journals && is_known(file->name)) make_outermost(file);
-    size_t made = 0;
-    for (const struct file *file = gone; file < gone + count; file++) made += is_known(file->name);
-    if (made > 0) warn("%zu of its temporary files were gone, and are there again", made);
-    if (made < count)
-        warn("%zu temporary files of its user's are gone that it is not seen to know", count - made);
+            if ((database_bytes(file->name) > 0) == journals) make_outermost(file);
+    if (counts.made > 0) warn("%d of its temporary files were gone, and are there again", counts.made);
+    if (counts.strange > 0)
+        warn("%d temporary files of its user's are gone that it is not seen to know", counts.strange);
+    if (counts.unknown_inside > 0)
+        warn(
+            "%d of its temporary directories were too large to be copied: what it has removed there since stays away",
+            counts.unknown_inside);
 }

@@ -6,7 +6,6 @@
 #include "lib/birth-time.h"
 #include "lib/errors.h"
 
-#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -49,7 +48,9 @@ static const char *next_own(DIR *directory, struct stat *file) {
         int fd = open_own(dirfd(directory), at->d_name, O_PATH, file);
         if (fd < 0) continue;
         close(fd);
-        if (S_ISREG(file->st_mode) || S_ISDIR(file->st_mode) || S_ISLNK(file->st_mode)) return at->d_name;
+        if (S_ISREG(file->st_mode) || S_ISDIR(file->st_mode) || S_ISLNK(file->st_mode) ||
+            S_ISFIFO(file->st_mode))
+            return at->d_name;
     }
     return NULL;
 }
@@ -63,10 +64,9 @@ static DIR *open_directory(int above, const char *name, int depth) {
 /* A name that the job has been handed, such as that of a ticket or of where its shell was before, is in its
  * memory and tells nothing. */
 static bool is_inherited(const char *path, char *const *environment) {
-    for (; *environment != NULL; environment++) {
-        const char *at = strstr(*environment, path);
-        if (at != NULL && !isalnum((unsigned char)at[strlen(path)])) return true;
-    }
+    for (; *environment != NULL; environment++)
+        for (const char *at = *environment; (at = strstr(at + 1, path)) != NULL;)
+            if (strchr("=: ", at[-1]) != NULL && strchr("/: ,;", at[strlen(path)]) != NULL) return true;
     return false;
 }
 
@@ -128,6 +128,7 @@ static bool add_directory(int above, const char *name, int depth) {
 static bool add_contents(int above, const char *name, const struct stat *file, int depth) {
     char target[PATH_MAX];
     struct stat now;
+    if (S_ISFIFO(file->st_mode)) return true;
     if (S_ISDIR(file->st_mode)) return add_directory(above, name, depth);
     if (S_ISLNK(file->st_mode)) {
         ssize_t length = readlinkat(above, name, target, sizeof target);
@@ -162,6 +163,7 @@ static bool add(int above, const char *name, const char *shown, const struct sta
  * smallest go first, so that one large file of another program does not take the room of all. */
 static void add_all(void) {
     long long left_bytes = MOST_BYTES;
+    int too_large = 0;
     looks_left = MOST_LOOKS;
     for (struct found *at = found; at < found + found_count; at++)
         at->cost_bytes = measure(at->place, strrchr(at->path, '/') + 1, &at->file, 0);
@@ -174,7 +176,10 @@ static void add_all(void) {
         if (fits && add(at->place, strrchr(at->path, '/') + 1, at->path, &at->file, 0)) continue;
         if (ftruncate(archive, head) != 0 || lseek(archive, head, SEEK_SET) < 0) die(EXIT_REFUSED, "%m");
         add_head((struct entry){0}, at->path);
+        too_large++;
     }
+    if (too_large > 0)
+        warn("%d temporary files or directories of its user's are too large to be copied", too_large);
 }
 
 /* $TMPDIR, without slashes behind; NULL: it has none. */

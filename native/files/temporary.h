@@ -26,5 +26,8 @@ void want_path(const char *path);
 /* Searches the open directory of CRIU's images, and closes it. */
 void search_images(int images);
 
-/* Whether the program has this path in its memory, or that of its series: part-7 is one of part-N. */
+/* Whether the program has this path in its memory. */
 bool is_known(const char *path);
+
+/* Whether it has that of its series, which part-7 is one of: it may be another program's all the same. */
+bool is_of_known_series(const char *path);

@@ -33,7 +33,7 @@ test('files, directories and links are as they were', () => {
   const [before, after] = said(`
     show() { find . -mindepth 1 -printf '%p %y %m %U %l\\n' -type f -printf '%T@\\n' -exec cksum {} \\; | sort; }
     anna 'seq 99999 > cc.s; : > empty; mkdir -p build/a; echo b > "build/a/new
-line"; ln -s a build/link; chmod 500 build/a cc.s'
+line"; ln -s a build/link; mkfifo build/fifo; chmod 500 build/a cc.s'
     known cc.s empty /build/a; save; show; rm -r *; echo =; again; show`).split('=\n');
   expect(before).toContain('./build/link l');
   expect(after).toBe(before);
@@ -52,7 +52,7 @@ test("what the job does not know, was handed or is older than it, and other user
     said(`
       anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
       anna ': > own; : > lock; : > ow; : > ticket; echo changed > old'; bob ': > bobs'
-      known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket; rm *; restore; ls`),
+      known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket A=/var$PWD/own B=$PWD/own-old; rm *; restore; ls`),
   ).toMatch(/^krg-files: 1 of its temporary files .*\nkrg-files: 2 .* not seen to know\nown\n$/);
 });
 
@@ -62,6 +62,30 @@ test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where i
       `anna 'seq -f part-%g.txt 300 | xargs touch; : > partner-1'; known '${known}'; save; rm *; again; ls | wc -l`,
     ),
   ).toBe('300\n');
+});
+
+test('what was made for a job by its series gives way to the copy of one that knows it', () => {
+  expect(
+    said(`
+      anna 'echo early | tee out-1 > out-2'; save; mv $top/saved/temporary/files $top/early
+      anna 'echo late | tee out-1 > out-2'; save; mv $top/saved/temporary/files $top/late; rm *
+      as() { cp $top/$1 $top/saved/temporary/files; known $2; again; }
+      as early out-1; as late out-2; cat out-*`),
+  ).toBe('early\nlate\n');
+});
+
+test('a job neither gets nor waits for the files of other runs of its script', () => {
+  expect(
+    said(`
+      anna ': > work.65601; : > work.65602; : > part-1; truncate -s 17M part-2'; known work.65601 part-1
+      save 2> /dev/null; rm *; again; echo $? *`),
+  ).toBe('0 part-1 work.65601\n');
+});
+
+test('it is told of a directory that was too large, and is there', () => {
+  expect(said(`anna 'mkdir own; truncate -s 17M own/a'; known own; save; rm own/a; restore`)).toMatch(
+    /^krg-files: 1 .* too large to be copied\nkrg-files: 1 .* what it has removed there since stays away\n$/,
+  );
 });
 
 test('a journal comes back with its database alone', () => {
@@ -109,9 +133,11 @@ test('it is told when there are too many names to look at', () => {
 });
 
 test("another program's large file does not take the room of the job's", () => {
-  expect(said(`anna 'echo own > own; truncate -s 16360K large'; known own; save; rm *; again; cat own`)).toBe(
-    'own\n',
-  );
+  expect(
+    said(
+      `anna 'echo own > own; truncate -s 16360K large'; known own; save 2> /dev/null; rm *; again; cat own`,
+    ),
+  ).toBe('own\n');
 });
 
 test.each([
@@ -128,7 +154,7 @@ test('of a directory that is too large it has nothing, and waits for it', () => 
   expect(
     said(`
       anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
-      save; rm -r *; restore; anna 'mkdir large'; again; find . -type f`),
+      save 2> /dev/null; rm -r *; restore; anna 'mkdir large'; again; find . -type f`),
   ).toMatch(/^krg-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
 });
 
@@ -154,6 +180,6 @@ test('no link is followed, no FIFO opened and no mount entered', () => {
     said(`
       anna 'mkfifo fifo; mkdir mounted; ln -s /etc link'; mount -t tmpfs -o uid=51000 other mounted
       anna 'echo secret > mounted/file'; known fifo mounted link; save; echo $?
-      umount mounted; rm -r *; again; find . -mindepth 1 -printf '%p %y\\n'`),
-  ).toBe('0\n./link l\n');
+      umount mounted; rm -r *; again; find . -mindepth 1 -printf '%p %y\\n' | sort`),
+  ).toBe('0\n./fifo p\n./link l\n');
 });

@@ -226,8 +226,13 @@ export class UnitInspector {
     const job =
       around === undefined || around.incarnation < 0 ? undefined : this.agent.table.byPid(around.pid);
     if (job === undefined || isKrgrun(root.hostPid)) return undefined;
-    const sets = effectiveSetsFor(this.capabilityName(job.pid, job), job.pid) ?? defaultSets();
-    return hasCapability(sets.effective, 'SURVIVE')
+    const survives = (member: NodeProcess): boolean =>
+      hasCapability(
+        effectiveSetsFor(this.capabilityName(job.pid, member), member.pid)?.effective ?? 0,
+        'SURVIVE',
+      );
+    // one that was born here is no job of its own
+    return this.agent.table.unitOf(job).some((member) => !isNested(this.agent, member) && survives(member))
       ? `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that`
       : undefined;
   }

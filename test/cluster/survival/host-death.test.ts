@@ -242,6 +242,14 @@ test('what others have done since its save, and have ended, stays', async () => 
   expect(file('log')).toBe('1\nothers\n2\n3\n');
 }, 120_000);
 
+async function savedOnN3(pid: number): Promise<void> {
+  await eventually(
+    async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],
+    (all) => all.some((job) => job.pid === pid && job.node === 3 && job.savedMs !== 0),
+    60_000,
+  );
+}
+
 test('a job stays together, and the work of a daemon that it has started before its save stays', async () => {
   const folder = mkdtempSync(join(scratch.path, 'daemon'));
   const daemon =
@@ -250,11 +258,7 @@ test('a job stays together, and the work of a daemon that it has started before 
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], { cwd: folder });
   await run.printed(/\d\n/);
   const [pid = '', child = ''] = run.stdout.trim().split(' ');
-  await eventually(
-    async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Job[],
-    (all) => all.some((job) => String(job.pid) === pid && 'savedMs' in job && job.savedMs !== 0),
-    60_000,
-  );
+  await savedOnN3(Number(pid));
   expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toContain(`is saved as one with ${pid}`);
   writeFileSync(join(folder, 'saved'), '');
   await eventually(
@@ -265,6 +269,29 @@ test('a job stays together, and the work of a daemon that it has started before 
   run.stdin.end('\n');
   expect((await run.result(90_000)).stdout).toBe(`${pid} ${child}\nwhole\n`);
 }, 120_000);
+
+test.each([
+  { how: 'has moved with who started it', script: 'krgrun --survive --home sh -c "$JOB"; exit', moves: true },
+  {
+    how: 'has become one there',
+    script: 'exec krgrun --node n3 bash -c \'exec krgrun --survive sh -c "$JOB"\'',
+    moves: false,
+  },
+])(
+  'a job that $how outlives its host',
+  async ({ script, moves }) => {
+    const job = 'JOB=echo $$ $PPID; read line; echo $line';
+    const run = lab.spawn('n1', ['env', job, 'bash', '-c', script], { cwd: scratch.path });
+    await run.printed(/\d\n/);
+    const [pid = 0, parent = 0] = run.stdout.split(' ').map(Number);
+    if (moves) await move(lab, parent, 'n3');
+    await savedOnN3(pid);
+    await loseN3();
+    run.stdin.end('goes on\n');
+    expect(await run.result(90_000)).toMatchObject({ code: 0, stdout: `${pid} ${parent}\ngoes on\n` });
+  },
+  120_000,
+);
 
 // What it has written there its host may not have told the home before the save is made.
 const MAPS = `

@@ -1,5 +1,6 @@
 // Which variables of a job say where its temporary files are, also by the word of a host.
 import { temporaryVariables } from '../../../../agent/checkpoint/temporary-files';
+import { isLent } from '../../../../agent/rooms/lent-paths';
 
 test('$TMPDIR, and those that name something in such a directory', () => {
   const environment = [
@@ -12,7 +13,18 @@ test('$TMPDIR, and those that name something in such a directory', () => {
   expect(temporaryVariables(environment)).toEqual(['TMPDIR=/scratch', 'OLDPWD=/tmp/a', 'OUT=/scratch/out']);
 });
 
-test.each(['/home/anna', 'TMPDIR=/home/anna', 'TMPDIR=/lent/../home/anna', 'TMPDIR=/lent/\0', 'TMPDIR=lent'])(
-  'a host has nothing copied that it was not lent: %j',
-  (text) => expect(temporaryVariables([text], (path) => path.startsWith('/lent/'))).toEqual([]),
+test.each([
+  '/home/anna',
+  'TMPDIR=/home/anna',
+  'TMPDIR=/lent/../home/anna',
+  'TMPDIR=/lent/\0',
+  'TMPDIR=lent',
+  'TMPDIR=/lent/home',
+])('a host has nothing copied that it was not lent: %j', (text) =>
+  expect(
+    temporaryVariables(
+      [text],
+      (path) => isLent(path, ['/lent/home'], '/lent/home') || path.startsWith('/lent/.'),
+    ),
+  ).toEqual([]),
 );
