@@ -46,8 +46,9 @@ beforeEach(async () => {
   await mark(MARK);
 });
 afterEach(async () => {
+  const ended = home.end(); // also when nobody got in
   fuse.socket.destroy();
-  await home.end();
+  await ended;
 });
 afterAll(() => scratch.remove());
 

@@ -33,7 +33,7 @@ const TOLD = {
   ppid: 1,
 };
 const agent = {
-  peers: { isBelieved: (id: number) => id !== HOST, name: String },
+  peers: { self: { id: 1 }, isBelieved: (id: number) => id !== HOST, name: String },
   files: { find: async () => [{ uid: ANNA.uid }], findForRoot: async () => [] },
   fileServers: { hidden: async () => [], judgeWriting: async () => () => false },
 } as unknown as Machine;

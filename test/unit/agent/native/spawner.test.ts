@@ -68,7 +68,8 @@ test('many at once are told apart, and nothing of them is left in krg-spawn', as
   );
   expect(said).toEqual(numbers.map((number) => `${number}\n`));
   const { stdout } = await spawner.start('sh', ['-c', 'ls /proc/$PPID/fd | wc -l'], { streams: ['stdout'] });
-  expect(Number(await text(stdout))).toBeLessThan(10);
+  // Its own, and for a moment both ends of this one's pipe: a leak would be one more for each of the hundred.
+  expect(Number(await text(stdout))).toBeLessThan(20);
 });
 
 test.each([

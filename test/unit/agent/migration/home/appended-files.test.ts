@@ -49,7 +49,7 @@ function agentTold(
     hidden: () => Promise.resolve([inBase('secret')]),
     judgeWriting: () => Promise.resolve(lent),
   };
-  const awayUnits = { get: () => ({ record: { fileServer } }) };
+  const awayUnits = { withMember: () => ({ record: { fileServer } }) };
   return { files, fileServers, awayUnits, table: { all: () => [] } } as unknown as Agent;
 }
 
