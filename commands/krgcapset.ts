@@ -1,5 +1,6 @@
 // krgcapset: shows and changes what a process and its children may do, with Kerrighed's options, texts and
 // prompts.
+import { printable } from '../text/printable';
 import {
   applyChanges,
   hasCapability,
@@ -79,6 +80,7 @@ async function change(
   if (refused !== undefined) return refused;
   const reply = await agent.capabilities({ pid, changes: wireChanges(changes, request.lock) });
   if (!reply.ok) return report(reply.error, terminal);
+  if (reply.value.note) terminal.complain(printable(reply.value.note));
   for (const sentence of explainEffects(changes)) terminal.complain(sentence);
   return status;
 }

@@ -12,7 +12,7 @@ export interface Room {
   readonly mostBytes: number;
   /** Why not more. */
   readonly why: string;
-  /** Of a job: temporary files that were changed since then (Unix time) are in its save as well. */
+  /** Of a job: temporary files that were made since then (Unix time) are in its save as well. */
   readonly temporarySinceMs?: number;
 }
 

@@ -63,7 +63,7 @@ export class TemporaryCopies {
     if (temporarySinceMs === undefined) return;
     const head = [userText(user), temporaryPlace(this.place), String(Math.floor(temporarySinceMs))];
     const words = ['save-temporary', ...head, ...PLACES, ...variables];
-    this.taken = await outcomeOf(this.agent.files.run(words, COPY_LIMIT_MS));
+    this.taken = await resultOf(this.agent.files.run(words, COPY_LIMIT_MS));
   }
 
   /** Makes them a part of the complete images, if there are any, and room for both. */
@@ -98,10 +98,10 @@ export async function restoreTemporaryFiles(
 ): Promise<Result<string>> {
   const archive = join(images, TEMPORARY, ARCHIVE);
   if ((await stat(archive).catch(() => undefined)) === undefined) return ok('');
-  return outcomeOf(files.run(['restore-temporary', userText(user), archive, images], SEARCH_LIMIT_MS));
+  return resultOf(files.run(['restore-temporary', userText(user), archive, images], SEARCH_LIMIT_MS));
 }
 
-function outcomeOf(running: Promise<string>): Promise<Result<string>> {
+function resultOf(running: Promise<string>): Promise<Result<string>> {
   return running.then(ok, (error: unknown) =>
     refuse('cannot-move', error instanceof Error ? error.message : String(error)),
   );

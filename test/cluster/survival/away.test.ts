@@ -72,6 +72,12 @@ test.each(['n2', 'n1'])(
   60_000,
 );
 
+test('what a program starts after it has moved runs, and is said not to be saved', async () => {
+  const script = 'krgrun --survive echo runs; krgcapset -d +SURVIVE 2>&1; exit';
+  expect(await inNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(/^runs\n.*is saved only with that/);
+  expect(await inNode('krgadm log')).toContain('is not saved: what has started it has been moved');
+}, 60_000);
+
 test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {
   const point = '/run/krg/failpoints/save-arrived';
   const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';

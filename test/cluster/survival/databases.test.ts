@@ -79,6 +79,7 @@ const JOBS = [
   { name: 'large', user: 'anna', node: 'n1', program: 'counter.py', file: 'large' },
   { name: 'steps-home', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
   { name: 'steps-away', user: 'bob', node: 'n2', program: 'steps.py', file: 'step' },
+  { name: 'steps-taken', user: 'bob', node: 'n1', program: 'steps.py', file: 'step' },
   { name: 'returned', user: 'bob', node: 'n2', program: 'renaming.py', file: 'renamed' },
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
@@ -135,8 +136,10 @@ beforeAll(async () => {
   );
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['sh', '-c', 'echo fail > /run/krg/failpoints/source-frozen']);
+  const taken = await inNode('echo ~bob/steps-taken/*');
   await inNode('touch /srv/jobs/saved');
   for (const { name } of JOBS) await written(`${name}.changed`);
+  await inNode(`install -d -o anna ${taken}`);
   await inNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
   await lab.kill('n1');
   await lab.boot('n1');
@@ -176,6 +179,11 @@ test.each(['home', 'away'])(
   },
   120_000,
 );
+
+test('one waits where another user has taken the name of its temporary directory', async () => {
+  expect(await toldOf('steps-taken', 'is not begun again: /home')).toContain("is another user's by now");
+  expect(await inNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
+}, 120_000);
 
 test('one that had come home finds the open file that it has renamed since', async () => {
   expect(await written('returned.out')).toBe('before after');
