@@ -3,6 +3,7 @@ import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { nativeRange, type Refusal, type TaskStart__Output } from '../proto';
 import { mayRunOn } from '../proto/node-sets';
+import { legacyRefusal } from '../proto/errors';
 import { Signals } from './processes/signals';
 import type { Agent } from './tasks/agent';
 import { Waits } from './processes/waits';
@@ -508,8 +509,8 @@ function periodicWork(
 }
 
 function otherUserRefusal({ uid, userName }: TaskStart__Output): Refusal | undefined {
-  const reason = otherUserReason(uid, userName);
-  return reason === undefined ? undefined : { code: 'not-permitted', sentence: reason };
+  const reason = otherUserReason(uid, userName)?.sentence;
+  return reason === undefined ? undefined : legacyRefusal('not-permitted', reason);
 }
 
 // For `migrate PID balance`: of the online nodes that it may run on the one with the least load per CPU and

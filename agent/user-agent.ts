@@ -20,6 +20,7 @@ import {
   type RefusedCall,
   type TaskPackage,
 } from '../proto';
+import { legacyRefusal } from '../proto/errors';
 import type { ClusterAgent } from './membership/cluster-agent';
 import { Balancer } from './balancing/balancer';
 import { calibrate } from './balancing/cpu-benchmark';
@@ -196,7 +197,7 @@ function peerAnswers({
   own,
 }: AnsweringPeers): UntypedServiceImplementation {
   const forbidden = (pid: number): { refusal: Refusal } => ({
-    refusal: { code: 'not-permitted', sentence: `(${pid}): Operation not permitted` },
+    refusal: legacyRefusal('not-permitted', `(${pid}): Operation not permitted`),
   });
   const answers: Partial<PeerHandlers> = {
     Gossip: (stream) =>

@@ -40,7 +40,7 @@ import type {
   TokenRequest,
   WhyReply__Output,
 } from '../proto';
-import { isRefusalCode, ok, refuse, type Refused, type Result } from '../proto/errors';
+import { decodeRefusal, legacyRefuse, ok, refused, type Refused, type Result } from '../proto/errors';
 import { printable } from '../text/printable';
 
 /**
@@ -238,7 +238,7 @@ function watch(
     // An agent that lives has something to say every second.
     const listen = (): void => {
       silence = setTimeout(() => {
-        resolve(refuse('unreachable', silent(socketPath, silentMs)));
+        resolve(legacyRefuse('unreachable', silent(socketPath, silentMs)));
         cancel();
       }, silentMs);
     };
@@ -266,31 +266,35 @@ function watch(
 // An empty refusal is how some senders say "none".
 function unfold<T extends { refusal: Refusal__Output | null }>(answer: Result<T>): Result<T> {
   if (!answer.ok || answer.value.refusal === null) return answer;
-  const { code, sentence } = answer.value.refusal;
-  if (code === '' && sentence === '') return answer;
-  return refuse(isRefusalCode(code) ? code : 'failed', sentence === '' ? `refused (${code})` : sentence);
+  const { refusal } = answer.value;
+  const { kind, sentence } = refusal;
+  if (kind === '' && sentence === '') return answer;
+  return refused(decodeRefusal({ ...refusal, sentence: sentence === '' ? `refused (${kind})` : sentence }));
 }
 
 function explain(error: ServiceError | null, socketPath: string, timeoutMs: number): Refused {
   const agent = `the agent at ${socketPath}`;
   switch (error?.code) {
     case status.UNAVAILABLE:
-      return refuse('unreachable', unavailable(agent, error.details));
+      return legacyRefuse('unreachable', unavailable(agent, error.details));
     // Nobody here cancels: it is how a server that shuts down ends what is under way.
     case status.CANCELLED:
-      return refuse('unreachable', lost(agent));
+      return legacyRefuse('unreachable', lost(agent));
     case status.DEADLINE_EXCEEDED:
-      return refuse('unreachable', silent(socketPath, timeoutMs));
+      return legacyRefuse('unreachable', silent(socketPath, timeoutMs));
     case status.UNIMPLEMENTED:
-      return refuse('failed', `${agent} is of another version and does not know this question; restart it`);
+      return legacyRefuse(
+        'failed',
+        `${agent} is of another version and does not know this question; restart it`,
+      );
     case status.RESOURCE_EXHAUSTED:
-      return refuse('busy', error.details);
+      return legacyRefuse('busy', error.details);
     case status.PERMISSION_DENIED:
-      return refuse('not-permitted', error.details);
+      return legacyRefuse('not-permitted', error.details);
     case status.INVALID_ARGUMENT:
-      return refuse('bad-input', error.details);
+      return legacyRefuse('bad-input', error.details);
     default:
-      return refuse('failed', `${agent} failed: ${error?.details ?? 'it answered nothing'}`);
+      return legacyRefuse('failed', `${agent} failed: ${error?.details ?? 'it answered nothing'}`);
   }
 }
 

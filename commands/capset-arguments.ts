@@ -1,7 +1,7 @@
 // Reads a krgcapset command line, whose values begin with + or -: `-d -CAN_MIGRATE` is one option and its
 // value.
 import type { SetChange, SetName } from '../proto/capabilities';
-import { ok, refuse, type Refused, type Result } from '../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../proto/errors';
 import { parsePid } from './arguments/pid-list';
 
 export interface CapsetRequest {
@@ -70,7 +70,7 @@ function readLong(word: string, rest: string[]): Result<readonly Given[]> {
   const option = fits.find((candidate) => candidate.long === name) ?? fits[0];
   if (option === undefined) return unknown(word);
   if (fits.length > 1 && option.long !== name) {
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${word} may mean ${fits.map((fit) => `--${fit.long}`).join(' or ')}; write it out`,
     );
@@ -78,7 +78,7 @@ function readLong(word: string, rest: string[]): Result<readonly Given[]> {
   if (takesValue(option)) return withValue(option, attached ?? rest.shift());
   return attached === undefined
     ? ok([{ option, value: undefined }])
-    : refuse('bad-input', `--${option.long} takes no value`);
+    : legacyRefuse('bad-input', `--${option.long} takes no value`);
 }
 
 // `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all right.
@@ -101,11 +101,11 @@ function readShort(word: string, rest: string[]): Result<readonly Given[]> {
 function withValue(option: Option, value: string | undefined): Result<readonly Given[]> {
   if (value !== undefined && value !== '') return ok([{ option, value }]);
   const example = option.means === 'pid' ? '-k 65601' : `-${option.short} +CAN_MIGRATE`;
-  return refuse('bad-input', `${nameOf(option)} needs a value, such as ${example}`);
+  return legacyRefuse('bad-input', `${nameOf(option)} needs a value, such as ${example}`);
 }
 
 function unknown(word: string): Refused {
-  return refuse('bad-input', `${JSON.stringify(word)} is no option of krgcapset; see krgcapset --help`);
+  return legacyRefuse('bad-input', `${JSON.stringify(word)} is no option of krgcapset; see krgcapset --help`);
 }
 
 function interpret(given: readonly Given[]): Result<CapsetRequest> {
@@ -120,11 +120,12 @@ function interpret(given: readonly Given[]): Result<CapsetRequest> {
   const pid = readPid(given);
   if (!pid.ok) return pid;
   const has = (flag: Flag): boolean => flags.includes(flag);
-  if (has('lock') && has('unlock')) return refuse('bad-input', '--lock and --unlock at once; choose one');
+  if (has('lock') && has('unlock'))
+    return legacyRefuse('bad-input', '--lock and --unlock at once; choose one');
   const lock = has('lock') || has('unlock') ? has('lock') : undefined;
   const changing = changes.length > 0 || lock !== undefined;
   if (has('show') && changing)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       '--show only looks: change the sets first, then show them with a second command',
     );
@@ -142,7 +143,8 @@ function interpret(given: readonly Given[]): Result<CapsetRequest> {
 
 function readPid(given: readonly Given[]): Result<number | undefined> {
   const values = given.filter(({ option }) => option.means === 'pid').map(({ value = '' }) => value);
-  if (values.length > 1) return refuse('bad-input', '-k (or --pid) was specified twice; name one process');
+  if (values.length > 1)
+    return legacyRefuse('bad-input', '-k (or --pid) was specified twice; name one process');
   return values[0] === undefined ? ok(undefined) : parsePid(values[0]);
 }
 

@@ -1,6 +1,6 @@
 // What a command of krg's has around it, whether it is a process of its own (cli/tool.ts) or is run by the agent
 // for somebody (agent/services/command-server.ts).
-import { exitCodeOf, type Refusal, type Result } from '../proto/errors';
+import { exitCodeOf, formatRefusal, type Refusal, type Result } from '../proto/errors';
 import { printable } from '../text/printable';
 import type { LocalAgent } from './agent-client';
 
@@ -55,7 +55,7 @@ export type Tool = (argv: readonly string[], terminal: Terminal) => Promise<numb
  * reason).
  */
 export function report(refusal: Refusal, terminal: Terminal): number {
-  terminal.complain(refusal.sentence);
+  terminal.complain(formatRefusal(refusal));
   return exitCodeOf(refusal);
 }
 

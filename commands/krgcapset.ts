@@ -10,7 +10,7 @@ import {
   type SetName,
 } from '../proto/capabilities';
 import { formatNames, formatShow } from '../proto/capability-show';
-import { ok, refuse, type Result } from '../proto/errors';
+import { ok, legacyRefuse, type Result } from '../proto/errors';
 import { parseCapsetArguments, type CapsetRequest } from './capset-arguments';
 import { checkNames, explainEffects, unknownNameText } from './capset-names';
 import type { LocalAgent } from './agent-client';
@@ -61,7 +61,7 @@ async function readSets(agent: LocalAgent, pid: number): Promise<Result<Capabili
   const reply = await agent.capabilities({ pid, changes: [] });
   if (!reply.ok) return reply;
   return reply.value.sets === null
-    ? refuse('failed', 'the agent answered without any sets')
+    ? legacyRefuse('failed', 'the agent answered without any sets')
     : ok(reply.value.sets);
 }
 

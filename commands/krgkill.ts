@@ -1,5 +1,5 @@
 // krgkill: signals processes of the whole cluster, from any node, with the options and messages of kill(1).
-import { refuse, ok, type Result } from '../proto/errors';
+import { legacyRefuse, ok, type Result } from '../proto/errors';
 import { ask, isDone, whyNot } from './act-results';
 import type { ActTarget } from '../proto';
 import { parsePid } from './arguments/pid-list';
@@ -66,7 +66,7 @@ export function parseKill(argv: readonly string[]): Result<Request> {
   const [first = '', ...rest] = argv;
   if (/^(-s|--signal)$/.test(first))
     return rest.length === 0
-      ? refuse('bad-input', `${first} needs a signal, such as TERM`)
+      ? legacyRefuse('bad-input', `${first} needs a signal, such as TERM`)
       : withSignal(rest[0] ?? '', rest.slice(1));
   if (first.startsWith('--signal=')) return withSignal(first.slice('--signal='.length), rest);
   if (first.startsWith('-s')) return withSignal(first.slice(2), rest);
@@ -80,7 +80,7 @@ function withSignal(name: string, words: readonly string[]): Result<Request> {
   const targets = words[0] === '--' ? words.slice(1) : words;
   return targets.length > 0
     ? ok({ signal: signal.value, targets })
-    : refuse('bad-input', 'nobody to signal: name a PID such as 65601, or -65601 for a process group');
+    : legacyRefuse('bad-input', 'nobody to signal: name a PID such as 65601, or -65601 for a process group');
 }
 
 function targetsOf(words: readonly string[]): Result<readonly ActTarget[]> {
@@ -93,7 +93,10 @@ function targetsOf(words: readonly string[]): Result<readonly ActTarget[]> {
     const pid = parsePid(word.replace(/^-/, ''));
     if (!pid.ok) return pid;
     if (word === '-1')
-      return refuse('bad-input', '-1 would signal every process of every node; name those that are meant');
+      return legacyRefuse(
+        'bad-input',
+        '-1 would signal every process of every node; name those that are meant',
+      );
     targets.push({ kind: word.startsWith('-') ? 'group' : 'process', id: pid.value });
   }
   return ok(targets);

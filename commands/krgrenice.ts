@@ -1,7 +1,7 @@
 // krgrenice: gives processes of the whole cluster another priority, with the options and messages of
 // renice(1).
 import type { ActTarget } from '../proto';
-import { ok, refuse, type Result } from '../proto/errors';
+import { ok, legacyRefuse, type Result } from '../proto/errors';
 import { ask, isDone, whyNot } from './act-results';
 import { parsePid } from './arguments/pid-list';
 import { report, type OwnProcess, type Terminal } from './command';
@@ -57,10 +57,11 @@ export function parseRenice(
   const named = /^(?:-n|--priority)(?:=?(?<value>.+))?$/.exec(first);
   const text = named === null ? first : (named.groups?.['value'] ?? rest.shift() ?? '');
   if (!/^[+-]?\d{1,3}$/.test(text))
-    return refuse('bad-input', `${JSON.stringify(text)} is no priority; write a number from -20 to 19`);
+    return legacyRefuse('bad-input', `${JSON.stringify(text)} is no priority; write a number from -20 to 19`);
   const targets = readTargets(rest, parseUsers);
   if (!targets.ok) return targets;
-  if (targets.value.length === 0) return refuse('bad-input', 'nobody to renice: name a PID such as 65601');
+  if (targets.value.length === 0)
+    return legacyRefuse('bad-input', 'nobody to renice: name a PID such as 65601');
   return ok({ priority: Math.max(LOWEST, Math.min(HIGHEST, Number(text))), targets: targets.value });
 }
 

@@ -36,7 +36,7 @@ export async function krgwait(argv: readonly string[], terminal: Terminal): Prom
 function statusOf(end: Result<AwaitReply__Output>, pid: number, quiet: boolean, terminal: Terminal): number {
   if (!end.ok) {
     terminal.complain(end.error.sentence);
-    return end.error.code === 'not-found' ? NO_SUCH_PROCESS : 1;
+    return end.error.kind === 'not-found' ? NO_SUCH_PROCESS : 1;
   }
   if (!end.value.known && !quiet)
     terminal.complain(`${pid} has ended; only its parent knows with which status`);

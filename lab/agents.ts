@@ -7,7 +7,7 @@ import { defaults } from '../agent/config/defaults';
 import type { WantedMode } from '../proto/move-mode';
 import { tailOf, writeText } from './files';
 import { criuCommand, nodeFiles, nodeLog, treeFile } from './layout';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 import { seenBy } from './status';
 import { readCuts, runningInit, type Lab, type LabNode } from './state';
 import { waitFor } from './waiting';
@@ -31,7 +31,7 @@ export interface AgentSettings {
 /** Refuses when the agent was never compiled. */
 export function requireAgent(): void {
   if (existsSync(treeFile('dist/agent/main.js'))) return;
-  throw refusal(
+  throw legacyLabRefusal(
     'failed',
     'dist/agent/main.js is missing: run "npm run build", or start the lab with --no-agent',
   );
@@ -60,7 +60,7 @@ export async function awaitAgents(lab: Lab, signal?: AbortSignal): Promise<void>
   if ((await waitFor(() => late() === undefined, { timeoutMs, signal })) === true) return;
   const node = late();
   if (node !== undefined)
-    throw refusal('failed', lateSentence(lab, node, missingFor(lab, up, node), timeoutMs));
+    throw legacyLabRefusal('failed', lateSentence(lab, node, missingFor(lab, up, node), timeoutMs));
 }
 
 function missingFor(lab: Lab, up: readonly LabNode[], node: LabNode): string[] {

@@ -9,7 +9,7 @@ import { checkLabName, treeFile } from './layout';
 import { canNumberProcesses, requireRoot } from './machine';
 import { cutNodes, healAll, healNodes } from './network';
 import { killNode } from './node';
-import { refusal, unwrap } from './refusal';
+import { legacyLabRefusal, unwrap } from './refusal';
 import type * as StartModule from './start';
 import { findNode, openInit, openLab, type Lab } from './state';
 import { describeLab } from './status';
@@ -110,7 +110,7 @@ function addNodes(program: Command, setStatus: (status: number) => void): void {
     .argument('[command...]')
     .action(async (node: string, command: string[], flags: NameOption) => {
       if (command.length === 0)
-        throw refusal('bad-input', 'what to run is missing; write exec NODE -- COMMAND');
+        throw legacyLabRefusal('bad-input', 'what to run is missing; write exec NODE -- COMMAND');
       setStatus(await execInNode(open(program, flags), node, command));
     });
   withName(program.command('kill').description('power loss: everything in the node is gone at once'))
@@ -145,7 +145,10 @@ function addNetwork(program: Command): void {
       const lab = open(program, flags);
       if (from === undefined) healAll(lab);
       else if (to === undefined)
-        throw refusal('bad-input', `heal takes two nodes or none; the other end of ${from} is missing`);
+        throw legacyLabRefusal(
+          'bad-input',
+          `heal takes two nodes or none; the other end of ${from} is missing`,
+        );
       else healNodes(lab, from, to);
     });
 }
@@ -196,7 +199,7 @@ async function loadStart(): Promise<typeof StartModule> {
 }
 
 function badFlag(flag: string, value: string, wanted: string): never {
-  throw refusal('bad-input', `${flag} ${value}: wanted ${wanted}`);
+  throw legacyLabRefusal('bad-input', `${flag} ${value}: wanted ${wanted}`);
 }
 
 // Before or after the subcommand; the later one counts.

@@ -5,7 +5,7 @@ import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { nodePath, PLAIN_PATH } from './environment';
 import { labCgroup, treeFile } from './layout';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 import { findNode, openInit, type Lab } from './state';
 
 const PASSED_ON = [
@@ -32,7 +32,7 @@ export async function execInNode(lab: Lab, nodeName: string, command: readonly s
   passSignalsOn(child);
   return new Promise((resolve, reject) => {
     child.on('error', () => {
-      reject(refusal('failed', 'native/build/krg-enter could not be started: run "npm run build"'));
+      reject(legacyLabRefusal('failed', 'native/build/krg-enter could not be started: run "npm run build"'));
     });
     child.on('exit', (code, signal) => {
       resolve(code ?? 128 + (signal === null ? 0 : constants.signals[signal]));

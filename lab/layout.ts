@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defaults } from '../agent/config/defaults';
 import { readText } from './files';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 
 /** /run is gone after a boot of the machine, as the lab is. */
 const RUN = '/run';
@@ -15,7 +15,7 @@ const LAB_NAME = /^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$/;
 /** The name, when a lab can have it; refuses with `bad-input` otherwise. */
 export function checkLabName(name: string): string {
   if (LAB_NAME.test(name)) return name;
-  throw refusal(
+  throw legacyLabRefusal(
     'bad-input',
     `${JSON.stringify(name)} is no name for a lab; use up to 32 letters, digits, - and _`,
   );

@@ -2,12 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { pidMax } from '../proto/pid';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 
 /** Namespaces, cgroups and affinity of others are root's. */
 export function requireRoot(): void {
   if (process.getuid?.() !== 0)
-    throw refusal('not-permitted', 'a lab needs namespaces and cgroups of its own: run krglab as root');
+    throw legacyLabRefusal(
+      'not-permitted',
+      'a lab needs namespaces and cgroups of its own: run krglab as root',
+    );
 }
 
 /** The CPUs this process may use, ascending. */
@@ -23,7 +26,7 @@ export function expandCpus(list: string): number[] {
     const first = Number(low);
     const last = Number(high ?? low);
     if (low === undefined || last < first) {
-      throw refusal(
+      throw legacyLabRefusal(
         'bad-input',
         `${JSON.stringify(list)} is not a list of CPUs; write something like 0,1 or 0-3`,
       );
@@ -39,7 +42,7 @@ export function cgroup2Mount(): string {
     const [mount, kind] = line.split(' - ');
     if (kind?.startsWith('cgroup2 ') === true) return mount?.split(' ')[4] ?? '';
   }
-  throw refusal(
+  throw legacyLabRefusal(
     'failed',
     'cgroup v2 is not mounted on this machine: mount it (mount -t cgroup2 none /sys/fs/cgroup/unified)',
   );

@@ -5,7 +5,7 @@ import { closeSync, openSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { tailOf } from './files';
 import { treeFile } from './layout';
-import { refusal, type LabRefusal } from './refusal';
+import { legacyLabRefusal, type LabRefusal } from './refusal';
 import { waitFor } from './waiting';
 
 const NODE_NAMESPACES = ['--pid', '--mount', '--uts', '--net', '--ipc', '--cgroup'];
@@ -87,7 +87,7 @@ export function launchHub(launch: Launch): Launched {
 
 /** The refusal that tells why a first process did not come up. */
 export function failedStart(name: string, log: string): LabRefusal {
-  return refusal('failed', `${name} did not start; the end of its log:${tailOf(log, 10)}`);
+  return legacyLabRefusal('failed', `${name} did not start; the end of its log:${tailOf(log, 10)}`);
 }
 
 /** Makes the bridge, once. */
@@ -187,5 +187,6 @@ function tryIp(pid: number, commands: readonly string[]): { ok: boolean; error: 
 
 function ip(pid: number, commands: readonly string[]): void {
   const run = tryIp(pid, commands);
-  if (!run.ok) throw refusal('failed', `the lab's network refused "${commands.join('; ')}": ${run.error}`);
+  if (!run.ok)
+    throw legacyLabRefusal('failed', `the lab's network refused "${commands.join('; ')}": ${run.error}`);
 }

@@ -1,7 +1,7 @@
 // krglab cut and heal: which packets between nodes are lost. A cut is a matter of the cable: it outlives the
 // nodes at both its ends.
 import { deliver, lose } from './namespaces';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 import { findNode, readCuts, removeCut, runningInit, writeCut, type Cut, type Lab } from './state';
 
 /** What the first node sends to the second is lost from now on; unless `oneWay`, also the other way round. */
@@ -36,7 +36,7 @@ function apply(lab: Lab, cut: Cut, change: (initPid: number, address: string) =>
 function cutsBetween(lab: Lab, first: string, second: string, oneWay: boolean): Cut[] {
   const from = findNode(lab, first).name;
   const to = findNode(lab, second).name;
-  if (from === to) throw refusal('bad-input', `${from} has no cable to itself; name two nodes`);
+  if (from === to) throw legacyLabRefusal('bad-input', `${from} has no cable to itself; name two nodes`);
   return oneWay
     ? [{ from, to }]
     : [

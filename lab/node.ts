@@ -19,7 +19,7 @@ import {
   type Launched,
 } from './namespaces';
 import { haveEnded, identify, isRunning, killProcess, type ProcessIdentity } from './processes';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 import { findNode, HUB, readCuts, runningInit, writeInit, type Lab, type LabNode } from './state';
 
 /** The krg.toml of a node, as the node sees it. */
@@ -46,7 +46,7 @@ export async function bootHub(lab: Lab, signal?: AbortSignal): Promise<void> {
 export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): Promise<void> {
   const hub = runningInit(lab.name, HUB);
   if (hub === undefined)
-    throw refusal('failed', `lab ${lab.name} has lost its network: stop it and start it again`);
+    throw legacyLabRefusal('failed', `lab ${lab.name} has lost its network: stop it and start it again`);
   for (const folder of [nodeFiles(lab.name, node.name), nodeKept(lab.name, node.name)])
     mkdirSync(folder, { recursive: true });
   const launched = launchNode(launchOf(lab, node.name, nodeCommand(lab, node)), node);
@@ -70,7 +70,8 @@ export async function killNode(lab: Lab, node: LabNode): Promise<void> {
   const cgroup = labCgroup(lab.cgroup2, lab.name, node.name);
   // what is not in the node's PID namespace, too: the unshare that waits for it
   const ended = (await endCgroup(cgroup)) && (await haveEnded(init === undefined ? [] : [init]));
-  if (!ended) throw refusal('failed', `processes of ${node.name} did not end; they are in ${cgroup}`);
+  if (!ended)
+    throw legacyLabRefusal('failed', `processes of ${node.name} did not end; they are in ${cgroup}`);
 }
 
 function launchOf(lab: Lab, name: string, command: readonly string[]): Launch {

@@ -1,6 +1,6 @@
 // Refusals of the lab as exceptions: starting a lab is a long row of steps, and each that fails passes
 // through the same cleaning up. main.ts turns them into an exit status.
-import type { Refusal, RefusalCode, Result } from '../proto/errors';
+import { legacyRefusal, type Refusal, type RefusalKind, type Result } from '../proto/errors';
 
 /** An expected failure on its way up. `message` is the sentence the user sees. */
 export class LabRefusal extends Error {
@@ -9,9 +9,9 @@ export class LabRefusal extends Error {
   }
 }
 
-/** `throw refusal('busy', ...)`: the sentence is shown to users as it stands. */
-export function refusal(code: RefusalCode, sentence: string): LabRefusal {
-  return new LabRefusal({ code, sentence });
+/** `throw legacyLabRefusal('busy', ...)`: the sentence is shown to users as it stands. */
+export function legacyLabRefusal(kind: RefusalKind, sentence: string): LabRefusal {
+  return new LabRefusal(legacyRefusal(kind, sentence));
 }
 
 /** The value, or its refusal thrown. */

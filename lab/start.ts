@@ -7,7 +7,7 @@ import { awaitAgents, requireAgent, writeAgentFiles, type AgentSettings } from '
 import { treeFile } from './layout';
 import { cgroup2Mount, expandCpus, usableCpus } from './machine';
 import { bootHub, bootNode, killNode } from './node';
-import { LabRefusal, refusal } from './refusal';
+import { LabRefusal, legacyLabRefusal } from './refusal';
 import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state';
 import { stopLab } from './stop';
 
@@ -53,7 +53,7 @@ export async function startLab(name: string, options: StartOptions, signal: Abor
 /** Starts a node that is down, empty as after a power loss. */
 export async function restartNode(lab: Lab, node: LabNode, signal: AbortSignal): Promise<void> {
   if (runningInit(lab.name, node.name) !== undefined)
-    throw refusal('busy', `${node.name} is running already`);
+    throw legacyLabRefusal('busy', `${node.name} is running already`);
   await killNode(lab, node); // a node that powered itself off has left its cgroup
   try {
     await bootNode(lab, node, signal);
@@ -79,7 +79,7 @@ async function takeBack(name: string): Promise<void> {
   try {
     await stopLab(name);
   } catch (error) {
-    if (!(error instanceof LabRefusal) || error.refusal.code !== 'not-found') throw error;
+    if (!(error instanceof LabRefusal) || error.refusal.kind !== 'not-found') throw error;
   }
 }
 
@@ -91,7 +91,7 @@ async function settle(parts: readonly Promise<void>[]): Promise<void> {
 function planLab(name: string, options: StartOptions): Lab {
   const most = options.size ?? MAX_NODE;
   if (!Number.isInteger(options.nodes) || options.nodes < 1 || options.nodes > most) {
-    throw refusal('bad-input', `a lab has 1 to ${most} nodes, not ${options.nodes}`);
+    throw legacyLabRefusal('bad-input', `a lab has 1 to ${most} nodes, not ${options.nodes}`);
   }
   const cpus = chooseCpus(options.cpus);
   const offsets = clockOffsets(options.clockOffset, options.nodes);
@@ -108,7 +108,7 @@ function planLab(name: string, options: StartOptions): Lab {
   }));
   const rootless = nodes.find((node) => !roots.has(node.name));
   if (options.systemd && rootless !== undefined)
-    throw refusal(
+    throw legacyLabRefusal(
       'bad-input',
       `--systemd: say what ${rootless.name} boots, by --root ${rootless.name}=/srv/debian`,
     );
@@ -129,12 +129,12 @@ function parseDirectory(option: string, text: string, nodes: number): [string, s
   const [, node = '', path = ''] = /^n(\d+)=([^:,\\]+)$/.exec(text) ?? [];
   const directory = resolve(path);
   if (path === '' || Number(node) < 1 || Number(node) > nodes)
-    throw refusal(
+    throw legacyLabRefusal(
       'bad-input',
       `${option} ${text}: wanted a node and a directory, such as n${nodes}=/srv/debian`,
     );
   if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true)
-    throw refusal('bad-input', `${option} ${text}: there is no directory ${directory}`);
+    throw legacyLabRefusal('bad-input', `${option} ${text}: there is no directory ${directory}`);
   return [`n${Number(node)}`, directory];
 }
 
@@ -144,13 +144,16 @@ function chooseCpus(list: string | undefined): number[] {
   const wanted = expandCpus(list);
   const strange = wanted.find((cpu) => !usable.includes(cpu));
   if (strange === undefined) return wanted;
-  throw refusal('bad-input', `CPU ${strange} is not one krglab may use; those are ${usable.join(', ')}`);
+  throw legacyLabRefusal(
+    'bad-input',
+    `CPU ${strange} is not one krglab may use; those are ${usable.join(', ')}`,
+  );
 }
 
 function clockOffsets(text: string, nodes: number): number[] {
   const offsets = text.split(',').map((item) => (/^\d{1,8}$/.test(item) ? Number(item) : NaN));
   if (offsets.some(Number.isNaN) || (offsets.length !== 1 && offsets.length !== nodes)) {
-    throw refusal(
+    throw legacyLabRefusal(
       'bad-input',
       `--clock-offset ${text}: wanted a number of seconds, or ${nodes} of them separated by commas`,
     );
@@ -162,5 +165,5 @@ function clockOffsets(text: string, nodes: number): number[] {
 
 function requireNative(): void {
   if (existsSync(treeFile('native/build/krg-init'))) return;
-  throw refusal('failed', 'native/build/krg-init is missing: run "npm run build"');
+  throw legacyLabRefusal('failed', 'native/build/krg-init is missing: run "npm run build"');
 }

@@ -7,7 +7,7 @@ import type { ClusterSize } from '../proto/pid';
 import { isMissing, readJson, writeJson } from './files';
 import { labFolder, nodeFolder } from './layout';
 import { isRunning, type ProcessIdentity } from './processes';
-import { refusal, unwrap } from './refusal';
+import { legacyLabRefusal, unwrap } from './refusal';
 
 export interface LabNode {
   readonly id: number;
@@ -57,7 +57,7 @@ export function claimLab(name: string): void {
     mkdirSync(labFolder(name), { mode: 0o700 });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    throw refusal('busy', `lab ${name} is already running; "krglab --name ${name} stop" ends it`);
+    throw legacyLabRefusal('busy', `lab ${name} is already running; "krglab --name ${name} stop" ends it`);
   }
 }
 
@@ -75,7 +75,10 @@ export function findLab(name: string): Lab | undefined {
 export function openLab(name: string): Lab {
   const lab = findLab(name);
   if (lab === undefined)
-    throw refusal('not-found', `no lab called ${name} is running; "krglab --name ${name} start" starts one`);
+    throw legacyLabRefusal(
+      'not-found',
+      `no lab called ${name} is running; "krglab --name ${name} start" starts one`,
+    );
   return lab;
 }
 
@@ -98,7 +101,7 @@ export function runningInit(lab: string, node: string): ProcessIdentity | undefi
 export function openInit(lab: Lab, node: LabNode): ProcessIdentity {
   const init = runningInit(lab.name, node.name);
   if (init === undefined)
-    throw refusal(
+    throw legacyLabRefusal(
       'unreachable',
       `${node.name} is down; "krglab --name ${lab.name} boot ${node.name}" starts it`,
     );

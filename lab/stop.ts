@@ -6,7 +6,7 @@ import { isMissing } from './files';
 import { labCgroup, labFolder, nodeLog } from './layout';
 import { cgroup2Mount } from './machine';
 import { haveEnded, killProcess } from './processes';
-import { refusal } from './refusal';
+import { legacyLabRefusal } from './refusal';
 import { findLab, runningInit } from './state';
 
 /**
@@ -15,13 +15,14 @@ import { findLab, runningInit } from './state';
 export async function stopLab(name: string): Promise<void> {
   const cgroup = labCgroup(findLab(name)?.cgroup2 ?? cgroup2Mount(), name);
   if (!existsSync(labFolder(name)) && !existsSync(cgroup))
-    throw refusal('not-found', `no lab called ${name} is running`);
+    throw legacyLabRefusal('not-found', `no lab called ${name} is running`);
   const parts = readParts(name);
   const inits = parts.flatMap((part) => runningInit(name, part) ?? []);
   inits.forEach(killProcess);
   const emptied = (await endCgroup(cgroup)) && (await haveEnded(inits));
   keepLogs(name, parts);
-  if (!emptied) throw refusal('failed', `processes of lab ${name} did not end; they are in ${cgroup}`);
+  if (!emptied)
+    throw legacyLabRefusal('failed', `processes of lab ${name} did not end; they are in ${cgroup}`);
   rmSync(labFolder(name), { recursive: true, force: true });
 }
 

@@ -1,6 +1,6 @@
 // Kerrighed's capability names and the four sets every process has: how they are inherited, changed and
 // shown. `capability-cgroup.ts` says how they are written down.
-import { ok, refuse, type Refused, type Result } from './errors';
+import { ok, legacyRefuse, type Refused, type Result } from './errors';
 
 /**
  * Every capability Kerrighed 3.x knew, by the bit it had there, as administrators have these numbers in scripts; then
@@ -121,7 +121,8 @@ export function applyChange(sets: CapabilitySets, which: SetName, spec: string):
  * a capability from `permitted` is legal only when the same command drops it from the sets below.
  */
 export function applyChanges(sets: CapabilitySets, changes: readonly SetChange[]): Result<CapabilitySets> {
-  if (!mayChangeSets(sets)) return refuse('not-permitted', 'this process has given up CHANGE_KERRIGHED_CAP');
+  if (!mayChangeSets(sets))
+    return legacyRefuse('not-permitted', 'this process has given up CHANGE_KERRIGHED_CAP');
   let wanted = sets;
   for (const { which, spec } of changes) {
     const mask = parseSpec(spec, wanted[which]);
@@ -145,7 +146,7 @@ function judge(before: CapabilitySets, wanted: CapabilitySets): Refused | undefi
 function refuseGain(before: CapabilityMask, wanted: CapabilityMask): Refused | undefined {
   const gained = wanted & ~before & SUPPORTED;
   if (gained === 0) return undefined;
-  return refuse(
+  return legacyRefuse(
     'not-permitted',
     `${list(gained)} was dropped from the permitted set, and what is dropped cannot come back`,
   );
@@ -161,7 +162,7 @@ const SET_WORDS: Readonly<Record<SetName, string>> = {
 function refuseOutside(sets: CapabilitySets, inner: SetName, outer: SetName): Refused | undefined {
   const outside = sets[inner] & ~sets[outer] & SUPPORTED;
   if (outside === 0) return undefined;
-  return refuse(
+  return legacyRefuse(
     'failed',
     `${list(outside)} would be in the ${SET_WORDS[inner]} set but not in the ${SET_WORDS[outer]} set`,
   );
@@ -184,14 +185,17 @@ function parseNumber(text: string): Result<CapabilityMask> {
   )?.groups;
   if (form === undefined) {
     const written = JSON.stringify(text);
-    return refuse('bad-input', `${written} is not a number; write 07 (octal), 0x7 or 7, or capability names`);
+    return legacyRefuse(
+      'bad-input',
+      `${written} is not a number; write 07 (octal), 0x7 or 7, or capability names`,
+    );
   }
   const { hex, octal, decimal } = form;
   const digits = hex ?? octal ?? decimal ?? '';
   const value =
     digits === '' ? 0 : Number.parseInt(digits, hex !== undefined ? 16 : octal !== undefined ? 8 : 10);
   if (value <= ALL) return ok(value);
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     `${text} has bits that are no capability; the highest value is 0${ALL.toString(8)}`,
   );
@@ -203,7 +207,7 @@ function parseNames(text: string): Result<CapabilityMask> {
     const name = capabilityNamed(token);
     if (name === undefined) {
       const authorized = `Authorized capability names are: ${list(SUPPORTED)}`;
-      return refuse('bad-input', `Unrecognized capability: ${token}. ${authorized}`);
+      return legacyRefuse('bad-input', `Unrecognized capability: ${token}. ${authorized}`);
     }
     mask |= maskOf([name]);
   }

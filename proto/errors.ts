@@ -1,31 +1,9 @@
-// The error catalogue: every expected failure of krg is one of these, as a value with one sentence for a
-// person. A broken invariant throws, an expected failure is returned.
+// Refusals: the expected failures of krg, returned as values (a broken invariant throws). Each has a broad
+// kind, a stable code and a message from proto/refusals/. Act on the kind or code, never on the message.
+import { REFUSAL_KINDS, type RefusalDefinition, type RefusalKind } from './refusals/definition';
+import { REFUSALS, type RefusalCode, type RefusalParameters } from './refusals/table';
 
-/**
- * What kind of "no" this is. A closed list, because tools turn it into exit codes and peers into RPC status
- * codes.
- *
- * - `bad-input`: the request itself is malformed; trying again unchanged is pointless
- * - `not-found`: the process, node or checkpoint named does not exist
- * - `not-permitted`: the caller's uid or the process's capabilities do not allow it
- * - `cannot-move`: the process uses something that cannot be moved
- * - `no-room`: the target has not the memory, PIDs or slots for it
- * - `unreachable`: the other node did not answer in time
- * - `busy`: something else is going on with this process or node; trying later may succeed
- * - `failed`: it was tried and did not work
- */
-export const REFUSAL_CODES = [
-  'bad-input',
-  'not-found',
-  'not-permitted',
-  'cannot-move',
-  'no-room',
-  'unreachable',
-  'busy',
-  'failed',
-] as const;
-
-export type RefusalCode = (typeof REFUSAL_CODES)[number];
+export { REFUSAL_KINDS, type RefusalCode, type RefusalKind };
 
 /** Figures and names behind the sentence, for logs and tests; a person needs only the sentence. */
 export type RefusalFacts = Readonly<Record<string, string | number>>;
@@ -35,8 +13,12 @@ export type RefusalFacts = Readonly<Record<string, string | number>>;
  * facts.
  */
 export interface Refusal {
-  readonly code: RefusalCode;
+  readonly kind: RefusalKind;
+  /** Identifies the specific refusal. Absent in legacy refusals, and when a newer peer sent an unknown code. */
+  readonly code?: RefusalCode;
   readonly sentence: string;
+  /** The message without the prefix that `withContext` added. Absent when there is no prefix. */
+  readonly detail?: string;
   readonly facts?: RefusalFacts;
 }
 
@@ -58,15 +40,82 @@ export function ok<T>(value: T): Ok<T> {
   return { ok: true, value };
 }
 
-/** A refusal. The sentence is shown to users as it stands. */
-export function refuse(code: RefusalCode, sentence: string, facts?: RefusalFacts): Refused {
-  const error: Refusal = facts === undefined ? { code, sentence } : { code, sentence, facts };
+/** A code followed by the parameters of its message. A message without parameters takes only the code. */
+type RefusalArguments = { [Code in RefusalCode]: [code: Code, ...RefusalParameters<Code>] }[RefusalCode];
+
+/** Builds a refusal from its entry in `REFUSALS`. The message gives the cause, then what to do next. */
+export function refusal(...[code, parameters]: RefusalArguments): Refusal {
+  const { kind, message, advice, remedy }: RefusalDefinition<never> = REFUSALS[code];
+  const values = parameters as never; // RefusalArguments has already matched the parameters to the code
+  return { kind, code, sentence: `${message(values)}. ${advice?.(values) ?? remedy}` };
+}
+
+/** Builds a failed `Result` from an entry in `REFUSALS`. */
+export function refuse(...args: RefusalArguments): Refused {
+  return refused(refusal(...args));
+}
+
+/** Wraps an existing refusal in a failed `Result`. */
+export function refused(error: Refusal): Refused {
   return { ok: false, error };
 }
 
-/** True for a string of the catalogue; a code read from a peer of another version may not be one. */
+/** Prefixes the message with the operation that failed, such as "n2 cannot accept 65601". Keeps the code. */
+export function withContext(context: string, cause: Refusal): Refusal {
+  return { ...cause, sentence: `${context}: ${cause.sentence}`, detail: cause.sentence };
+}
+
+/** Prefixes a refusal with the process that cannot migrate. `comm` is the name of the process. */
+export function cannotMigrate(pid: number, comm: string, cause: Refusal): Refusal {
+  return withContext(`${pid} (${comm}) cannot migrate`, cause);
+}
+
+/** Prefixes a refusal with the target node that rejects a process. */
+export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal {
+  return withContext(`${node} cannot accept ${pid}`, cause);
+}
+
+/** Formats a refusal for users as `message [code]`. */
+export function formatRefusal({ code, sentence }: Pick<Refusal, 'code' | 'sentence'>): string {
+  return code === undefined ? sentence : `${sentence} [${code}]`;
+}
+
+/** Builds a free-text refusal without a code. Do not add calls: use `refusal`. */
+export function legacyRefusal(kind: RefusalKind, sentence: string, facts?: RefusalFacts): Refusal {
+  return facts === undefined ? { kind, sentence } : { kind, sentence, facts };
+}
+
+/** Builds a failed `Result` from free text. Do not add calls: use `refuse`. */
+export function legacyRefuse(kind: RefusalKind, sentence: string, facts?: RefusalFacts): Refused {
+  return refused(legacyRefusal(kind, sentence, facts));
+}
+
+/** Whether this version knows the kind. A peer of another version may send an unknown kind. */
+export function isRefusalKind(kind: string): kind is RefusalKind {
+  return REFUSAL_KINDS.some((known) => known === kind);
+}
+
+/** Whether `REFUSALS` has an entry for the code. */
 export function isRefusalCode(code: string): code is RefusalCode {
-  return REFUSAL_CODES.some((known) => known === code);
+  return Object.hasOwn(REFUSALS, code);
+}
+
+/** The fields of a refusal as received from another process, before validation. */
+interface ReceivedRefusal {
+  readonly kind?: string | undefined;
+  readonly code?: string | undefined;
+  readonly sentence: string;
+  readonly detail?: string | undefined;
+}
+
+/** Validates a received refusal: an unknown kind becomes `failed`, and an unknown code is dropped. */
+export function decodeRefusal({ kind = '', code = '', sentence, detail = '' }: ReceivedRefusal): Refusal {
+  return {
+    kind: isRefusalKind(kind) ? kind : 'failed',
+    ...(isRefusalCode(code) ? { code } : {}),
+    sentence,
+    ...(detail === '' ? {} : { detail }),
+  };
 }
 
 /**
@@ -74,7 +123,7 @@ export function isRefusalCode(code: string): code is RefusalCode {
  * reason.
  */
 export function exitCodeOf(refusal: Refusal): 1 | 2 {
-  return refusal.code === 'bad-input' ? 2 : 1;
+  return refusal.kind === 'bad-input' ? 2 : 1;
 }
 
 /** A refusal that is thrown: for a row of steps with one `catch` that undoes those that were taken. */
@@ -87,5 +136,5 @@ export class RefusalError extends Error {
 /** What an exception becomes when it must be told to a peer or a user; `what` is said of an unexpected one. */
 export function failure(what: string, error: unknown): Refusal {
   if (error instanceof RefusalError) return error.refusal;
-  return { code: 'failed', sentence: `${what}: ${error instanceof Error ? error.message : String(error)}` };
+  return legacyRefusal('failed', `${what}: ${error instanceof Error ? error.message : String(error)}`);
 }

@@ -1,6 +1,6 @@
 // The ways in which a unit's memory can travel, by the names that users, configurations and messages use.
 // scheduler/transfer/move-mode.ts chooses among them.
-import { ok, refuse, type Result } from './errors';
+import { ok, legacyRefuse, type Result } from './errors';
 
 /**
  * - `copy`: the unit is held until all its memory is across
@@ -21,6 +21,6 @@ export type WantedMode = (typeof WANTED_MODES)[number];
 export function parseWantedMode(text: string): Result<WantedMode> {
   const known = WANTED_MODES.find((mode) => mode === (text === '' ? 'auto' : text));
   return known === undefined
-    ? refuse('bad-input', `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`)
+    ? legacyRefuse('bad-input', `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`)
     : ok(known);
 }

@@ -1,5 +1,5 @@
 // The grammar in which users name nodes: one id or name, or Kerrighed's list `1,3-5,n7`.
-import { ok, refuse, type Refused, type Result } from './errors';
+import { ok, legacyRefuse, type Refused, type Result } from './errors';
 import { MAX_NODE, MIN_NODE, isNodeId } from './pid';
 
 /** What the parser must know of a node. Callers may pass richer objects and get them back. */
@@ -19,7 +19,7 @@ const MAX_LIST_LENGTH = 4096;
  */
 export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]): Result<T> {
   const item = text.trim();
-  if (item === '') return refuse('bad-input', 'no node was named; give an id such as 2 or a name');
+  if (item === '') return legacyRefuse('bad-input', 'no node was named; give an id such as 2 or a name');
   return ID.test(item) ? byId(Number(item), nodes) : byName(item, nodes);
 }
 
@@ -29,7 +29,7 @@ export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]
  */
 export function parseNodeList<T extends NamedNode>(text: string, nodes: readonly T[]): Result<readonly T[]> {
   if (text.length > MAX_LIST_LENGTH) {
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `a node list of ${text.length} characters is too long; use ranges such as 1-5`,
     );
@@ -57,7 +57,8 @@ function parseItem<T extends NamedNode>(item: string, nodes: readonly T[]): Resu
 function byRange<T extends NamedNode>(low: number, high: number, nodes: readonly T[]): Result<readonly T[]> {
   if (!isNodeId(low)) return outOfRange(low);
   if (!isNodeId(high)) return outOfRange(high);
-  if (low > high) return refuse('bad-input', `the range ${low}-${high} runs backwards; write ${high}-${low}`);
+  if (low > high)
+    return legacyRefuse('bad-input', `the range ${low}-${high} runs backwards; write ${high}-${low}`);
   const range: T[] = [];
   for (let id = low; id <= high; id += 1) {
     const node = byId(id, nodes);
@@ -71,7 +72,7 @@ function byId<T extends NamedNode>(id: number, nodes: readonly T[]): Result<T> {
   if (!isNodeId(id)) return outOfRange(id);
   const node = nodes.find((candidate) => candidate.id === id);
   return node === undefined
-    ? refuse('not-found', `there is no node with id ${id}; ${known(nodes)}`, { node: id })
+    ? legacyRefuse('not-found', `there is no node with id ${id}; ${known(nodes)}`, { node: id })
     : ok(node);
 }
 
@@ -79,9 +80,9 @@ function byName<T extends NamedNode>(name: string, nodes: readonly T[]): Result<
   const matches = nodes.filter((node) => node.name === name);
   const [only, second] = matches;
   if (only === undefined)
-    return refuse('not-found', `there is no node called ${quote(name)}; ${known(nodes)}`, { name });
+    return legacyRefuse('not-found', `there is no node called ${quote(name)}; ${known(nodes)}`, { name });
   if (second !== undefined) {
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `nodes ${only.id} and ${second.id} are both called ${quote(name)}; give the id instead`,
     );
@@ -90,11 +91,14 @@ function byName<T extends NamedNode>(name: string, nodes: readonly T[]): Result<
 }
 
 function outOfRange(id: number): Refused {
-  return refuse('bad-input', `${id} is not a node id; ids are ${MIN_NODE} to ${MAX_NODE}`);
+  return legacyRefuse('bad-input', `${id} is not a node id; ids are ${MIN_NODE} to ${MAX_NODE}`);
 }
 
 function malformed(text: string): Refused {
-  return refuse('bad-input', `${quote(text)} is not a node list; write ids, ranges or names such as 1,3-5`);
+  return legacyRefuse(
+    'bad-input',
+    `${quote(text)} is not a node list; write ids, ranges or names such as 1,3-5`,
+  );
 }
 
 function known(nodes: readonly NamedNode[]): string {

@@ -1,6 +1,6 @@
 // The nodes on which a process may run, as people say it: only some (allow), or all but some (deny). How such
 // sets are written down, joined and told; capability-cgroup.ts keeps them.
-import { ok, refuse, type Result } from './errors';
+import { ok, legacyRefuse, type Result } from './errors';
 import { isNodeId } from './pid';
 
 /** Node ids; both may be given, and a node must pass both. */
@@ -73,10 +73,13 @@ export function withNodes(
   const isNone = spec === (which === 'allow' ? 'all' : 'none');
   const nodes = isNone ? [] : spec.split(',').map(Number);
   const stranger = nodes.find((node) => !known.includes(node));
-  if (stranger !== undefined) return refuse('bad-input', `there is no node ${stranger}`);
+  if (stranger !== undefined) return legacyRefuse('bad-input', `there is no node ${stranger}`);
   const ascending = [...new Set(nodes)].sort((left, right) => left - right);
   const changed = { ...others, ...(isNone ? {} : { [which]: ascending }) };
   if (!known.some((node) => mayRunOn(changed, node)))
-    return refuse('bad-input', 'no node would be left that it may run on: allow another one, or deny fewer');
+    return legacyRefuse(
+      'bad-input',
+      'no node would be left that it may run on: allow another one, or deny fewer',
+    );
   return ok(changed);
 }

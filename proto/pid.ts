@@ -1,5 +1,5 @@
 // The arithmetic of cluster-wide PIDs: which node a PID was born on, and which PIDs a node may give out.
-import { ok, refuse, type Result } from './errors';
+import { ok, legacyRefuse, type Result } from './errors';
 
 /**
  * Linux allows 22 bits of PID. The upper ones name the node and the others the process on it, so that a PID
@@ -28,7 +28,7 @@ let localBits = PID_BITS - 6;
 export function readClusterSize(text: string): Result<ClusterSize> {
   const size = CLUSTER_SIZES.find((one) => String(one) === text);
   return size === undefined
-    ? refuse('bad-input', `--most-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
+    ? legacyRefuse('bad-input', `--most-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
     : ok(size);
 }
 

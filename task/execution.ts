@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { refuse, type Result } from '../proto/errors';
+import { legacyRefuse, type Result } from '../proto/errors';
 import type { DueReason, FromRunner, Message, ToRunner } from './messages';
 import { changed, changeOf, fits, isChange } from './change';
 import { open, sign, type Opened } from './sealed';
@@ -112,12 +112,12 @@ export class Execution {
   private opened(said: Buffer): Result<Opened> {
     const { ahead, program } = this;
     this.ahead = undefined;
-    if (program === undefined) return refuse('failed', 'there is no program yet');
+    if (program === undefined) return legacyRefuse('failed', 'there is no program yet');
     if (isChange(said) && !fits(ahead, said))
-      return refuse('failed', 'what has changed in the state is here, and the state before it is not');
+      return legacyRefuse('failed', 'what has changed in the state is here, and the state before it is not');
     const opened = open(isChange(said) && ahead !== undefined ? changed(ahead, said, true) : said, program);
     return opened.ok && opened.value.bundleHash !== program.hash
-      ? refuse('failed', 'the checkpoint is one of another program')
+      ? legacyRefuse('failed', 'the checkpoint is one of another program')
       : opened;
   }
 

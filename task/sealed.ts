@@ -3,7 +3,7 @@
 import { createCipheriv, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
 import { versions } from 'node:process';
 import { serialize } from 'node:v8';
-import { ok, refuse, type Refused, type Result } from '../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../proto/errors';
 import type { AnyCodec } from './define';
 import { StateFormat } from './state';
 
@@ -89,22 +89,25 @@ export function open(
   { key, reader = here }: { readonly key: Buffer; readonly reader?: EngineVersions },
 ): Result<Opened> {
   if (bytes.length < HEAD_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
-    return refuse('bad-input', 'this is no checkpoint of a task');
+    return legacyRefuse('bad-input', 'this is no checkpoint of a task');
   const format = bytes.readUInt32LE(AT.format);
   if (format > FORMAT)
-    return refuse(
+    return legacyRefuse(
       'failed',
       `the checkpoint has format ${format}, and this krg reads formats up to ${FORMAT}: upgrade it`,
     );
   if (!timingSafeEqual(hmacOf(bytes, key), bytes.subarray(AT.hmac, HEAD_BYTES))) {
-    return refuse('not-permitted', 'the checkpoint was not written by this cluster, or was changed since');
+    return legacyRefuse(
+      'not-permitted',
+      'the checkpoint was not written by this cluster, or was changed since',
+    );
   }
   const length = Number(bytes.readBigUInt64LE(AT.length));
   if (
     length !== bytes.length - HEAD_BYTES ||
     !timingSafeEqual(tagOf(bytes, key), bytes.subarray(AT.tag, AT.bundle))
   ) {
-    return refuse(
+    return legacyRefuse(
       'failed',
       `the checkpoint is damaged: it should have ${length} bytes of state, and has ${bytes.length - HEAD_BYTES}${length === bytes.length - HEAD_BYTES ? ' others' : ''}`,
     );
@@ -131,7 +134,7 @@ export function readState(
     return ok(format.read(payload));
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    return refuse(
+    return legacyRefuse(
       'failed',
       writer.node === reader.node
         ? why
@@ -180,7 +183,7 @@ const textAt = (bytes: Buffer, field: 'node' | 'v8'): string =>
 const wireVersion = (): number => serialize(null)[1] ?? 0;
 
 const tooNew = (writer: EngineVersions, reader: EngineVersions): Refused =>
-  refuse(
+  legacyRefuse(
     'failed',
     `the checkpoint was written by Node.js ${writer.node} (V8 ${writer.v8}), and Node.js ${reader.node} (V8 ${reader.v8}) here is too old to read it: go on where there is one as new`,
   );

@@ -1,6 +1,6 @@
 // The `-o` and `--sort` of krgps, in ps's grammar: which columns, and in which order the processes.
 import type { Process__Output as Process } from '../proto';
-import { ok, refuse, type Refused, type Result } from '../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../proto/errors';
 import type { NameBook } from './name-book';
 import { findColumn, PROCESS_COLUMNS, type ProcessColumn } from './process-columns';
 import { psColumn } from './ps-columns';
@@ -61,7 +61,7 @@ function compare(left: number | string, right: number | string): number {
 
 function unknownKey(what: string, key: string): Refused {
   const known = PROCESS_COLUMNS.map((column) => column.key).join(', ');
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     `${key === '' ? `a ${what} is missing` : `there is no ${what} ${JSON.stringify(key)}`}; use ${known}, or a name that ps L prints`,
   );

@@ -1,6 +1,7 @@
 // Makes a move that the scheduler has decided: it goes to the home of the process like anybody else's wish,
 // and its outcome back into the scheduler.
 import { homeOf, type MigrateReply, type MigrateRequest__Output, type Refusal } from '../../proto';
+import { formatRefusal } from '../../proto/errors';
 import type { MigrateDecision } from '../../scheduler/state/decisions';
 import type { ClusterAgent } from '../membership/cluster-agent';
 import type { Balancer } from './balancer';
@@ -40,13 +41,13 @@ export async function moveDecided(
     pid,
     target,
     ok: refusal === undefined,
-    code: refusal?.code,
+    code: refusal?.kind,
     targetRunnable: runnableOf(refusal),
   });
   if (refusal === undefined) return;
   balancer.reservations.declines.keep(pid, {
     node: member.peers.name(target),
-    reason: refusal.sentence,
+    reason: formatRefusal(refusal),
     timeMs: Date.now(),
     isAttempt: true,
   });

@@ -3,6 +3,7 @@
 import { homeNode } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { jointSets, mayRunOn, type NodeSets } from '../../proto/node-sets';
+import { formatRefusal } from '../../proto/errors';
 import { moveCostMs } from '../../scheduler/load/move-cost';
 import { waitsMoreThanComputes } from '../../scheduler/load/file-waits';
 import { spreads } from '../../scheduler/load/program-lifetimes';
@@ -206,7 +207,7 @@ export class MovableProcesses {
 
   // A sample waits for nobody: what is found counts from the next one on.
   private reason(root: NodeProcess, nowMs: number, index: () => DescriptorIndex): string | undefined {
-    if (this.capabilities.isLocked(root)) return lockReason(root.pid);
+    if (this.capabilities.isLocked(root)) return formatRefusal(lockReason(root.pid));
     const { startTicks } = root.stat;
     const last = this.reasons.get(root.hostPid);
     const known = last?.startTicks === startTicks ? last : undefined;
@@ -225,7 +226,7 @@ export class MovableProcesses {
         const traffic = { atMs: nowMs, bytes: socketBytes };
         const talks = root.place === 'native' ? whyTalks(known?.traffic, traffic) : undefined;
         const isLookedAt = talks !== NOT_LOOKED_AT;
-        const text = reason ?? talks ?? this.whyNoReturn(root);
+        const text = (reason && formatRefusal(reason)) ?? talks ?? this.whyNoReturn(root);
         keep(text, nowMs + (isLookedAt ? REASON_KEPT_MS : SECOND_LOOK_MS), traffic);
       },
       () => keep('it could not be looked at', nowMs + REASON_KEPT_MS),

@@ -1,7 +1,7 @@
 // What the schedulers of two nodes ask each other: room for a process, and work. Calls of their own and not
 // gossip, for they must be answered, or known not to be, within a second.
 import type { ReserveReply, ReserveRequest__Output, StealReply, StealRequest__Output } from '../../proto';
-import { isRefusalCode } from '../../proto/errors';
+import { isRefusalKind } from '../../proto/errors';
 import type { SchedulerEvent } from '../../scheduler/state/events';
 import type { Decision, ReserveDecision, StealDecision } from '../../scheduler/state/decisions';
 import type { ClusterAgent } from '../membership/cluster-agent';
@@ -53,7 +53,7 @@ export class Reservations {
       id,
       granted,
       runnable,
-      code: granted || !isRefusalCode(code) ? undefined : code,
+      code: granted || !isRefusalKind(code) ? undefined : code,
       reason,
       news,
     });

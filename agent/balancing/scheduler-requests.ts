@@ -1,7 +1,16 @@
 // Answers to tools and peers about the scheduler of a machine: how it is set, and why a process is where it
 // is.
-import { homeNode, homeOf, isClusterPid, parseAlias, refuse, type Result, type WhyReply } from '../../proto';
+import {
+  homeNode,
+  homeOf,
+  isClusterPid,
+  parseAlias,
+  legacyRefuse,
+  type Result,
+  type WhyReply,
+} from '../../proto';
 import { jointSets, setsText } from '../../proto/node-sets';
+import { legacyRefusal } from '../../proto/errors';
 import { msText } from '../../scheduler/state/quantities';
 import type { Agent } from '../tasks/agent';
 import type { Balancer } from './balancer';
@@ -29,7 +38,7 @@ export class SchedulerRequests extends SettingsRequests {
   /** Why a process is where it is, from the node where it runs. */
   async why(pid: number): Promise<WhyReply> {
     const reply = await this.whyByHome(pid);
-    if (reply.refusal?.code !== 'not-found') return reply;
+    if (reply.refusal?.kind !== 'not-found') return reply;
     const [found] = await new ThreadResolver(this.agent).cluster([pid]);
     if (found?.pid !== pid) return reply;
     return this.whyFrom(found.node, pid);
@@ -46,7 +55,7 @@ export class SchedulerRequests extends SettingsRequests {
     const place = await this.placeOf(pid);
     if (!place.ok) return { refusal: toMessage(place.error) };
     const reply = await this.whyFrom(place.value, pid);
-    if (reply.refusal?.code !== 'unreachable') return reply;
+    if (reply.refusal?.kind !== 'unreachable') return reply;
     const told = await this.whyFrom(homeNode(pid) ?? place.value, pid);
     return told.sentences === undefined || told.sentences.length === 0 ? reply : told;
   }
@@ -64,7 +73,7 @@ export class SchedulerRequests extends SettingsRequests {
   private async placeOf(pid: number): Promise<Result<number>> {
     const { peers } = this.agent;
     const nowhere = (why: string): Result<number> =>
-      refuse('not-found', `there is no process ${pid}: ${why}`);
+      legacyRefuse('not-found', `there is no process ${pid}: ${why}`);
     const home = parseAlias(pid)?.node ?? homeNode(pid) ?? this.hereBefore(pid);
     if (home === undefined || !peers.nodes.some(({ id }) => id === home))
       return nowhere('its home would be no node of this cluster');
@@ -123,7 +132,7 @@ export class SchedulerRequests extends SettingsRequests {
     const sentence = this.isKrg(pid)
       ? `${pid} is part of krg on ${peers.self.name} and does not move`
       : `there is no process ${pid} on ${peers.self.name}`;
-    return { refusal: { code: 'not-found', sentence } };
+    return { refusal: legacyRefusal('not-found', sentence) };
   }
 
   // Where its files are read and its packets go.

@@ -1,6 +1,6 @@
 // Answers to tools and peers about how the scheduler is set, on one node or on all.
 import {
-  refuse,
+  legacyRefuse,
   type NodeScheduler__Output,
   type Result,
   type SchedulerReply,
@@ -53,7 +53,7 @@ export class SettingsRequests {
     if (self.owner !== undefined)
       return ['', self.name, String(self.id)].includes(named)
         ? this.own({ settings })
-        : { refusal: toMessage(refuse('not-permitted', ITS_OWN).error) };
+        : { refusal: toMessage(legacyRefuse('not-permitted', ITS_OWN).error) };
     const one = named === '' ? undefined : peers.find(named);
     if (one !== undefined && !one.ok) return { refusal: toMessage(one.error) };
     const checked = this.balancer.settings.check(settings);

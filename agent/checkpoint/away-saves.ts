@@ -3,7 +3,7 @@
 import {
   homeNode,
   ok,
-  refuse,
+  legacyRefuse,
   type CheckpointReply,
   type CheckpointRequest__Output,
   type Refusal,
@@ -12,7 +12,7 @@ import {
   type UserRights__Output,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
-import { RefusalError } from '../../proto/errors';
+import { legacyRefusal, RefusalError } from '../../proto/errors';
 import { decodeSets, effectiveSetsFor } from '../../proto/capability-cgroup';
 import { outcomeOf } from '../cluster/peer-client';
 import type { SavedRecord, ServedSince } from '../daemon/record-store';
@@ -86,12 +86,12 @@ export async function fetchSave(
       const wish = { ...request, port, token, earlier: earlier.cameBy };
       const answer = await agent.peers.ask(node, 'Save', wish, LIMIT_MS);
       const refusal = outcomeOf(answer);
-      isHostThere = refusal?.code !== 'unreachable';
+      isHostThere = refusal?.kind !== 'unreachable';
       if (refusal !== undefined) return { ok: false, error: whyNotSaved(refusal, pages.failure, room) };
       const late = `${agent.peers.name(node)} has not sent all of it`;
       await pages.until(() => pages.hasArrived, ARRIVED_LIMIT_MS, late);
       await agent.failpoints.pass('save-arrived');
-      if (atHome?.fileServer !== undefined && served.length === 0) return refuse('failed', NOT_MARKED);
+      if (atHome?.fileServer !== undefined && served.length === 0) return legacyRefuse('failed', NOT_MARKED);
       const taken = await takeIn(agent, request, atHome, node, place, { ...earlier, cameBy: token }, copies);
       if (!taken.ok) return taken;
       const { description, manifest } = taken.value;
@@ -151,13 +151,13 @@ export async function takeIn(
   { round, cameBy }: Earlier,
   copies?: Pick<FileCopies, 'add'>,
 ): Promise<Result<{ readonly description: UnitDescription__Output; readonly manifest: Manifest }>> {
-  if (atHome === undefined) return refuse('not-found', `${pid} has ended`);
+  if (atHome === undefined) return legacyRefuse('not-found', `${pid} has ended`);
   const { description: told, ahead } = readUnitFiles(place.images);
   const isBelieved = agent.peers.isBelieved(node);
   const foreign =
     whyNotBelieved(pid, atHome.user, told) ??
     (isBelieved ? undefined : await whyMoreThanUsers(agent, place.images, told));
-  if (foreign !== undefined) return refuse('not-permitted', foreign);
+  if (foreign !== undefined) return legacyRefuse('not-permitted', foreign);
   const description = isBelieved ? told : correct(place.images, atHome);
   const manifest = { ...manifestOf(description, place.version, agent.peers.name(node)), cameBy };
   await refuseAdded(place.images);
@@ -167,14 +167,14 @@ export async function takeIn(
   const gone = await (node === agent.peers.self.id
     ? keepOpenFiles(agent, place.complete, description.user)
     : keepServedFiles(agent, place.complete, description.user, atHome.fileServer));
-  if (gone !== undefined && !kill) return refuse('busy', gone); // one that has ended has no other
+  if (gone !== undefined && !kill) return legacyRefuse('busy', gone); // one that has ended has no other
   await keep(place);
   return ok({ description, manifest });
 }
 
 // The host only hears that the connection broke.
 function whyNotSaved(refusal: Refusal, failure: string | undefined, { why }: Room): Refusal {
-  return failure?.includes('room') === true ? { code: 'no-room', sentence: `${failure}: ${why}` } : refusal;
+  return failure?.includes('room') === true ? legacyRefusal('no-room', `${failure}: ${why}`) : refusal;
 }
 
 /**
@@ -197,7 +197,7 @@ export async function markFiles(
   const refusal = outcomeOf(answer);
   if (refusal === undefined) return;
   const sentence = `${pid} was not saved: its home has not noted how its files are: ${refusal.sentence}`;
-  throw new RefusalError({ code: 'busy', sentence });
+  throw new RefusalError(legacyRefusal('busy', sentence));
 }
 
 /** On the node where it runs: resolves when its home has these images whole. */
@@ -254,7 +254,7 @@ async function whyMoreThanUsers(
   { files: open, user }: UnitDescription__Output,
 ): Promise<string | undefined> {
   const closed = await findClosed(files, user, open);
-  if (closed !== undefined) return closedTo(closed);
+  if (closed !== undefined) return closedTo(closed).sentence;
   return rankLines(images).length > 0 ? 'it has a priority that only root can give' : undefined;
 }
 

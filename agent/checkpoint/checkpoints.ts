@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import {
   homeNode,
   parseAlias,
-  refuse,
+  legacyRefuse,
   type CheckpointReply,
   type CheckpointReply__Output,
   type CheckpointRequest__Output,
@@ -17,7 +17,7 @@ import { whyMayNotSignal } from '../native/may-signal';
 import type { NodeProcess } from '../linux/process-table';
 import { membersHere } from '../processes/migration-requests';
 import { toMessage } from '../cluster/peer-client';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 import { KeyedMutex } from '../daemon/keyed-mutex';
 import { fullReason, makeOwnDirectory, removeOwnDirectory } from '../daemon/own-directory';
 import { fetchSave, markFiles, sendSave } from './away-saves';
@@ -57,17 +57,16 @@ export class Checkpoints {
     if (home === peers.self.id || table.byPid(request.pid)?.place === 'native') return this.own(request);
     if (home === undefined || parseAlias(request.pid) !== undefined)
       return {
-        refusal: toMessage({
-          code: 'cannot-move',
-          sentence: `${request.pid} cannot be saved: it was started before krg, so its PID is not unique in the cluster`,
-        }),
+        refusal: toMessage(
+          legacyRefusal(
+            'cannot-move',
+            `${request.pid} cannot be saved: it was started before krg, so its PID is not unique in the cluster`,
+          ),
+        ),
       };
     if (!peers.nodes.some(({ id }) => id === home))
       return {
-        refusal: toMessage({
-          code: 'not-found',
-          sentence: `there is no process ${request.pid} of this cluster`,
-        }),
+        refusal: toMessage(legacyRefusal('not-found', `there is no process ${request.pid} of this cluster`)),
       };
     return this.heard(await peers.ask(home, 'Checkpoint', request, LIMIT_MS));
   }
@@ -82,7 +81,7 @@ export class Checkpoints {
     const pid = agent.awayUnits.withMember(request.pid)?.record.pid ?? request.pid;
     const members = membersHere(agent, pid);
     if (members.length === 0)
-      return { refusal: toMessage({ code: 'not-found', sentence: `there is no process ${pid}` }) };
+      return { refusal: toMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
     const forbidden = await whyMayNotSignal(agent, request.actor, members);
     if (forbidden !== undefined) return { refusal: toMessage(forbidden) };
     return this.saveLocked({ ...request, pid }, room);
@@ -94,7 +93,7 @@ export class Checkpoints {
     const { pid } = request;
     await awayUnits.saves.get(pid);
     if (!awayUnits.lock(pid))
-      return { refusal: toMessage({ code: 'busy', sentence: `${pid} is being moved or saved already` }) };
+      return { refusal: toMessage(legacyRefusal('busy', `${pid} is being moved or saved already`)) };
     const away = awayUnits.get(pid)?.record;
     const wish = { ...request, incarnation: away?.incarnation ?? 0 };
     const saving = this.saveWhereItIs(wish, away?.node, room);
@@ -159,7 +158,7 @@ export class Checkpoints {
       agent.table.refreshRan();
       const root = agent.table.byPid(pid);
       if (root === undefined)
-        return { refusal: toMessage({ code: 'not-found', sentence: `process ${pid} has ended` }) };
+        return { refusal: toMessage(legacyRefusal('not-found', `process ${pid} has ended`)) };
       const obstacle = await this.writer.obstacle(request, root);
       if (obstacle !== undefined) return { refusal: toMessage(obstacle) };
       if (request.port === 0)
@@ -202,7 +201,7 @@ export class Checkpoints {
     const { pid } = request;
     const directory = join(paths.run, 'images', `${pid}.save.out`);
     const full = fullReason(paths, this.writer.memoryOf(root));
-    if (full !== undefined) return refuse('no-room', `${this.agent.peers.self.name} ${full}`);
+    if (full !== undefined) return legacyRefuse('no-room', `${this.agent.peers.self.name} ${full}`);
     removeOwnDirectory(directory);
     makeOwnDirectory(directory);
     const [images = '', complete = '', whole = ''] = ['images', 'complete', 'whole'].map((name) =>

@@ -1,6 +1,6 @@
 // Files that a saved program had open and its user may not open, such as a log: root, who starts it again, opens them
 // for it, if they are still the same.
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import type { EntrustedFile } from '../criu/image-entrusted';
 import type { FoundFile, UserFiles } from '../native/user-files';
 import { isWritten } from '../preflight/file-identity';
@@ -17,7 +17,7 @@ export async function findEntrusted(
   const changed = saved.find((file, index) => !isStill(file, found[index]));
   return changed === undefined
     ? ok(saved.map((file, index) => ({ ...file, dev: found[index]?.dev ?? file.dev })))
-    : refuse(
+    : legacyRefuse(
         'failed',
         `${changed.path}, which its user may not open, is not the file any more that it had open`,
       );

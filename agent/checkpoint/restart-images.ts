@@ -1,7 +1,7 @@
 // A copy of a checkpoint for one restart: CRIU restores with the rights of the program's user, whose it must be,
 // and names in it are good for one time only.
 import { readdirSync } from 'node:fs';
-import { ok, refuse, type Result, type UserRights__Output } from '../../proto';
+import { ok, legacyRefuse, type Result, type UserRights__Output } from '../../proto';
 import { MEMBER } from '../criu/image-families';
 import { renameGhosts } from '../criu/image-ghosts';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../criu/image-format';
@@ -22,13 +22,13 @@ export async function copyImages(
   const images = await unpackedCopy(directory);
   const refusal = await orRemoveCopy(images, async () => {
     changeImage(images, 'pstree.img', withoutOutsiders);
-    const why = await renameGhosts(images, user);
+    const why = (await renameGhosts(images, user))?.sentence;
     if (why === undefined && user !== null) giveImages(images, user);
     return why;
   });
   if (refusal === undefined) return ok(images);
   await removeCopy(images);
-  return refuse('not-permitted', refusal);
+  return legacyRefuse('not-permitted', refusal);
 }
 
 /** Of all threads that are in these images. */

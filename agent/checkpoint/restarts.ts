@@ -6,7 +6,7 @@ import {
   homeNode,
   nativeRange,
   ok,
-  refuse,
+  legacyRefuse,
   type CheckpointList,
   type CheckpointListRequest__Output,
   type PidRange,
@@ -16,6 +16,7 @@ import {
   type Result,
   type UserRights__Output,
 } from '../../proto';
+import { legacyRefusal } from '../../proto/errors';
 import type { Machine } from '../units/machine';
 import { damagedText, findDamaged } from '../criu/checksums';
 import { findEntrusted } from './entrusted-files';
@@ -116,13 +117,13 @@ export class Restarts {
   ): Promise<Refusal | undefined> {
     const { uid } = caller;
     if (this.starting.has(uid))
-      return { code: 'busy', sentence: 'another program of yours is just being started again' };
+      return legacyRefusal('busy', 'another program of yours is just being started again');
     this.starting.add(uid);
     try {
       const found = await this.find({ ...request, directory: '' }, uid);
       if (!found.ok) return found.error;
       const sentence = whyNotFor(found.value.manifest, hostPid);
-      if (sentence !== undefined) return { code: 'not-permitted', sentence };
+      if (sentence !== undefined) return legacyRefusal('not-permitted', sentence);
       const from = this.agent.cgroups.tellablePathOf(hostPid);
       const prepared = await this.prepare(found.value, hostPid);
       if (!prepared.ok) return prepared.error;
@@ -168,7 +169,7 @@ export class Restarts {
     const obstacle = this.whyNotHere(manifest) ?? (await this.whoIsThere(manifest));
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);
-    if (damaged !== undefined) return refuse('failed', damagedText(directory, damaged));
+    if (damaged !== undefined) return legacyRefuse('failed', damagedText(directory, damaged));
     const entrusted = await findEntrusted(this.agent.files, manifest.entrusted ?? []);
     if (!entrusted.ok) return entrusted;
     const copy = await copyImages(directory, manifest.user);
@@ -184,20 +185,20 @@ export class Restarts {
     const { config, peers } = this.agent;
     const own = criuVersion(config.criu.command);
     if (own === undefined)
-      return {
-        code: 'failed',
-        sentence: `CRIU is not installed on ${peers.self.name} or does not run (${config.criu.command})`,
-      };
-    const forbidden = tracingReason(user !== null);
+      return legacyRefusal(
+        'failed',
+        `CRIU is not installed on ${peers.self.name} or does not run (${config.criu.command})`,
+      );
+    const forbidden = tracingReason(user !== null)?.sentence;
     if (forbidden !== undefined)
-      return { code: 'failed', sentence: `${peers.self.name} cannot start it again: ${forbidden}` };
-    const other = otherUserReason(uid, userName);
-    if (other !== undefined) return { code: 'not-permitted', sentence: other };
+      return legacyRefusal('failed', `${peers.self.name} cannot start it again: ${forbidden}`);
+    const other = otherUserReason(uid, userName)?.sentence;
+    if (other !== undefined) return legacyRefusal('not-permitted', other);
     return isOlder(own, written)
-      ? {
-          code: 'failed',
-          sentence: `it was saved by CRIU ${written}, and ${peers.self.name} has ${own}, which is older`,
-        }
+      ? legacyRefusal(
+          'failed',
+          `it was saved by CRIU ${written}, and ${peers.self.name} has ${own}, which is older`,
+        )
       : undefined;
   }
 
@@ -206,10 +207,10 @@ export class Restarts {
     const { peers } = this.agent;
     const taken = members.find((member) => readStat(member) !== undefined);
     if (taken !== undefined)
-      return {
-        code: 'busy',
-        sentence: `${pid} (${comm}) cannot have its PIDs back: ${taken} is ${readStat(taken)?.comm ?? 'another process'} now; end that first`,
-      };
+      return legacyRefusal(
+        'busy',
+        `${pid} (${comm}) cannot have its PIDs back: ${taken} is ${readStat(taken)?.comm ?? 'another process'} now; end that first`,
+      );
     const { processes = [] } = await this.processes.clusterProcesses({
       pids: [...members],
       withReasons: false,
@@ -218,16 +219,16 @@ export class Restarts {
     });
     const [other] = processes;
     if (other !== undefined)
-      return {
-        code: 'busy',
-        sentence: `${pid} (${comm}) cannot have its PIDs back: ${other.pid} is ${other.comm} on ${peers.name(other.node ?? 0)}; end that first`,
-      };
+      return legacyRefusal(
+        'busy',
+        `${pid} (${comm}) cannot have its PIDs back: ${other.pid} is ${other.comm} on ${peers.name(other.node ?? 0)}; end that first`,
+      );
     const home = this.processes.nodes().nodes?.find(({ id }) => id === homeNode(pid));
     if (home === undefined || home.id === peers.self.id || DOWN.has(home.state ?? '')) return undefined;
-    return {
-      code: 'not-permitted',
-      sentence: `the PIDs of ${pid} (${comm}) are ${home.name}'s to give, and that is ${home.state}: restart it there`,
-    };
+    return legacyRefusal(
+      'not-permitted',
+      `the PIDs of ${pid} (${comm}) are ${home.name}'s to give, and that is ${home.state}: restart it there`,
+    );
   }
 
   private argumentsFor(

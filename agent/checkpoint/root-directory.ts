@@ -1,7 +1,7 @@
 // Directories in which nobody but root can exchange anything, so that root may go by names in them.
 import { lstat, mkdir, realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 
 const OTHERS_WRITE = 0o022;
 const STICKY = 0o1000; // others may make something in it, and change nothing of root's
@@ -37,7 +37,10 @@ async function whyNotRoots(path: string, mayBeSticky: boolean): Promise<Result<n
     const isShared = (facts.mode & OTHERS_WRITE) !== 0;
     const isSticky = (facts.mode & STICKY) !== 0 && (mayBeSticky || depth < names.length);
     if (!facts.isDirectory() || facts.uid !== 0 || (isShared && !isSticky))
-      return refuse('not-permitted', `${at} is not root's alone: what is in it could have been changed`);
+      return legacyRefuse(
+        'not-permitted',
+        `${at} is not root's alone: what is in it could have been changed`,
+      );
   }
   return undefined;
 }

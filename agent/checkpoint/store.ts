@@ -3,7 +3,7 @@
 import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ok, refuse, type Checkpoint, type Result, type UserRights__Output } from '../../proto';
+import { ok, legacyRefuse, type Checkpoint, type Result, type UserRights__Output } from '../../proto';
 import type { EntrustedFile } from '../criu/image-entrusted';
 import type { ClocksUs } from '../linux/proc/clocks';
 import type { ChannelPlan } from '../native/channel';
@@ -197,7 +197,7 @@ export async function findOwnCheckpoints(
   const found = own.filter(({ manifest }) => version === 0 || manifest.version === version);
   const which = version === 0 ? '' : `, version ${version},`;
   return found.length === 0
-    ? refuse('not-found', `there is no checkpoint of ${pid}${which} on this node that is yours`)
+    ? legacyRefuse('not-found', `there is no checkpoint of ${pid}${which} on this node that is yours`)
     : ok(found);
 }
 
@@ -228,7 +228,7 @@ export async function findCheckpoint(base: string, pid: string, version: number)
   const versions = await versionsIn(parent);
   const wanted = version === 0 ? Math.max(0, ...versions) : version;
   if (versions.includes(wanted)) return readCheckpoint(join(parent, `v${wanted}`));
-  return refuse(
+  return legacyRefuse(
     'not-found',
     versions.length === 0
       ? `there is no checkpoint of ${pid} in ${base}`
@@ -246,10 +246,10 @@ async function readCheckpoint(directory: string): Promise<Result<Found>> {
     if (!own.ok) return own;
     const manifest = JSON.parse(await readFile(join(own.value, MANIFEST), 'utf8')) as Manifest;
     if (manifest.format !== FORMAT)
-      return refuse('failed', `${directory} was written by another version of krg`);
+      return legacyRefuse('failed', `${directory} was written by another version of krg`);
     return ok({ manifest, directory: own.value });
   } catch {
-    return refuse('not-found', `${directory} is no checkpoint: it has no ${MANIFEST} that can be read`);
+    return legacyRefuse('not-found', `${directory} is no checkpoint: it has no ${MANIFEST} that can be read`);
   }
 }
 

@@ -2,7 +2,7 @@
 // that starts empties /tmp. So its home copies them while it stands still, with the rights of its user.
 import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { NodeProcess } from '../linux/process-table';
 import { userText } from '../migration/home/open-files';
@@ -103,6 +103,6 @@ export async function restoreTemporaryFiles(
 
 function resultOf(running: Promise<string>): Promise<Result<string>> {
   return running.then(ok, (error: unknown) =>
-    refuse('cannot-move', error instanceof Error ? error.message : String(error)),
+    legacyRefuse('cannot-move', error instanceof Error ? error.message : String(error)),
   );
 }

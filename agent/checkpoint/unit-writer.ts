@@ -9,6 +9,7 @@ import {
   type Result,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
+import { legacyRefusal, refusal, withContext } from '../../proto/errors';
 import type { Machine } from '../units/machine';
 import type { CapabilityStore } from '../units/capability-store';
 import { Cgroups } from '../linux/cgroups';
@@ -106,17 +107,17 @@ export class UnitWriter {
       .unitOf(root)
       .find((member) => !hasCapability(capabilities.sets(member).permitted, 'CHECKPOINTABLE'));
     if (denied !== undefined)
-      return {
-        code: 'not-permitted',
-        sentence: `${who} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${denied.pid}`,
-      };
+      return legacyRefusal(
+        'not-permitted',
+        `${who} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${denied.pid}`,
+      );
     const obstacle = dumpObstacle(agent.config.criu.command);
     if (obstacle !== undefined)
-      return { code: 'failed', sentence: `${agent.peers.self.name} cannot save ${who}: ${obstacle}` };
+      return legacyRefusal('failed', `${agent.peers.self.name} cannot save ${who}: ${obstacle.sentence}`);
     // SQLite has locks for moments: it is frozen without them
     const facts = await unitInspector.facts(root, { ...SAVED_HERE, ignoresLock: (kind) => kind === 'POSIX' });
     if (foreignRoom(agent, root) !== null)
-      return { code: 'cannot-move', sentence: `${who} cannot be saved: its files are not those of its home` };
+      return withContext(`${who} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
     return (
       whyNotFrozen(agent, frozen, { pid, incarnation, move: 0 }, root) ??
       whyNot(pid, root, facts, await unitInspector.ownFiles(root, facts))
@@ -352,10 +353,10 @@ export function whyTooLarge(
   { mostBytes, why }: Room,
 ): Refusal | undefined {
   return bytes > mostBytes
-    ? {
-        code: 'no-room',
-        sentence: `${pid} (${stat.comm}) cannot be saved: it takes ${bytesText(bytes)}, and ${why}`,
-      }
+    ? withContext(
+        `${pid} (${stat.comm}) cannot be checkpointed`,
+        refusal('checkpoint-too-large', { size: bytesText(bytes), quota: why }),
+      )
     : undefined;
 }
 
@@ -368,10 +369,8 @@ function whyNot(
   const own = terminals?.own?.[0]?.path;
   const why =
     reason ??
-    (own === undefined ? undefined : `it has a terminal of its own (${own}), which would not come back`) ??
-    files.reason?.replace(/(?<!is not) there$/, '') ??
-    descriptorReason(highestDescriptor)?.replace(' there;', ';');
-  return why === undefined
-    ? undefined
-    : { code: 'cannot-move', sentence: `${pid} (${comm}) cannot be saved: ${why}` };
+    (own === undefined ? undefined : refusal('checkpoint-owns-terminal', { path: own })) ??
+    files.reason ??
+    descriptorReason(highestDescriptor);
+  return why === undefined ? undefined : withContext(`${pid} (${comm}) cannot be checkpointed`, why);
 }

@@ -1,6 +1,6 @@
 // Which programs go to hosts, machines at which anybody may be root (member-names.ts): those of users, never root's;
 // and what runs on a host goes nowhere but home.
-import type { Refusal } from '../../proto/errors';
+import { refusal, type Refusal } from '../../proto/errors';
 import type { NodeSets } from '../../proto/node-sets';
 import { homeOf } from '../../proto/pid';
 import type { ClusterNode } from './member-names';
@@ -25,15 +25,9 @@ export function whyNotToHost(
   target: ClusterNode,
   isRoots: boolean,
 ): Refusal | undefined {
-  const why =
-    target.id === self.id
-      ? undefined
-      : self.isHost === true
-        ? `${self.name} is a host, which sends nothing of its own to others`
-        : target.isHost === true && isRoots
-          ? `it is root's, and ${target.name} is a host, where others may be root`
-          : undefined;
-  return why === undefined
-    ? undefined
-    : { code: 'cannot-move', sentence: `it cannot move to ${target.name}: ${why}` };
+  if (target.id === self.id) return undefined;
+  if (self.isHost === true) return refusal('source-untrusted', { source: self.name, node: target.name });
+  return target.isHost === true && isRoots
+    ? refusal('root-on-untrusted-node', { node: target.name })
+    : undefined;
 }

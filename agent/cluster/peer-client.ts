@@ -11,10 +11,9 @@ import {
 import type { MethodDefinition } from '@grpc/proto-loader';
 import { createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
 import {
-  isRefusalCode,
   ok,
   packageDefinition,
-  refuse,
+  legacyRefuse,
   RefusalError,
   type Ok,
   type Outcome__Output,
@@ -26,6 +25,7 @@ import {
   type RefusalMessage,
   type Result,
 } from '../../proto';
+import { decodeRefusal } from '../../proto/errors';
 import type { MethodsOf } from './handlers';
 import { memberOf } from './member-names';
 
@@ -121,7 +121,7 @@ export function call<Reply>(
   return new Promise((resolve) => {
     start({ deadline: Date.now() + limitMs }, (error, reply) => {
       if (error === null && reply !== undefined) resolve(ok(reply));
-      else resolve(refuse('unreachable', sentenceOf(error, nodeName, limitMs)));
+      else resolve(legacyRefuse('unreachable', sentenceOf(error, nodeName, limitMs)));
     });
   });
 }
@@ -151,11 +151,9 @@ export type PeerReply<Name extends PeerCallName> =
 export function refusalIn(reply: { readonly refusal?: RefusalMessage | null }): Refusal | undefined {
   const sentence = reply.refusal?.sentence ?? '';
   if (sentence === '') return undefined;
-  const code = reply.refusal?.code ?? 'failed';
   const runnable = Number(reply.refusal?.runnable ?? 0);
   return {
-    code: isRefusalCode(code) ? code : 'failed',
-    sentence,
+    ...decodeRefusal({ ...reply.refusal, sentence }),
     ...(runnable > 0 ? { facts: { runnable } } : {}),
   };
 }
@@ -164,7 +162,13 @@ export function refusalIn(reply: { readonly refusal?: RefusalMessage | null }): 
 export function toMessage(refusal: Refusal | undefined): RefusalMessage | null {
   return refusal === undefined
     ? null
-    : { code: refusal.code, sentence: refusal.sentence, runnable: Number(refusal.facts?.runnable ?? 0) };
+    : {
+        kind: refusal.kind,
+        code: refusal.code,
+        sentence: refusal.sentence,
+        detail: refusal.detail,
+        runnable: Number(refusal.facts?.runnable ?? 0),
+      };
 }
 
 /** The refusal in a reply, or the one that the call itself ended with. */

@@ -2,7 +2,7 @@
 // each (itself included, so that a move to or from this node takes the same path as any other).
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
-import { parseNode, refuse, type PeerClient, type Result } from '../../proto';
+import { parseNode, legacyRefuse, type PeerClient, type Result } from '../../proto';
 import { FEW_OTHERS } from '../../scheduler/swim/checks';
 import type { Config } from '../config/config';
 import type { JoinedUnit } from '../native/frames';
@@ -114,7 +114,7 @@ export class Peers extends EventEmitter<PeersEvents> {
   find(text: string): Result<ClusterNode> {
     const found = this.findMember(text);
     return found.ok && found.value.owner !== undefined
-      ? refuse('cannot-move', `${found.value.name} hosts tasks only`)
+      ? legacyRefuse('cannot-move', `${found.value.name} hosts tasks only`)
       : found;
   }
 

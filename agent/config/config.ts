@@ -1,7 +1,7 @@
 // What krg.toml may say: text in, values or one sentence out. Reads no file.
 import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
-import { ok, refuse, type Refused, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
 import { WANTED_MODES } from '../../proto/move-mode';
 import { MAX_NODE, MIN_NODE } from '../../proto/pid';
 import { POLICY_NAMES } from '../../scheduler/config/config';
@@ -155,14 +155,14 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   if (!table.ok) return table;
   const checked = v.safeParse(configSchema, table.value, { abortEarly: true });
   if (!checked.success)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       placed(fileName, toml, keyOf(checked.issues[0]), sentenceOf(checked.issues[0])),
     );
   const clash = clashOf(checked.output);
   return clash === undefined
     ? ok(checked.output)
-    : refuse('bad-input', placed(fileName, toml, clash.split(' ')[0] ?? '', clash));
+    : legacyRefuse('bad-input', placed(fileName, toml, clash.split(' ')[0] ?? '', clash));
 }
 
 // With the line of the key, or of the table that it is missing from.
@@ -189,7 +189,7 @@ function parseToml(toml: string, fileName: string): Result<unknown> {
 // The message's first line says what is wrong; the rest draws the place, which a sentence cannot.
 function syntaxError(error: Toml.TomlError, fileName: string): Refused {
   const reason = (error.message.split('\n')[0] ?? '').replace(/^Invalid TOML document: /, '');
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     `${fileName}: line ${error.line}, column ${error.column} is not TOML: ${reason}`,
   );

@@ -2,6 +2,7 @@
 // runs, and shown with where each value came from.
 import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../proto';
+import { legacyRefusal } from '../../proto/errors';
 import { parseConfig, type Config } from './config';
 import { applyLive, changesBetween, flatten, sayChange, type Change } from './diff';
 import { keyLines } from './key-lines';
@@ -81,7 +82,7 @@ export class LiveConfig {
     } catch (error) {
       return {
         ok: false,
-        error: { code: 'failed', sentence: error instanceof Error ? error.message : String(error) },
+        error: legacyRefusal('failed', error instanceof Error ? error.message : String(error)),
       };
     }
   }

@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Refusal } from '../../proto';
+import { refusal } from '../../proto/errors';
 import { execFileSync } from '../linux/child-process';
 import { tracingReason } from './kernel-settings';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from './rpc';
@@ -22,10 +23,20 @@ const QUOTED_CHARACTERS = 300; // of CRIU's error line in a sentence; more does 
  * Why CRIU would not dump an open file whose name was removed; undefined when it takes the file along.
  * `names`: those it has left.
  */
-export function deletedFileReason(path: string, allocatedBytes: number, names: number): string | undefined {
-  if (names > 0) return `its open file ${path} was removed under this name but has another one`;
+export function deletedFileReason(
+  path: string,
+  allocatedBytes: number,
+  names: number,
+  holder: { pid: number; fd: number },
+): Refusal | undefined {
+  if (names > 0) return refusal('deleted-file-has-other-link', { ...holder, path });
   if (allocatedBytes <= GHOST_LIMIT_MIB << 20) return undefined;
-  return `its open file ${path} was deleted and has ${Math.ceil(allocatedBytes / (1 << 20))} MiB; without a name it travels only up to ${GHOST_LIMIT_MIB} MiB`;
+  return refusal('deleted-file-too-large', {
+    ...holder,
+    path,
+    sizeMiB: Math.ceil(allocatedBytes / (1 << 20)),
+    limitMiB: GHOST_LIMIT_MIB,
+  });
 }
 
 // Connections and who has called a server stay at home (native/network): CRIU makes new sockets for them.
@@ -131,10 +142,7 @@ export function firstError(log: string): string | undefined {
  */
 export function missingFromDump(pid: number, directory: string): Refusal | undefined {
   if (!EVENTS_DROPPED.test(readLog(directory, 'dump'))) return undefined;
-  return {
-    code: 'cannot-move',
-    sentence: `${pid} cannot move now: it has not read all its inotify events, and they would be lost; try again when it has`,
-  };
+  return refusal('unread-inotify-events', { pid });
 }
 
 function readLog(directory: string, step: 'dump' | 'restore'): string {
@@ -185,10 +193,8 @@ export function criuVersion(command: string, nowMs = performance.now()): string 
 }
 
 /** Why CRIU can dump nothing on this node, which the sentence calls "there"; undefined when it can. */
-export function dumpObstacle(command: string): string | undefined {
-  return criuVersion(command) === undefined
-    ? `CRIU is not installed there or does not run (${command})`
-    : tracingReason(false);
+export function dumpObstacle(command: string): Refusal | undefined {
+  return criuVersion(command) === undefined ? refusal('criu-unavailable', { command }) : tracingReason(false);
 }
 
 function askVersion(command: string): string | undefined {

@@ -18,6 +18,7 @@ import {
   withFields,
   readImage,
 } from './image-format';
+import { refusal, type Refusal } from '../../proto/errors';
 
 const REMAPS = 'remap-fpath.img'; // remap_file_path_entry of CRIU's images/
 const REMAP = { file: 1, ghost: 2, type: 3 } as const;
@@ -41,7 +42,7 @@ const ELSEWHERE = '/var/tmp/';
  * Resolves with why that must not be: the images have contents that the user may not read, for everybody can
  * have any file open (O_PATH).
  */
-export async function renameGhosts(directory: string, user: FileUser | null): Promise<string | undefined> {
+export async function renameGhosts(directory: string, user: FileUser | null): Promise<Refusal | undefined> {
   const remaps = join(directory, REMAPS);
   const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new Map<number, number>();
   if (ghosts.size === 0) return undefined;
@@ -76,8 +77,8 @@ export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>,
 }
 
 /** Why a program stays with a removed file that its user may not have. */
-export function unreadableReason(path: string): string {
-  return `its removed file ${path} is one that its user may not read`;
+export function unreadableReason(path: string): Refusal {
+  return refusal('deleted-file-unreadable', { path });
 }
 
 function nameOf(wanted: number, image: Buffer): string {

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { readMostDescriptors } from '../linux/proc/machine';
 import { attempt } from '../linux/proc/proc';
+import { refusal, type Refusal } from '../../proto/errors';
 
 const DEVICE = '/dev/userfaultfd'; // Linux 6.1; containers often have none
 // of Yama, a security module: from 2 on only who has CAP_SYS_PTRACE may trace, from 3 on nobody
@@ -21,21 +22,18 @@ function readSetting(name: string): number {
 export function tracingReason(
   isUsers: boolean,
   scope = readSetting('kernel/yama/ptrace_scope'),
-): string | undefined {
-  if (scope >= NOBODY)
-    return `kernel.yama.ptrace_scope is ${scope} there, with which nothing can be moved until it boots anew`;
-  return scope === ROOT_ALONE && isUsers
-    ? `kernel.yama.ptrace_scope is ${scope} there, with which only programs of root can be restored`
-    : undefined;
+): Refusal | undefined {
+  if (scope >= NOBODY) return refusal('ptrace-disabled', { scope });
+  return scope === ROOT_ALONE && isUsers ? refusal('ptrace-root-only', { scope }) : undefined;
 }
 
 /**
  * Why CRIU cannot restore a unit that has this descriptor open, in such a sentence: it needs some above all others of
  * the unit, and the table of descriptors grows by whole pieces.
  */
-export function descriptorReason(highest: number, most = readMostDescriptors()): string | undefined {
+export function descriptorReason(highest: number, most = readMostDescriptors()): Refusal | undefined {
   return highest + OWN_DESCRIPTORS > most - (most % TABLE_PIECE)
-    ? `it has descriptor ${highest} open, and CRIU, which needs higher ones, may have ${most} there; begin it with a lower limit (ulimit -n)`
+    ? refusal('descriptor-number-too-high', { fd: highest, limit: most })
     : undefined;
 }
 

@@ -2,6 +2,7 @@
 // the node leaves the cluster, or all nodes empty themselves of each other's.
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, type ExpelEvent } from '../../proto';
+import { formatRefusal } from '../../proto/errors';
 import type { Balancer } from '../balancing/balancer';
 import type { Agent } from '../tasks/agent';
 import type { MigrationRequests } from '../processes/migration-requests';
@@ -61,8 +62,9 @@ async function bring(
   const busyUntilMs = performance.now() + BUSY_LIMIT_MS;
   for (let tries = 1; ;) {
     const refusal = await migrations.migrateAsSystem(pid, 'home', reason, { waitMemory: true });
-    const isBusy = refusal?.code === 'busy' && performance.now() < busyUntilMs;
-    if (refusal === undefined || stop.aborted || (!isBusy && tries++ === TRIES)) return refusal?.sentence;
+    const isBusy = refusal?.kind === 'busy' && performance.now() < busyUntilMs;
+    if (refusal === undefined || stop.aborted || (!isBusy && tries++ === TRIES))
+      return refusal && formatRefusal(refusal);
     await pause(TRY_AGAIN_MS);
   }
 }

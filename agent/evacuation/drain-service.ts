@@ -6,7 +6,7 @@ import { bringHome, gatherHome } from './bring-home';
 import { Drain, type ExpulsionParts } from './drain';
 import type { ClusterNode } from '../cluster/member-names';
 import { refusalIn, sentenceOf, toMessage } from '../cluster/peer-client';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 
 const HOST_LIMIT_MS = 600_000; // as long as a move may take
 const HOME_LIMIT_MS = 60_000; // nothing that is at home on a host is elsewhere
@@ -59,7 +59,7 @@ export class DrainService {
   private async bring(stream: ExpelStream): Promise<void> {
     const { name } = this.parts.agent.peers.self;
     if (this.isBringing)
-      return finish(stream, { code: 'busy', sentence: `${name} is bringing its processes home already` });
+      return finish(stream, legacyRefusal('busy', `${name} is bringing its processes home already`));
     this.isBringing = true;
     try {
       stream.write({ nodeName: name });
@@ -78,7 +78,7 @@ export class DrainService {
     const { leave, home, hold } = request;
     const { agent, balancer } = this.parts;
     const { name } = agent.peers.self;
-    if (this.busy) return finish(stream, { code: 'busy', sentence: `${name} is being emptied already` });
+    if (this.busy) return finish(stream, legacyRefusal('busy', `${name} is being emptied already`));
     this.busy = true;
     const stop = stopOf(stream);
     balancer.setAdmission('draining');
@@ -148,11 +148,11 @@ export class DrainService {
       const sentence = isLate
         ? `${name} has not finished within ${limitMs / 60_000} min`
         : sentenceOf(error, name, 0);
-      fail({ code: 'unreachable', sentence });
+      fail(legacyRefusal('unreachable', sentence));
     });
     there.on('end', () => {
       if (limit !== undefined && request.home)
-        return fail({ code: 'failed', sentence: `${name} has not finished` });
+        return fail(legacyRefusal('failed', `${name} has not finished`));
       settle();
       stream.end();
     });

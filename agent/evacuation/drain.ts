@@ -4,6 +4,7 @@ import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, homeOf, type ExpelEvent } from '../../proto';
 import { jointSets, mayRunOn, setsText, type NodeSets } from '../../proto/node-sets';
+import { formatRefusal } from '../../proto/errors';
 import { DEFAULT_POLICY } from '../../scheduler/config/config';
 import {
   beginMoves,
@@ -113,7 +114,8 @@ export class Drain {
     const { agent, migrations } = this.parts;
     const { pid, name } = move.unit;
     const reason = `${agent.peers.self.name} is emptied`;
-    const refusal = (await migrations.migrateAsSystem(pid, String(move.node), reason))?.sentence;
+    const rejection = await migrations.migrateAsSystem(pid, String(move.node), reason);
+    const refusal = rejection && formatRefusal(rejection);
     this.state = moveEnded(this.state, move, refusal, performance.now(), DEFAULT_POLICY);
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(move.node) });
   }
@@ -127,7 +129,8 @@ export class Drain {
       const process = agent.table.byPid(pid);
       if (task !== undefined) this.report({ pid, comm: task.start.file, reason: sentence, movable: true });
       if (task !== undefined || process === undefined) continue;
-      const obstacle = (await unitInspector.facts(process)).reason ?? this.barReason(process);
+      const { reason } = await unitInspector.facts(process);
+      const obstacle = (reason && formatRefusal(reason)) ?? this.barReason(process);
       this.report({
         pid,
         comm: process.stat.comm,

@@ -1,7 +1,7 @@
 // A machine that runs in memory starts a new image without its firmware and without asking anybody anew: the same node,
 // with another boot. What it fetches is checked against a sum that came from another node.
 import { existsSync, readFileSync } from 'node:fs';
-import { refuse, type Refusal } from '../../proto/errors';
+import { legacyRefuse, type Refusal } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
 
 const LOADER = '/usr/local/sbin/krg-next'; // scripts/image/root
@@ -11,11 +11,11 @@ const LIMIT_MS = 600_000; // a whole room may fetch it from one machine
 
 /** Why this node does not start it; `image`: where it is (HOST:PORT), its version, and the SHA-256 of kernel and initramfs. */
 export function whyNoImage(image: string, self: string): Refusal | undefined {
-  if (!IMAGE.test(image)) return refuse('bad-input', `${JSON.stringify(image)} names no image`).error;
-  if (!existsSync(LOADER)) return refuse('not-found', `${self} does not run in memory`).error;
+  if (!IMAGE.test(image)) return legacyRefuse('bad-input', `${JSON.stringify(image)} names no image`).error;
+  if (!existsSync(LOADER)) return legacyRefuse('not-found', `${self} does not run in memory`).error;
   const version = readFileSync(VERSION, 'utf8').trim();
   return image.split(' ')[1] === version
-    ? refuse('not-found', `${self} runs ${version} already`).error
+    ? legacyRefuse('not-found', `${self} runs ${version} already`).error
     : undefined;
 }
 

@@ -2,7 +2,7 @@
 // either all go or none.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  refuse,
+  legacyRefuse,
   type BalanceReply,
   type Outcome,
   type Outcome__Output,
@@ -77,11 +77,13 @@ export class Power {
 
   private obstacle(ending: string): Refusal | undefined {
     if (!ENDINGS.some((known) => known === ending))
-      return refuse('bad-input', `${JSON.stringify(ending)} is no way to end a node`).error;
+      return legacyRefuse('bad-input', `${JSON.stringify(ending)} is no way to end a node`).error;
     const { name } = this.agent.peers.self;
     if (!this.expulsions.isHeld)
-      return refuse('busy', `${name} runs, but was not emptied: try again when krgadm nodes shows it online`)
-        .error;
+      return legacyRefuse(
+        'busy',
+        `${name} runs, but was not emptied: try again when krgadm nodes shows it online`,
+      ).error;
     const way = findWayToEnd();
     return way.ok ? undefined : { ...way.error, sentence: `${name}: ${way.error.sentence}` };
   }

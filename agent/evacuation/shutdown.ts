@@ -1,7 +1,7 @@
 // Switches this node off or starts it anew, a machine or a node of a lab, by its own first process. Where
 // that is unknown, as in a container, it is refused.
 import { existsSync } from 'node:fs';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
 import { readProcLink, readStat } from '../linux/proc/proc';
 
@@ -36,7 +36,7 @@ const WAYS: Readonly<Record<Way, (ending: Ending) => Promise<unknown>>> = {
 export function wayToEnd({ name, isOurs, isMachines, hasSystemd }: First): Result<Way> {
   if (isOurs && name === 'krg-init' && !isMachines) return ok('lab');
   if (isOurs && name === 'systemd' && hasSystemd) return ok('systemd');
-  return refuse('failed', `krg cannot switch it off: ${name} runs it, and neither systemd nor a lab`);
+  return legacyRefuse('failed', `krg cannot switch it off: ${name} runs it, and neither systemd nor a lab`);
 }
 
 /** Why the node cannot be ended; nothing is done. */

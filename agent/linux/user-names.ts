@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { parsePasswd } from '../../text/name-book';
 import { execFile } from './child-process';
+import { refusal, type Refusal } from '../../proto/errors';
 
 const PASSWD = '/etc/passwd'; // what a directory service adds is the same on all its machines
 /** What a number is called that nobody has. */
@@ -83,8 +84,8 @@ export function otherUserReason(
   uid: number,
   told: string,
   names: ReadonlyMap<number, string> = userNames(),
-): string | undefined {
+): Refusal | undefined {
   const own = names.get(uid);
   if (told === '' || own === undefined || own === told) return undefined;
-  return `user ${uid} is ${own} there and ${told === NOBODY_HAS_IT ? 'nobody' : told} at its home`;
+  return refusal('uid-mismatch', { uid, name: own, homeName: told === NOBODY_HAS_IT ? 'unassigned' : told });
 }

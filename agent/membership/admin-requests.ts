@@ -1,7 +1,7 @@
 // What an administrator may change of who belongs to the cluster: tokens for machines that join, and the
 // removal of nodes. Only the node with the cluster's authority does it; the others say which that is.
 import {
-  refuse,
+  legacyRefuse,
   type AskingReply,
   type AskingRequest__Output,
   type BalanceReply,
@@ -41,7 +41,7 @@ export class AdminRequests {
       if ((owner !== undefined || host) && isOfUsers(this.agent.identity.ca.toString()))
         return {
           refusal: toMessage(
-            refuse(
+            legacyRefuse(
               'bad-input',
               `all agents of this cluster are yours already: create the token without ${host ? '--host' : '--user'}`,
             ).error,
@@ -49,7 +49,9 @@ export class AdminRequests {
         };
       if (owner !== undefined && !isOwner(owner))
         return {
-          refusal: toMessage(refuse('bad-input', `user ${uid} of group ${gid} can have no such agent`).error),
+          refusal: toMessage(
+            legacyRefuse('bad-input', `user ${uid} of group ${gid} can have no such agent`).error,
+          ),
         };
       const token = authority.tokens.create(hours, once, Date.now(), owner, host);
       if (!token.ok) return { refusal: toMessage(token.error) };
@@ -93,12 +95,12 @@ export class AdminRequests {
     const found = peers.findMember(String(node));
     if (!found.ok) return { refusal: toMessage(found.error) };
     if (node === peers.self.id)
-      return { refusal: toMessage(refuse('bad-input', 'Unable to suppress current node.').error) };
+      return { refusal: toMessage(legacyRefuse('bad-input', 'Unable to suppress current node.').error) };
     return this.asFounder(async ({ authority }) => {
       if (roster?.nodes.some(({ id }) => id === node) !== true)
         return {
           refusal: toMessage(
-            refuse(
+            legacyRefuse(
               'bad-input',
               `${found.value.name} is in the configuration of every node: take it out there`,
             ).error,
@@ -130,11 +132,11 @@ export class AdminRequests {
   private elsewhere(): Refusal {
     const { peers, roster } = this.agent;
     if (roster === undefined)
-      return refuse(
+      return legacyRefuse(
         'failed',
         'the nodes of this cluster are in the configuration of each: nobody joins or is removed while it runs',
       ).error;
-    return refuse('failed', `the cluster's authority is on ${peers.name(1)}: say it there`).error;
+    return legacyRefuse('failed', `the cluster's authority is on ${peers.name(1)}: say it there`).error;
   }
 }
 

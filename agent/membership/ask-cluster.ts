@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { cpus, networkInterfaces, totalmem } from 'node:os';
 import type { AskReply__Output, AskRequest, JoinClient, JoinReply__Output } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { requestCertificate } from '../cluster/certificates';
 import { nodeIdOf } from '../cluster/member-names';
 import { call, refusalIn } from '../cluster/peer-client';
@@ -46,7 +46,7 @@ export async function askCluster(
   const { caPem, certificate, localAddress } = server.value;
   const then = timeWithin(certificate, caPem, Date.now());
   if (then !== undefined && meanwhile.setTime === undefined)
-    return refuse(
+    return legacyRefuse(
       'failed',
       `the clock of this machine says ${new Date().toISOString()}, when the certificate of ${seed.host} does not hold: set it, or let --set-clock do it`,
     );
@@ -83,7 +83,7 @@ async function waitFor(
   });
   client.close();
   if (joined === undefined)
-    return refuse(
+    return legacyRefuse(
       'unreachable',
       isThere
         ? `the first node at ${seed.host} has gone before it answered: ask again`

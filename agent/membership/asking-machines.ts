@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import {
   ok,
-  refuse,
+  legacyRefuse,
   type AskingMachine,
   type AskingReply,
   type AskingRequest__Output,
@@ -188,7 +188,7 @@ export class AskingMachines {
     const before = this.nodeOf(machine);
     const { peers, journal, gossip } = this.agent;
     if (before !== undefined && ['alive', 'suspect'].includes(gossip.failureDetector.statusOf(before) ?? ''))
-      return refuse(
+      return legacyRefuse(
         'failed',
         `${name} says that it is the machine of ${peers.name(before)}, which is there: wait until that is down, or krgadm netboot deny ${number}`,
       );
@@ -198,7 +198,7 @@ export class AskingMachines {
     this.remember(id, identityOf(machine));
     if (remember) this.remembered.keep(id, machine.call.request);
     if (this.waiting.find(number) !== machine)
-      return refuse('unreachable', `${name} has gone meanwhile; when it asks again it is node ${id}`);
+      return legacyRefuse('unreachable', `${name} has gone meanwhile; when it asks again it is node ${id}`);
     this.waiting.leave(machine);
     end(machine.call, admitted.value);
     journal.add(
@@ -234,7 +234,7 @@ export class AskingMachines {
 
   private approveAll(machines: number, seconds: number, remember: boolean): Result<AskingReply> {
     if (!(machines >= 1 && machines < mostNodes() && seconds >= 1 && seconds <= MOST_SECONDS))
-      return refuse(
+      return legacyRefuse(
         'bad-input',
         `so many machines for so long are taken in: 1 to ${mostNodes() - 1}, for a day at most`,
       );
@@ -259,12 +259,12 @@ export class AskingMachines {
       if (door.left === 0 || performance.now() > door.untilMs) return;
       const how = `with all, ${door.machines - door.left + 1} of ${door.machines}`;
       const approved = await this.tryTo(number, { how, remember: door.remember });
-      if (approved.ok || approved.error.code === 'unreachable') door.left -= 1;
+      if (approved.ok || approved.error.kind === 'unreachable') door.left -= 1;
     });
   }
 
   private tryTo(number: string, approval: Approval): Promise<Result<AskingReply>> {
-    return this.approve(number, approval).catch((error: unknown) => refuse('failed', String(error)));
+    return this.approve(number, approval).catch((error: unknown) => legacyRefuse('failed', String(error)));
   }
 
   private remember(id: number, machine: string | undefined): void {
@@ -296,16 +296,19 @@ export class AskingMachines {
   }
 }
 
-const NOT_NOW = refuse(
+const NOT_NOW = legacyRefuse(
   'not-permitted',
   'machines may not ask to join this cluster now: on its first node, root types krgadm netboot allow',
 );
-const FULL = refuse('busy', 'as many machines as may wait already: ask again when some have been answered');
-const CROWDED = refuse('busy', 'too many ask from the address of this machine: ask again');
-const DENIED = refuse('not-permitted', 'the cluster does not take this machine in');
+const FULL = legacyRefuse(
+  'busy',
+  'as many machines as may wait already: ask again when some have been answered',
+);
+const CROWDED = legacyRefuse('busy', 'too many ask from the address of this machine: ask again');
+const DENIED = legacyRefuse('not-permitted', 'the cluster does not take this machine in');
 
 function nobody(number: string): Refused {
-  return refuse(
+  return legacyRefuse(
     'not-found',
     `no machine shows ${JSON.stringify(number.slice(0, 20))} now; krgadm netboot list has those that ask`,
   );

@@ -4,7 +4,7 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JoinReply } from '../../proto';
-import { ok, refuse, type Refusal, type Refused, type Result } from '../../proto/errors';
+import { legacyRefusal, ok, legacyRefuse, type Refusal, type Refused, type Result } from '../../proto/errors';
 import { mostNodes } from '../../proto/pid';
 import type { ClusterAgent } from './cluster-agent';
 import { JoinTokens } from './join-tokens';
@@ -24,11 +24,10 @@ export interface Claim extends JoinClaim {
 }
 
 /** What a machine is told whose token is not good; the same whatever is wrong with it. */
-export const TOKEN_REFUSED: Refusal = {
-  code: 'not-permitted',
-  sentence:
-    'the token is not good: it is wrong, or has expired, was used already or was revoked; krgadm token create makes another one',
-};
+export const TOKEN_REFUSED: Refusal = legacyRefusal(
+  'not-permitted',
+  'the token is not good: it is wrong, or has expired, was used already or was revoked; krgadm token create makes another one',
+);
 
 // Loaded late: its libraries take memory that most agents never need.
 function makers(): typeof import('../cluster/certificates') {
@@ -75,10 +74,11 @@ export class Authority {
    */
   async renew(node: number, requestPem: string, now: Date): Promise<Result<string>> {
     const member = this.roster.nodes.find(({ id }) => id === node);
-    if (member === undefined) return refuse('not-permitted', `node ${node} does not belong to the cluster`);
+    if (member === undefined)
+      return legacyRefuse('not-permitted', `node ${node} does not belong to the cluster`);
     const { certifyNode, readRequest } = makers();
     const request = await readRequest(requestPem);
-    if (request === undefined) return refuse('bad-input', 'the request for a certificate is none');
+    if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
     const certPem = await certifyNode(
       this.signer(),
       {
@@ -102,7 +102,7 @@ export class Authority {
   private async admitNow(tokenId: string, claim: Claim, now: Date): Promise<Result<JoinReply>> {
     const { certifyNode, readRequest } = makers();
     const request = await readRequest(claim.requestPem);
-    if (request === undefined) return refuse('bad-input', 'the request for a certificate is none');
+    if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
     const known = this.roster.nodes.find(({ certPem }) =>
       new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(request.spki),
     );
@@ -113,7 +113,7 @@ export class Authority {
     if (obstacle !== undefined) return obstacle;
     const id = claim.before ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
     if (id > mostNodes())
-      return refuse(
+      return legacyRefuse(
         'no-room',
         `all ${mostNodes()} ids of the cluster have been given out; each is given once`,
       );
@@ -140,7 +140,7 @@ export class Authority {
     const { name, address, port } = claim;
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.before);
     if (members.some((node) => node.name === name))
-      return refuse(
+      return legacyRefuse(
         'bad-input',
         `there is a node called ${name} already: give another name with --name, or remove that node (krgadm nodes del)`,
       );
@@ -149,7 +149,7 @@ export class Authority {
     );
     return there === undefined
       ? undefined
-      : refuse(
+      : legacyRefuse(
           'bad-input',
           `${address}:${port} is that of ${there.name}: remove it (krgadm nodes del), or give another one with --address or --port`,
         );
@@ -168,12 +168,12 @@ export class Authority {
 /** Why a machine cannot be called so, or be there; undefined: it can. */
 export function claimObstacle({ name, address, port }: Omit<JoinClaim, 'requestPem'>): Refused | undefined {
   if (!isMemberName(name))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(name.slice(0, 64))} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`,
     );
   if (!isMemberAddress(address) || !(port >= 1 && port <= 65_535))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(address.slice(0, 64))} port ${port} is no address that nodes can dial: a host name or an IPv4 address`,
     );
@@ -190,11 +190,11 @@ function titleOf(id: number, { owner, isHost }: MemberKind): string {
 function kindObstacle({ tasks }: Claim, owner: Owner | undefined): Result<never> | undefined {
   if (tasks === (owner !== undefined)) return undefined;
   if (tasks)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'the token is for machines: krgadm token create --user NAME, where it was made, makes one for an agent without root',
     );
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     `the token is for agents of user ${owner?.uid} without root: krgadm join --user`,
   );

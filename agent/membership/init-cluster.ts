@@ -1,6 +1,6 @@
 // Makes this machine the first node of a new cluster, as far as files go.
 import { randomBytes } from 'node:crypto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { ClusterSize } from '../../proto/pid';
 import { createAuthority, issueNodeCertificate } from '../cluster/certificates';
 import type { Config } from '../config/config';
@@ -45,17 +45,17 @@ export async function foundCluster(
 /** What is wrong with what was said of the machine. */
 export function obstacleIn({ name, address, port }: NodeWish): ReturnType<typeof alreadyNode> {
   if (!isMemberName(name))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(name)} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`,
     ).error;
   if (!isMemberAddress(address))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(address)} is no address that nodes can dial: give a host name or an IPv4 address with --address`,
     ).error;
   // The next port is where machines join.
   return Number.isInteger(port) && port >= 1 && port < 65_535
     ? undefined
-    : refuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`).error;
+    : legacyRefuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`).error;
 }

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { connect as connectTls, type DetailedPeerCertificate, type PeerCertificate } from 'node:tls';
 import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { requestCertificate } from '../cluster/certificates';
 import type { Config } from '../config/config';
 import { obstacleIn, type NodeWish } from './init-cluster';
@@ -56,7 +56,7 @@ export async function joinCluster(
   if (obstacle !== undefined) return { ok: false, error: obstacle };
   const token = readToken(tokenText);
   if (token === undefined)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'that is no token: it begins with krg1. and is printed by krgadm init and krgadm token create',
     );
@@ -64,7 +64,7 @@ export async function joinCluster(
   if (!server.ok) return server;
   const areUsers = isOfUsers(server.value.caPem);
   if (areUsers && places.isMachines)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'that is a cluster of agents without root, which takes in no machine: krgadm join --user takes part in it',
     );
@@ -105,12 +105,12 @@ export async function recognise(
     const found = chain.find((one) => fingerprintOf(one).equals(authority));
     if (certificate !== undefined && found !== undefined)
       return ok({ caPem: found.toString(), certificate, localAddress });
-    return refuse(
+    return legacyRefuse(
       'not-permitted',
       `${host}:${port} is not of the cluster that ${named}: nothing was told to it`,
     );
   } catch (error) {
-    return refuse(
+    return legacyRefuse(
       'unreachable',
       `cannot reach ${host}:${port}: ${error instanceof Error ? error.message : String(error)}; the port is open only while a token is good or machines may ask`,
     );
@@ -186,7 +186,7 @@ async function ask(
     const refusal = refusalIn(answer.value);
     return refusal === undefined ? answer : { ok: false, error: refusal };
   } catch {
-    return refuse(
+    return legacyRefuse(
       'unreachable',
       `${where} cannot be spoken to: its certificate was not issued by the cluster's authority, or it is gone`,
     );
@@ -210,7 +210,7 @@ export function settle(
     wish.tasks !== (member.owner !== undefined) ||
     !new X509Certificate(certificate).checkPrivateKey(createPrivateKey(keyPem))
   )
-    return refuse('failed', 'the answer is not a certificate for this machine');
+    return legacyRefuse('failed', 'the answer is not a certificate for this machine');
   const node = { id, name: wish.name, address: wish.address, port: wish.port };
   writeNode(places, node, { caPem, certPem: certificate, keyPem });
   const members = new RecordStore<{ certPem: string }>(join(places.lib, 'members'), 'power');

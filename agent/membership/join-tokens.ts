@@ -4,7 +4,7 @@ import { kindOf, type MemberKind, type Owner } from '../cluster/member-names';
 import { RecordStore } from '../daemon/record-store';
 import { keyOf, newToken, writeToken } from './token-text';
 import type { TokenStatus } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 /** What is kept of a token: not the token. */
 export interface TokenRecord extends MemberKind {
@@ -45,13 +45,13 @@ export class JoinTokens {
    */
   create(hours: number, once: boolean, nowMs: number, owner?: Owner, isHost = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
-      return refuse(
+      return legacyRefuse(
         'bad-input',
         `a token is good for more than 0 and at most ${MAX_HOURS} hours, not ${hours}`,
       );
     this.expire(nowMs);
     if (this.tokens.length >= MAX_TOKENS)
-      return refuse('busy', `${MAX_TOKENS} tokens are good already: revoke some`);
+      return legacyRefuse('busy', `${MAX_TOKENS} tokens are good already: revoke some`);
     const token = newToken(this.authority);
     const number = 1 + Math.max(0, ...this.tokens.map((record) => record.number));
     this.keep({
@@ -112,7 +112,7 @@ export class JoinTokens {
   revoke(id: string, nowMs: number): Result<undefined> {
     const token = this.find(id, nowMs);
     if (token === undefined)
-      return refuse(
+      return legacyRefuse(
         'not-found',
         `there is no token ${JSON.stringify(id.slice(0, 40))} that is good; krgadm token list shows those that are`,
       );

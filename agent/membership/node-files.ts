@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, rmSync, readFileSync } from 'node:fs';
 import { X509Certificate } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { refuse, type Refusal } from '../../proto/errors';
+import { legacyRefuse, type Refusal } from '../../proto/errors';
 import { userDirectory, type UserEnvironment } from '../../proto/user-directory';
 import type { Config } from '../config/config';
 import { replaceFile } from '../daemon/replace-file';
@@ -65,12 +65,12 @@ export interface NodeSecrets {
 /** Why this machine cannot become a node; undefined when it can. */
 export function alreadyNode({ config, isMachines }: NodePlaces): Refusal | undefined {
   if (isMachines && process.getuid?.() !== 0)
-    return refuse(
+    return legacyRefuse(
       'not-permitted',
       'only root can make this machine a node; with --user it becomes one of your own, for tasks',
     ).error;
   if (!existsSync(config)) return undefined;
-  return refuse(
+  return legacyRefuse(
     'failed',
     `this machine is a node already: ${config} is there; krgadm cluster status asks its agent, which systemctl enable --now krgd starts`,
   ).error;

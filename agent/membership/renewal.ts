@@ -1,6 +1,6 @@
 // Renewal of the certificate of this node by the authority, with a new key, over the connection between the
 // two. It begins with a third of the lifetime left, early enough for an authority that is away for months.
-import { refuse, type Result } from '../../proto/errors';
+import { legacyRefuse, type Result } from '../../proto/errors';
 import type { ClusterAgent } from './cluster-agent';
 import type { Authority } from './authority';
 import { refusalIn } from '../cluster/peer-client';
@@ -51,7 +51,7 @@ export class Renewal {
     const issued = await this.ask(requestPem, nowMs);
     if (!issued.ok) return issued;
     if (!identity.take(issued.value, keyPem))
-      return refuse('failed', 'the answer is not a later certificate for this node');
+      return legacyRefuse('failed', 'the answer is not a later certificate for this node');
     roster?.meet(issued.value);
     return { ok: true, value: identity.certificate.validTo };
   }

@@ -11,6 +11,7 @@ import type {
   UnitRef,
   UnitRef__Output,
 } from '../../proto';
+import { refusal } from '../../proto/errors';
 import { openRound } from '../criu/pre-dump-rounds';
 import { leavesOthersSome } from '../daemon/own-directory';
 import type { Peers } from '../cluster/peers';
@@ -39,10 +40,9 @@ export async function sendRound(
       { deadline: Date.now() + TRANSFER_LIMIT_MS },
       (error: ServiceError | null, outcome?: Outcome__Output) => {
         if (error !== null)
-          reply({
-            code: 'unreachable',
-            sentence: `memory could not be sent ahead: ${sentenceOf(error, peers.name(target), TRANSFER_LIMIT_MS)}`,
-          });
+          reply(
+            refusal('pre-copy-failed', { error: sentenceOf(error, peers.name(target), TRANSFER_LIMIT_MS) }),
+          );
         else reply(refusalIn(outcome ?? {}));
       },
     );
@@ -115,7 +115,7 @@ async function receiveInto(
     if (chunk.file !== '') writer.write(directory, chunk.file, chunk.data);
     if (chunk.last) return undefined;
   }
-  return { code: 'failed', sentence: 'the images ended before they were complete' };
+  return refusal('images-truncated');
 }
 
 /** Keeps the one file that is being written open. */

@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Actor__Output, Refusal } from '../../proto';
 import { execFile } from '../linux/child-process';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 
 const LIMIT_MS = 5_000;
 const { EPERM } = constants.errno;
@@ -28,7 +28,7 @@ export async function whyMayNotSignal(
   actor: Actor__Output | null,
   processes: readonly Judged[],
 ): Promise<Refusal | undefined> {
-  if (actor === null) return { code: 'not-permitted', sentence: 'nobody says in whose name this is asked' };
+  if (actor === null) return legacyRefusal('not-permitted', 'nobody says in whose name this is asked');
   if (actor.uid === 0 || processes.length === 0) return undefined;
   const numbers = processes.map(({ hostPid }) => String(hostPid));
   try {
@@ -46,7 +46,7 @@ export async function whyMayNotSignal(
     const foreign = processes.find((_, index) => errors[index] === EPERM);
     return foreign === undefined
       ? undefined
-      : { code: 'not-permitted', sentence: `(${foreign.pid}): Operation not permitted` };
+      : legacyRefusal('not-permitted', `(${foreign.pid}): Operation not permitted`);
   } catch (error) {
     return failure(`nobody could say whether user ${actor.uid} may do this`, error);
   }

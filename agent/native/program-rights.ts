@@ -1,6 +1,6 @@
 // The rights of a program that begins on another node, as the kernel tells them of the krgrun that becomes
 // it. Of krgrun's own text only what gives nobody anything is believed. Pure.
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import type { Caller } from './peer-credentials';
 import { bytesOf } from '../../proto/byte-text';
 import { HARMLESS } from '../linux/proc/user-rights';
@@ -36,7 +36,7 @@ export function withOwnRights(text: Buffer, kernel: KernelTexts, caller: Caller)
     /^secure=(-?\d+):/.exec(strings.find((string) => string.startsWith('secure=')) ?? '')?.[1] ?? 0,
   );
   if (secure !== 0 && (BigInt(`0x${line(kernel.status, 'CapPrm')}`) & CAN_SET_SECUREBITS) === 0n)
-    return refuse('cannot-move', 'it has securebits, which the kernel tells nobody but itself');
+    return legacyRefuse('cannot-move', 'it has securebits, which the kernel tells nobody but itself');
   const rights = kernelRights(kernel, caller, secure);
   if (!rights.ok) return rights;
   const known = caller.uid === 0 ? SAID_BY_ROOT : SAID;
@@ -52,7 +52,7 @@ export function withOwnRights(text: Buffer, kernel: KernelTexts, caller: Caller)
  */
 export function kernelRights({ status }: KernelTexts, caller: Caller, secure: number): Result<string[]> {
   const foreign = whyNotTheCallers(status, caller);
-  return foreign === undefined ? ok(rights(status, secure)) : refuse('cannot-move', foreign);
+  return foreign === undefined ? ok(rights(status, secure)) : legacyRefuse('cannot-move', foreign);
 }
 
 // A program that has another user's or group's rights, or capabilities, was executed since: whoever still

@@ -6,6 +6,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import type { FileRange__Output } from '../../proto';
+import { refusal, type Refusal } from '../../proto/errors';
 import { hearStderr, spawn } from '../linux/child-process';
 import { MemoryTexts } from './memory-texts';
 import { readStat, type ProcFd } from '../linux/proc/proc';
@@ -26,7 +27,7 @@ const MOST_DESCRIPTORS = 8192; // of one unit: more are not looked at
 const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
 
 /** What each of several processes has open, or why that cannot be told: a sentence about them without an end. */
-export type OpenFiles = { readonly open: readonly (readonly ProcFd[])[] } | { readonly reason: string };
+export type OpenFiles = { readonly open: readonly (readonly ProcFd[])[] } | { readonly reason: Refusal };
 
 /** What is there under a name. */
 export interface FoundFile {
@@ -83,7 +84,7 @@ export class UserFiles {
           ?.split(' ')[1] ?? -1,
       );
       this.silentUntil.set(mount, performance.now() + SILENT_MS);
-      return { reason: error.message };
+      return { reason: refusal('file-system-timeout', { path: 'an open file' }) };
     }
   }
 
@@ -348,14 +349,15 @@ class Helper {
 const FACTS = 14; // of a descriptor, before its link
 const NO_LOCKS = '-';
 
-function unseenReason(link: string, failed: number): string {
+function unseenReason(link: string, failed: number): Refusal {
   return failed === constants.errno.ETIMEDOUT
-    ? `the file system of ${link} does not answer`
-    : `its file ${link} cannot be looked at (${getSystemErrorName(-failed)})`;
+    ? refusal('file-system-timeout', { path: link })
+    : refusal('file-stat-failed', { path: link, error: getSystemErrorName(-failed) });
 }
 
 function readDescriptors(records: readonly string[]): OpenFiles {
-  if (records.at(-1) === 'many') return { reason: `it has more than ${MOST_DESCRIPTORS} descriptors open` };
+  if (records.at(-1) === 'many')
+    return { reason: refusal('too-many-descriptors', { limit: MOST_DESCRIPTORS }) };
   const open: ProcFd[][] = [];
   let pid = '';
   for (const record of records) {

@@ -3,7 +3,7 @@
 import { chmodSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  refuse,
+  legacyRefuse,
   type AskingReply,
   type NetbootReply,
   type NetbootRequest__Output,
@@ -74,7 +74,7 @@ export class Netboot {
     if (this.served !== undefined)
       return this.served === name
         ? undefined
-        : refuse('busy', `machines on ${this.served} are served already: krgadm netboot stop ends that`)
+        : legacyRefuse('busy', `machines on ${this.served} are served already: krgadm netboot stop ends that`)
             .error;
     const obstacle = await findObstacle(place.value, this.imageDirectory);
     if (obstacle !== undefined) return obstacle;
@@ -84,7 +84,7 @@ export class Netboot {
     const refusal =
       servers.trouble === ''
         ? refusalIn(await this.asking('allow'))
-        : refuse('failed', servers.trouble).error;
+        : legacyRefuse('failed', servers.trouble).error;
     if (refusal !== undefined) await this.end();
     else this.agent.journal.add('node', `machines on ${name} that boot from the network can ask to join`);
     return refusal;

@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { ok, refuse, type Refusal, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Refusal, type Result } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
 import { FILE_PORT, IMAGE_FILES, type Place } from './boot-files';
 import { DNSMASQ } from './boot-servers';
@@ -23,7 +23,7 @@ export function findPlace(wanted: string, ownAddress: string): Result<Place> {
   );
   if (found !== undefined) return ok(found);
   const those = places.map((place) => `${place.interface} (${place.address})`).join(', ') || 'none';
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     wanted === ''
       ? `no interface of this machine has the address ${ownAddress}: name one by --interface; there are ${those}`
@@ -37,7 +37,7 @@ export async function findObstacle(place: Place, imageDirectory: string): Promis
     missingFiles(imageDirectory) ??
     takenPort(await listening(), place, ASKED_PORTS) ??
     wrongServers(await askDhcp(place), place);
-  return sentence === undefined ? undefined : refuse('failed', sentence).error;
+  return sentence === undefined ? undefined : legacyRefuse('failed', sentence).error;
 }
 
 /** What is missing on this machine, in a sentence. After a loss of power a file may be there and empty. */

@@ -1,6 +1,6 @@
 // SQLite's databases with journal_mode=wal: programs that have one open share memory through a file, and so must be on
 // one node. Who has that memory mapped is found like any other; this is about who opens it while a unit moves.
-import { RefusalError } from '../../proto/errors';
+import { cannotMigrate, refusal, RefusalError } from '../../proto/errors';
 import type { NodeProcess } from '../linux/process-table';
 import { readByteLocks } from '../linux/proc/machine';
 
@@ -23,12 +23,11 @@ export function sharedDatabase(
   sharer: number,
   environment?: string,
 ): RefusalError {
-  const what =
+  const cause =
     environment === undefined
-      ? `${sharer} has just opened the same SQLite database, with journal_mode=wal`
-      : `${sharer} has the same LMDB database open (${environment})`;
-  const sentence = `${pid} (${stat.comm}) cannot move: ${what}`;
-  return new RefusalError({ code: 'cannot-move', sentence });
+      ? refusal('shared-sqlite-database', { other: sharer })
+      : refusal('shared-lmdb-database', { path: environment, other: sharer });
+  return new RefusalError(cannotMigrate(pid, stat.comm, cause));
 }
 
 /**

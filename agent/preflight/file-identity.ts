@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import type { FileIdentity, FileIdentity__Output } from '../../proto';
+import { refusal, type Refusal } from '../../proto/errors';
 import type { EntrustedFile } from '../criu/image-entrusted';
 import { readMounts, rootOf, type Mount } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/user-rights';
@@ -69,7 +70,7 @@ export async function identify(
 /** How a unit that is to come finds its files here. */
 export interface Comparison {
   /** Why they will not do; undefined when they are the same. */
-  readonly reason: string | undefined;
+  readonly reason: Refusal | undefined;
   readonly entrusted: readonly EntrustedFile[];
 }
 
@@ -145,8 +146,8 @@ async function findAll(
 }
 
 // As far as that can be said without looking into it.
-function reasonOf({ file, there, isClosed }: Found, node: Node, user: FileUser | null): string | undefined {
-  if (there === undefined) return `${nameOf(file)} is not there`;
+function reasonOf({ file, there, isClosed }: Found, node: Node, user: FileUser | null): Refusal | undefined {
+  if (there === undefined) return refusal('file-missing', { file: nameOf(file) });
   const isKept = isClosed && user !== null;
   const reason = factsReason(file, there) ?? (isKept ? closedReason(file, there, node, user) : undefined);
   if (reason !== undefined || isClosed || !isRegular(there.mode) || isSame(file, there, node)) return reason;
@@ -154,15 +155,21 @@ function reasonOf({ file, there, isClosed }: Found, node: Node, user: FileUser |
 }
 
 // CRIU insists on the permissions. Who owns it decides what others find in it, and who may change it.
-function factsReason(file: FileIdentity__Output, there: FoundFile): string | undefined {
+function factsReason(file: FileIdentity__Output, there: FoundFile): Refusal | undefined {
   const name = nameOf(file);
   if ((there.mode & constants.S_IFMT) !== (file.mode & constants.S_IFMT))
-    return `${name} is something else there`;
+    return refusal('file-type-differs', { file: name });
   if (there.uid !== file.uid || there.gid !== file.gid)
-    return `${name} belongs to somebody else there (user ${there.uid} and group ${there.gid}, not ${file.uid} and ${file.gid})`;
+    return refusal('file-owner-differs', {
+      file: name,
+      uid: there.uid,
+      gid: there.gid,
+      expectedUid: file.uid,
+      expectedGid: file.gid,
+    });
   return there.mode === file.mode
     ? undefined
-    : `${name} has other permissions there (${octal(there.mode)}, not ${octal(file.mode)})`;
+    : refusal('file-mode-differs', { file: name, mode: octal(there.mode), expectedMode: octal(file.mode) });
 }
 
 // The owner can allow himself what he needs, and to execute a file takes less than to read it.
@@ -177,9 +184,9 @@ function closedReason(
   there: FoundFile,
   node: Node,
   user: FileUser,
-): string | undefined {
+): Refusal | undefined {
   if (file.use === 'mapped' && (file.mode & MAY_EXECUTE) !== 0)
-    return `${nameOf(file)} is one that its user may not read there`;
+    return refusal('file-not-readable', { file: nameOf(file) });
   const isOpened = file.use !== 'executed' && file.use !== 'shared'; // CRIU opens the latter to read
   if (!isOpened || !(isWritten(file.use) ? there.mayWrite : there.mayRead)) return closedTo(file);
   const isSameFile = fileSystemOf(there, node) === file.fileSystem && there.inode === file.inode;
@@ -195,8 +202,8 @@ function isOpenTo({ uid, gid, groups }: FileUser, there: FoundFile): boolean {
 }
 
 /** Why a program cannot go where it may not open this file. */
-export function closedTo(file: Pick<FileIdentity__Output, 'path' | 'use'>): string {
-  return `${nameOf(file)} is one that its user may not open there`;
+export function closedTo(file: Pick<FileIdentity__Output, 'path' | 'use'>): Refusal {
+  return refusal('file-access-denied', { file: nameOf(file) });
 }
 
 // What is written to must be the very file. What is only read may be a copy; of what is mapped, every byte
@@ -262,14 +269,14 @@ export function isWritten(use: string): boolean {
   return use === 'written' || use === 'appended' || use === 'shared';
 }
 
-function isAnother(file: FileIdentity__Output): string {
-  return `${nameOf(file)} is a different one there`;
+function isAnother(file: FileIdentity__Output): Refusal {
+  return refusal('file-differs', { file: nameOf(file) });
 }
 
 /** What sentences call a file of a program. */
 export function nameOf({ path, use }: Pick<FileIdentity__Output, 'path' | 'use'>): string {
-  if (use === 'cwd') return `its working directory ${path}`;
-  return `its ${UNOPENED.has(use) ? '' : 'open '}${use === 'directory' ? 'directory' : 'file'} ${path}`;
+  if (use === 'cwd') return `the working directory ${path}`;
+  return `the ${UNOPENED.has(use) ? '' : 'open '}${use === 'directory' ? 'directory' : 'file'} ${path}`;
 }
 
 function octal(mode: number): string {

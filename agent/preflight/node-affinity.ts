@@ -1,7 +1,8 @@
 // Why a unit may not run on a node, by the node sets that its user gave it or one of its members.
 import type { Refusal, UnitDescription__Output } from '../../proto';
 import { decodeSets } from '../../proto/capability-cgroup';
-import { ANYWHERE, mayRunOn, setsText, type NodeSets } from '../../proto/node-sets';
+import { ANYWHERE, mayRunOn, setsText } from '../../proto/node-sets';
+import { refusal } from '../../proto/errors';
 import type { ClusterNode } from '../cluster/member-names';
 
 type Described = Pick<UnitDescription__Output, 'members'>;
@@ -16,17 +17,15 @@ export function barred(
   for (const [index, { pid, comm, capabilities }] of members.entries()) {
     const sets = decodeSets(capabilities)?.nodes ?? ANYWHERE;
     if (mayRunOn(sets, node.id)) continue;
-    const who = index === 0 ? `${pid} may not` : `its child ${pid} (${comm}) may not`;
-    return {
-      code: 'not-permitted',
-      sentence: `${who} run on ${node.name}: ${barReason(pid, sets, node.id, nameOf)}`,
-    };
+    const undo =
+      sets.deny?.includes(node.id) === true ? `krgadm deny ${pid} none` : `krgadm allow ${pid} all`;
+    const subject = index === 0 ? `process ${pid}` : `child ${pid} (${comm})`;
+    return refusal('node-not-allowed', {
+      subject,
+      node: node.name,
+      sets: setsText(sets, nameOf) ?? '',
+      undo,
+    });
   }
   return undefined;
-}
-
-/** The sets in words, and the command that would change the one that bars this node. */
-export function barReason(pid: number, sets: NodeSets, node: number, nameOf: NameOf): string {
-  const command = sets.deny?.includes(node) === true ? `krgadm deny ${pid} none` : `krgadm allow ${pid} all`;
-  return `its user ${setsText(sets, nameOf) ?? ''}; ${command} takes that back`;
 }

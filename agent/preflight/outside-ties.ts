@@ -1,6 +1,7 @@
 // What ties a unit to processes outside it so that it cannot go without them: memory and nameless files that
 // both use, tracing.
 import { textOf } from '../../proto/byte-text';
+import { refusal, type Refusal } from '../../proto/errors';
 import { descriptorName, directionOf, fileName, isRegular, writesAtEnd } from './plan-descriptors';
 import { type HeldFd } from '../native/channel';
 import type { NodeProcess } from '../linux/process-table';
@@ -98,7 +99,7 @@ function isLookedAt({ stat, hostPid }: NodeProcess): boolean {
 const known = new WeakMap<NodeProcess, readonly ProcMap[]>();
 
 /** Why the unit cannot leave the processes outside it; undefined when nothing ties it to them. */
-export async function tiesReason(unit: Unit, outsideTies: OutsideTies): Promise<string | undefined> {
+export async function tiesReason(unit: Unit, outsideTies: OutsideTies): Promise<Refusal | undefined> {
   const hostPids = new Set(unit.members.map((member) => member.hostPid));
   return (
     (await tracerReason(hostPids, outsideTies)) ??
@@ -110,14 +111,16 @@ export async function tiesReason(unit: Unit, outsideTies: OutsideTies): Promise<
 async function tracerReason(
   unit: ReadonlySet<number>,
   outsideTies: OutsideTies,
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   const traced = await outsideTies.traced();
   if (traced.size === 0) return undefined;
   const threads = new Set([...unit].flatMap(listTasks));
   const tracee = [...traced].find(
     ([tracer, process]) => threads.has(tracer) && !unit.has(process.hostPid),
   )?.[1];
-  return tracee === undefined ? undefined : `it traces ${tracee.pid} (${tracee.stat.comm}); end that first`;
+  return tracee === undefined
+    ? undefined
+    : refusal('traces-other-process', { other: tracee.pid, comm: tracee.stat.comm });
 }
 
 // Both only reading is harmless: each has the same bytes for ever.
@@ -125,7 +128,7 @@ async function memoryReason(
   maps: readonly ProcMap[],
   unit: ReadonlySet<number>,
   outsideTies: OutsideTies,
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   if (maps.length === 0) return undefined;
   const shared = new Map(maps.map((map) => [`${map.dev}:${map.inode}`, false]));
   for (const map of maps) if (map.perms[1] === 'w') shared.set(`${map.dev}:${map.inode}`, true);
@@ -135,7 +138,11 @@ async function memoryReason(
       isWritten(shared.get(`${map.dev}:${map.inode}`), map.perms[1] === 'w'),
     );
     if (common !== undefined)
-      return `it shares memory (${common.path || 'anonymous'}) with ${other.pid} (${other.stat.comm}), which would stay behind`;
+      return refusal('shared-memory', {
+        path: common.path || 'anonymous',
+        other: other.pid,
+        comm: other.stat.comm,
+      });
   }
   return undefined;
 }
@@ -172,7 +179,7 @@ async function namelessFileReason(
   held: readonly HeldFd[],
   unit: ReadonlySet<number>,
   outsideTies: OutsideTies,
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   const nameless = new Map(
     held.filter(({ fd }) => isNameless(fd)).map((entry) => [fileName(entry.fd), entry]),
   );
@@ -180,7 +187,13 @@ async function namelessFileReason(
   for (const [other, theirs] of await outsideTies.namelessOutside(unit)) {
     const ours = nameless.get(fileName(theirs));
     if (ours === undefined || (directionOf(ours.fd) === 'in' && directionOf(theirs) === 'in')) continue;
-    return `it shares the file ${ours.fd.link}, which has no name to open it by elsewhere, with ${other.pid} (${other.stat.comm}) (descriptor ${ours.fd.fd} of ${ours.pid})`;
+    return refusal('shared-unlinked-file', {
+      pid: ours.pid,
+      fd: ours.fd.fd,
+      path: ours.fd.link,
+      other: other.pid,
+      comm: other.stat.comm,
+    });
   }
   return undefined;
 }

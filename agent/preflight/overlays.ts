@@ -2,6 +2,7 @@
 // by its name in there, and CRIU finds it only where it is the same file here.
 import { readMounts, rootOf, type ProcMap } from '../linux/proc/proc';
 import type { FoundFile, UserFiles } from '../native/user-files';
+import { refusal, type Refusal } from '../../proto/errors';
 
 const HAS_NAME = /^\/(?!.* \(deleted\)$)/;
 
@@ -13,7 +14,7 @@ export async function overlayReason(
   files: Pick<UserFiles, 'find' | 'follow'>,
   reference: number | 'self',
   maps: readonly ProcMap[],
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   const mounts = readMounts(reference);
   const all = [...mounts.values()];
   if (all.every(({ type, path }) => type !== 'overlay' || path === '/')) return undefined;
@@ -29,7 +30,7 @@ export async function overlayReason(
   const names = hidden.map(({ path }) => path);
   const named = names.length === 0 ? [] : await files.find(null, rootOf(reference), names);
   const lost = hidden.find(({ file }, index) => !isSame(file, named[index]));
-  return lost && `its file ${lost.path} is in an overlay upon another one, where CRIU does not find it`;
+  return lost && refusal('nested-overlay-file', { path: lost.path });
 }
 
 // "fd:0a" is 253:10 among mounts.

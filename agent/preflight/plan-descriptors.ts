@@ -4,6 +4,7 @@ import { constants } from 'node:fs';
 import type { ChannelPlan, ChannelKind, Direction, HeldFd } from '../native/channel';
 import type { ProcFd } from '../linux/proc/proc';
 import { fileLockReason, uncarriedReason } from './unsupported';
+import { refusal, type Refusal } from '../../proto/errors';
 
 /** What the outside holds, as far as it matters: texts of descriptor links, peers of Unix sockets, mounts. */
 export interface Outside {
@@ -54,7 +55,7 @@ export interface Outside {
 export interface DescriptorPlan {
   readonly channels: readonly ChannelPlan[];
   /** Why it cannot move; the first one found, undefined when it can. */
-  readonly reason: string | undefined;
+  readonly reason: Refusal | undefined;
   /** That is a lock on a file. */
   readonly isLock?: boolean;
 }
@@ -75,8 +76,7 @@ const HARMLESS_DEVICES = new Set([
 export const MOST_CHANNELS = 64;
 /** Of the standard streams, which are read or written from end to end. */
 export const LAST_STANDARD = 2;
-/** Said also of a socket that a running process has just closed. */
-export const UNKNOWN_SOCKET = 'it has a socket open that is not connected, or of a kind that cannot be moved';
+
 const FIRST_FREE_PIPE = 0xffff0000; // the kernel counts inodes of pipes from 1
 
 interface Found {
@@ -90,7 +90,7 @@ interface Found {
 }
 
 type Verdict =
-  { readonly reason: string; readonly isLock?: boolean } | { readonly channel: Found } | 'carried';
+  { readonly reason: Refusal; readonly isLock?: boolean } | { readonly channel: Found } | 'carried';
 
 const DIRECTIONS: readonly Direction[] = ['in', 'out', 'io']; // by O_RDONLY, O_WRONLY, O_RDWR
 
@@ -162,7 +162,7 @@ export function planDescriptors(held: readonly HeldFd[], outside: Outside): Desc
     if ('reason' in verdict)
       return {
         channels: [],
-        reason: `${verdict.reason} (descriptor ${fd.fd} of ${pid})`,
+        reason: verdict.reason,
         isLock: verdict.isLock === true,
       };
     addChannel(channels, { pid, fd }, verdict.channel, outside);
@@ -197,13 +197,13 @@ function addChannel(
   else if (known.direction !== direction) channels.set(one, { ...known, direction: 'io' });
 }
 
-function limitReason(channels: readonly ChannelPlan[]): string | undefined {
+function limitReason(channels: readonly ChannelPlan[]): Refusal | undefined {
   if (channels.length > MOST_CHANNELS)
-    return `it shares ${channels.length} open descriptors with other processes, more than ${MOST_CHANNELS}`;
+    return refusal('too-many-shared-descriptors', { count: channels.length, limit: MOST_CHANNELS });
   const [one, other] = channels.filter((channel) => channel.kind === 'tty');
   return one === undefined || other === undefined
     ? undefined
-    : `it has two terminals open, ${one.path} and ${other.path}, and only one can be carried`;
+    : refusal('multiple-terminals', { path: one.path, otherPath: other.path });
 }
 
 // Who talks with a member by more than its standard streams, as a parent with a worker process, may know the name.
@@ -212,7 +212,7 @@ function listenerReason(
   held: readonly HeldFd[],
   channels: readonly ChannelPlan[],
   { ownListeners, links, allSeen }: Outside,
-): string | undefined {
+): Refusal | undefined {
   const listener =
     ownListeners.size === 0 || allSeen ? undefined : held.find(({ fd }) => ownListeners.has(fd.inode));
   const told = channels.find(
@@ -220,7 +220,11 @@ function listenerReason(
   );
   return listener === undefined || told === undefined
     ? undefined
-    : `it has a Unix socket listening on ${ownListeners.get(listener.fd.inode) ?? ''} open, which a process that it is connected to may look for (descriptor ${told.fd} of ${told.pid})`;
+    : refusal('listener-used-by-peer', {
+        path: ownListeners.get(listener.fd.inode) ?? '',
+        pid: told.pid,
+        fd: told.fd,
+      });
 }
 
 // CRIU knows one descriptor for each name, and the two ends of a pipe have the same one.
@@ -255,21 +259,21 @@ function endOf(fd: ProcFd): string {
 }
 
 function judge(held: HeldFd, outside: Outside, unit: Inside): Verdict {
-  const { fd } = held;
-  const locked = fileLockReason(fd, outside.keptLocks.has(descriptorName(held)));
+  const { pid, fd } = held;
+  const locked = fileLockReason(pid, fd, outside.keptLocks.has(descriptorName(held)));
   if (locked !== undefined) return { reason: locked, isLock: true };
-  if (fd.link.startsWith('pipe:[')) return judgePipe(fd, outside, unit);
-  if (isSocket(fd)) return judgeSocket(fd, outside, unit.inodes);
-  if (fd.link.startsWith('anon_inode:')) return judgeAnonymous(fd);
+  if (fd.link.startsWith('pipe:[')) return judgePipe({ pid, fd }, outside, unit);
+  if (isSocket(fd)) return judgeSocket({ pid, fd }, outside, unit.inodes);
+  if (fd.link.startsWith('anon_inode:')) return judgeAnonymous({ pid, fd });
   const type = fd.mode & S_IFMT;
-  if (type === S_IFCHR || type === S_IFBLK) return judgeDevice(fd, unit.masters);
-  if (isPipe(fd)) return judgePipe(fd, outside, unit);
+  if (type === S_IFCHR || type === S_IFBLK) return judgeDevice({ pid, fd }, unit.masters);
+  if (isPipe(fd)) return judgePipe({ pid, fd }, outside, unit);
   return judgeFile(held, outside);
 }
 
 // A pipe of the unit's own is CRIU's, unless it has a name: what is in it must not be there twice. One with a
 // single end here leads outside, even if nobody can be seen at its other end.
-function judgePipe(fd: ProcFd, outside: Outside, unit: Inside): Verdict {
+function judgePipe({ pid, fd }: HeldFd, outside: Outside, unit: Inside): Verdict {
   const named = fd.link.startsWith('/');
   const hasBothEnds =
     unit.ends.has(`${fd.link} io`) || (unit.ends.has(`${fd.link} in`) && unit.ends.has(`${fd.link} out`));
@@ -283,38 +287,42 @@ function judgePipe(fd: ProcFd, outside: Outside, unit: Inside): Verdict {
     return { channel: { kind: 'sock', direction: 'io', key, shared: outside.ends.has(`${fd.link} in`) } };
   if (direction === 'io')
     return {
-      reason: `it has the pipe ${fd.link} open for reading and writing at once, which a process that would stay has as well`,
+      reason: refusal('shared-read-write-pipe', { pid, fd: fd.fd, path: fd.link }),
     };
   return { channel: { kind: 'pipe', direction, key } };
 }
 
 // `name`: what it is in a sentence.
-function judgeFixedSocket({ inode, link }: ProcFd, name: string, { homeSockets, links }: Outside): Verdict {
-  if (!homeSockets.has(inode)) return { reason: `it has ${name} open` };
-  return links.has(link)
-    ? { reason: `it has ${name} open, which a process that would stay has as well` }
-    : 'carried';
+function judgeFixedSocket(
+  { pid, fd: { fd, inode, link } }: HeldFd,
+  name: string,
+  { homeSockets, links }: Outside,
+): Verdict {
+  if (!homeSockets.has(inode)) return { reason: refusal('socket-not-migratable', { pid, fd, socket: name }) };
+  return links.has(link) ? { reason: refusal('shared-socket', { pid, fd, socket: name }) } : 'carried';
 }
 
-function judgeSocket(fd: ProcFd, outside: Outside, inside: ReadonlySet<number>): Verdict {
+function judgeSocket({ pid, fd }: HeldFd, outside: Outside, inside: ReadonlySet<number>): Verdict {
   if (outside.ownListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'carried';
   const fixed = outside.fixedSockets.get(fd.inode);
-  if (fixed !== undefined) return judgeFixedSocket(fd, fixed, outside);
+  if (fixed !== undefined) return judgeFixedSocket({ pid, fd }, fixed, outside);
   const peer = outside.unixPeers.get(fd.inode);
-  if (peer === undefined) return isIdleSocket(fd) ? 'carried' : { reason: UNKNOWN_SOCKET };
+  if (peer === undefined)
+    return isIdleSocket(fd) ? 'carried' : { reason: refusal('unknown-socket', { pid, fd: fd.fd }) };
   const needsNobody = peer === 0 || inside.has(peer) || outside.logSockets.has(fd.inode);
   if (needsNobody && !outside.links.has(fd.link)) return 'carried';
   const packets = outside.packetSockets.get(fd.inode);
-  if (packets !== undefined) return { reason: `it has ${packets} open that leads to another process` };
+  if (packets !== undefined)
+    return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };
   return { channel: { kind: 'sock', direction: 'io', key: channelKey('sock', fd) } };
 }
 
-function judgeAnonymous(fd: ProcFd): Verdict {
+function judgeAnonymous({ pid, fd }: HeldFd): Verdict {
   if (CARRIED_ANON.test(fd.link)) return 'carried';
-  return { reason: uncarriedReason(fd.link) };
+  return { reason: uncarriedReason(fd.link, { pid, fd: fd.fd }) };
 }
 
-function judgeDevice(fd: ProcFd, masters: ReadonlySet<number>): Verdict {
+function judgeDevice({ pid, fd }: HeldFd, masters: ReadonlySet<number>): Verdict {
   if (HARMLESS_DEVICES.has(fd.link)) return 'carried';
   if (/^\/dev\/(pts\/)?ptmx$/.test(fd.link)) return 'carried';
   const slave = /^\/dev\/pts\/(\d+)$/.exec(fd.link);
@@ -324,39 +332,39 @@ function judgeDevice(fd: ProcFd, masters: ReadonlySet<number>): Verdict {
     return { channel: { kind: 'tty', direction: 'io', key: channelKey('tty', fd), path: fd.link } };
   }
   const [, gone] = /^(\/dev\/pts\/\d+) \(deleted\)$/.exec(fd.link) ?? [];
-  if (gone !== undefined) return { reason: `it has the terminal ${gone} open, whose other side is closed` };
-  return { reason: `it has the device ${fd.link} open` };
+  if (gone !== undefined) return { reason: refusal('terminal-hung-up', { pid, fd: fd.fd, path: gone }) };
+  return { reason: refusal('device-open', { pid, fd: fd.fd, path: fd.link }) };
 }
 
 const SHARED_MEMORY = /^\/memfd:|^\/dev\/zero \(deleted\)$/;
 
 function judgeFile(held: HeldFd, outside: Outside): Verdict {
-  const { fd } = held;
+  const { pid, fd } = held;
   if (SHARED_MEMORY.test(fd.link)) return 'carried'; // of a mount that no namespace has
   if (/^\w+:\[\d+\]$/.test(fd.link))
-    return { reason: `it has the namespace ${fd.link} open, which is this node's` };
+    return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
   if (fd.mountId >= 0 && !outside.mounts.has(fd.mountId))
-    return { reason: `its file ${fd.link} was opened in another mount namespace` };
+    return { reason: refusal('file-from-other-mount-namespace', { pid, fd: fd.fd, path: fd.link }) };
   const one = outside.sharedFiles.get(descriptorName(held));
   if (outside.outputFiles.has(descriptorName(held)))
     return { channel: { kind: 'pipe', direction: 'out', key: channelKey('file', fd), shared: true } };
-  if (outside.closedFiles.has(descriptorName(held))) return judgeClosedFile(fd, one !== undefined);
-  return one === undefined ? 'carried' : judgeSharedFile(fd, one, outside);
+  if (outside.closedFiles.has(descriptorName(held))) return judgeClosedFile({ pid, fd }, one !== undefined);
+  return one === undefined ? 'carried' : judgeSharedFile({ pid, fd }, one, outside);
 }
 
 // The deputy keeps it, and reads or writes there what its program reads or writes, from one end to the other. Standard
 // output and errors are written, whatever else they are open for, as those of jobs of at(1).
-function judgeClosedFile(fd: ProcFd, shared: boolean): Verdict {
+function judgeClosedFile({ pid, fd }: HeldFd, shared: boolean): Verdict {
   const isOutput = fd.fd > 0 && fd.fd <= LAST_STANDARD && writesAtEnd(fd);
   const direction = isOutput ? 'out' : directionOf(fd);
   return direction === 'io'
-    ? { reason: `its file ${fd.link}, open for reading and writing, is one that its user may not open there` }
+    ? { reason: refusal('restricted-read-write-file', { pid, fd: fd.fd, path: fd.link }) }
     : { channel: { kind: 'pipe', direction, key: channelKey('file', fd), shared } };
 }
 
 // Who appends does so here and there alike, and needs nothing. A place in the middle of a file cannot be kept
 // in step. A descriptor that never moved is a lock, or serves pread.
-function judgeSharedFile(fd: ProcFd, one: string, outside: Outside): Verdict {
+function judgeSharedFile({ pid, fd }: HeldFd, one: string, outside: Outside): Verdict {
   const direction = directionOf(fd);
   const appends = (fd.flags & O_APPEND) !== 0;
   const byKrg = appends && outside.appended.has(fileName(fd));
@@ -365,7 +373,7 @@ function judgeSharedFile(fd: ProcFd, one: string, outside: Outside): Verdict {
   const known = one === channelKey('file', fd); // a body's: what holds for it was found out at home
   if (direction !== 'in' && !shared && !appends && !known && fd.pos !== 0)
     return {
-      reason: `it writes into the middle of ${fd.link}, which other processes have open at the same place`,
+      reason: refusal('shared-file-offset', { pid, fd: fd.fd, path: fd.link }),
     };
   return { channel: { kind: 'file', direction, key: channelKey('file', fd), path: fd.link, one, shared } };
 }

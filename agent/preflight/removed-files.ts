@@ -4,6 +4,7 @@ import { mayHave, unreadableReason } from '../criu/image-ghosts';
 import type { ProcMap } from '../linux/proc/proc';
 import type { HeldFd } from '../native/channel';
 import type { UserFiles } from '../native/user-files';
+import type { Refusal } from '../../proto/errors';
 
 const REMOVED = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
@@ -16,7 +17,7 @@ export async function removedReason(
   user: FileUser | null,
   held: readonly HeldFd[],
   maps: readonly ProcMap[],
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   if (user === null) return undefined;
   const all = [...held.map(({ fd: { link, at } }) => ({ path: link, at })), ...maps];
   const removed = [

@@ -3,6 +3,7 @@
 import type { Terminals, UserRights__Output } from '../../proto';
 import type { CapabilityRecord } from '../../proto/capability-cgroup';
 import { textOf } from '../../proto/byte-text';
+import { refusal, withContext, type Refusal } from '../../proto/errors';
 import {
   channelKey,
   descriptorName,
@@ -88,7 +89,7 @@ export interface UnitFacts {
   /** Whose rights all members have; null: root's. */
   readonly user: UserRights__Output | null;
   /** Why it cannot move; undefined when it can. */
-  readonly reason: string | undefined;
+  readonly reason: Refusal | undefined;
   /** That is nothing but a lock on a file. */
   readonly isLocked?: boolean;
 }
@@ -185,7 +186,7 @@ async function gather(
   const members = table.unitOf(root);
   const whose = unitUser(members.flatMap((member) => readStatusText(member.hostPid) ?? []));
   const { user } = whose;
-  const stays = (reason: string): UnitFacts => ({
+  const stays = (reason: Refusal): UnitFacts => ({
     members,
     channels: [],
     files: [],
@@ -227,10 +228,10 @@ async function gather(
   const taken = held.filter((one) => !isKept(one)); // by the unit, wherever it goes
   const reason =
     plan.reason ??
-    (isWhole ? undefined : 'its memory is locked, and cannot be looked at') ??
+    (isWhole ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
     kernelObjectsReason(members, held) ??
     namelessReason(taken) ??
-    (await mappedReason(around, maps, channelKeys !== undefined)) ??
+    (await mappedReason(around, root.pid, maps, channelKeys !== undefined)) ??
     ipcReason({ members, maps, user }, table, reference) ??
     (await tiesReason({ members, held: taken, maps }, index.outsideTies)) ??
     (await removedReason(around.files, user, taken, maps));
@@ -261,10 +262,11 @@ async function gather(
 
 async function mappedReason(
   { files, reference }: Surroundings,
+  pid: number,
   maps: readonly ProcMap[],
   isBody: boolean,
-): Promise<string | undefined> {
-  return mapsReason(maps) ?? (isBody ? undefined : await overlayReason(files, reference, maps));
+): Promise<Refusal | undefined> {
+  return mapsReason(pid, maps) ?? (isBody ? undefined : await overlayReason(files, reference, maps));
 }
 
 function heldBy(members: readonly NodeProcess[], open: readonly (readonly ProcFd[])[]): HeldFd[] {
@@ -356,7 +358,7 @@ function serviceSockets(
 
 // Terminals; and epoll descriptors that whoever started a member has left it without what they watch, of which CRIU
 // does not know what that was.
-function kernelObjectsReason(members: readonly NodeProcess[], held: readonly HeldFd[]): string | undefined {
+function kernelObjectsReason(members: readonly NodeProcess[], held: readonly HeldFd[]): Refusal | undefined {
   const terminals = terminalsReason(held, members);
   if (terminals !== undefined) return terminals;
   const hostPids = new Map(members.map(({ pid, hostPid }) => [pid, hostPid]));
@@ -367,9 +369,7 @@ function kernelObjectsReason(members: readonly NodeProcess[], held: readonly Hel
       (watched) => !own.some((other) => other.fd.fd === watched.fd || other.fd.inode === watched.inode),
     );
   });
-  return left === undefined
-    ? undefined
-    : `it watches by epoll what it has not open itself; whoever started it has left that descriptor open (descriptor ${left.fd.fd} of ${left.pid})`;
+  return left === undefined ? undefined : refusal('inherited-epoll', { pid: left.pid, fd: left.fd.fd });
 }
 
 // What came home with its lock was opened by the home's server, with mounts of its own.
@@ -507,7 +507,7 @@ async function sharingOfNative(
 }
 
 /** Why these processes cannot move, whatever they have open. */
-export function membersReason(members: readonly NodeProcess[], around: Surroundings): string | undefined {
+export function membersReason(members: readonly NodeProcess[], around: Surroundings): Refusal | undefined {
   for (const member of members) {
     const reason = memberReason(member, around);
     // what was read of it means nothing
@@ -515,12 +515,16 @@ export function membersReason(members: readonly NodeProcess[], around: Surroundi
     if (reason !== undefined)
       return member === members[0]
         ? reason
-        : `its child ${member.pid} (${member.stat.comm}) cannot: ${reason}`;
+        : withContext(`blocked by child ${member.pid} (${member.stat.comm})`, reason);
   }
   const remote = around.table.deputiesBelow(members)[0];
   if (remote === undefined) return undefined;
   // its deputy cannot move, and is there also when it has come home
-  return `its child ${remote.pid} (${remote.stat.comm}) was sent away and runs on ${around.nodeName(remote.pid)} now; its parent stays until it ends`;
+  return refusal('child-is-remote', {
+    pid: remote.pid,
+    comm: remote.stat.comm,
+    node: around.nodeName(remote.pid),
+  });
 }
 
 /**
@@ -536,48 +540,55 @@ export function hasEnded(member: NodeProcess): boolean {
 function memberReason(
   member: NodeProcess,
   { table, reference, record, staysHere = false }: Surroundings,
-): string | undefined {
-  if ((member.stat.flags & KERNEL_THREAD) !== 0) return 'it is a kernel thread';
-  if (!hasHome(member)) return 'it was started before krg, so its PID is not unique in the cluster';
-  if (member.hostPid === process.pid) return 'it is the agent itself';
-  if (member.stat.state === 'Z') return 'it has ended and waits for its parent';
+): Refusal | undefined {
+  const { pid } = member;
+  if ((member.stat.flags & KERNEL_THREAD) !== 0) return refusal('kernel-thread', { pid });
+  if (!hasHome(member)) return refusal('started-before-krg', { pid });
+  if (member.hostPid === process.pid) return refusal('process-is-agent', { pid });
+  if (member.stat.state === 'Z') return refusal('zombie-process', { pid });
   const known = record(member);
   if (known?.locked === true && !staysHere) return lockReason(member.pid);
   return statusReason(member, table, known?.filtered ?? false) ?? placeReason(member, reference);
 }
 
 /** Why a process that its user wants to stay does, and how to let it go. */
-export function lockReason(pid: number): string {
-  return `it is locked by its user; krgcapset --unlock --pid ${pid} lets it move`;
+export function lockReason(pid: number): Refusal {
+  return refusal('locked-by-user', { pid });
 }
 
 // The filter of krgrun lets the deputy live; any other might kill it at its first system call. Filters cannot
 // be taken off again, so where krgrun left one and there is one, it is that.
-function statusReason(member: NodeProcess, table: ProcessTable, filtered: boolean): string | undefined {
+function statusReason(member: NodeProcess, table: ProcessTable, filtered: boolean): Refusal | undefined {
   const status = readStatus(member.hostPid);
-  if (status === undefined) return 'it has just ended';
+  if (status === undefined) return refusal('exited-during-preflight', { pid: member.pid });
   const tracer = table.byHostPid(status.tracerPid);
   if (status.tracerPid !== 0)
-    return `it is being traced by ${tracer?.pid ?? status.tracerPid} (${tracer?.stat.comm ?? 'a tracer outside'})`;
-  if (status.seccomp.strict) return 'it runs in the strict mode of seccomp';
+    return refusal('being-traced', {
+      pid: member.pid,
+      tracer: tracer?.pid ?? status.tracerPid,
+      comm: tracer?.stat.comm ?? 'in another PID namespace',
+    });
+  if (status.seccomp.strict) return refusal('seccomp-strict', { pid: member.pid });
   return status.seccomp.filters > (filtered ? 1 : 0)
-    ? 'it runs under a seccomp filter of its own'
+    ? refusal('seccomp-filter', { pid: member.pid })
     : undefined;
 }
 
-function placeReason(member: NodeProcess, reference: number | 'self'): string | undefined {
-  if (readProcLink(member.hostPid, 'root') !== '/') return 'it runs in a changed root directory';
+function placeReason(member: NodeProcess, reference: number | 'self'): Refusal | undefined {
+  if (readProcLink(member.hostPid, 'root') !== '/') return refusal('uses-chroot', { pid: member.pid });
   const foreign = NAMESPACES.find(
     (name) => readProcLink(member.hostPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),
   );
-  return foreign === undefined ? undefined : `it runs in a ${foreign} namespace of its own`;
+  return foreign === undefined
+    ? undefined
+    : refusal('private-namespace', { pid: member.pid, namespace: foreign });
 }
 
-function mapsReason(maps: readonly ProcMap[]): string | undefined {
+function mapsReason(pid: number, maps: readonly ProcMap[]): Refusal | undefined {
   for (const { path } of maps) {
-    if (path.startsWith('anon_inode:')) return uncarriedReason(path);
-    if (/^\/dev\/(?!zero|shm\/)/.test(path)) return `it maps the device ${path}`;
-    if (path.startsWith('/sys/')) return `it maps memory of a device (${path})`;
+    if (path.startsWith('anon_inode:')) return uncarriedReason(path, { pid });
+    if (/^\/dev\/(?!zero|shm\/)/.test(path)) return refusal('device-mapped', { path });
+    if (path.startsWith('/sys/')) return refusal('device-mapped', { path });
   }
   return undefined;
 }

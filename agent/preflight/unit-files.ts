@@ -5,6 +5,7 @@ import { deletedFileReason } from '../criu/criu';
 import type { HeldFd } from '../native/channel';
 import type { ProcFd, ProcMap } from '../linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
+import type { Refusal } from '../../proto/errors';
 
 /** What a unit does with a file decides how alike the one on the target must be. */
 export type FileUse =
@@ -82,12 +83,15 @@ function useOf(fd: ProcFd): FileUse {
  * Why a file that lost its name keeps the unit where it is: too large for the images, or it has another name
  * that CRIU cannot find.
  */
-export function namelessReason(held: readonly HeldFd[]): string | undefined {
+export function namelessReason(held: readonly HeldFd[]): Refusal | undefined {
   for (const { pid, fd } of held) {
     if (!isRegular(fd) || !/^\/.* \(deleted\)$/.test(fd.link) || /^\/(memfd:|dev\/zero )/.test(fd.link))
       continue;
-    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), fd.allocatedBytes, fd.names);
-    if (reason !== undefined) return `${reason} (descriptor ${fd.fd} of ${pid})`;
+    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), fd.allocatedBytes, fd.names, {
+      pid,
+      fd: fd.fd,
+    });
+    if (reason !== undefined) return reason;
   }
   return undefined;
 }

@@ -1,6 +1,7 @@
 // The terminals a unit has to itself, and whose controlling terminals they are: the shim of a target must
 // know before CRIU makes the first process (krg-ctty.so). Pure.
 import type { Terminals } from '../../proto';
+import { refusal, type Refusal } from '../../proto/errors';
 import type { ChannelPlan, HeldFd } from '../native/channel';
 import type { NodeProcess } from '../linux/process-table';
 import { terminalIndex } from '../linux/terminal';
@@ -64,19 +65,19 @@ function leaderOf(
 export function terminalsReason(
   held: readonly HeldFd[],
   members: readonly NodeProcess[],
-): string | undefined {
+): Refusal | undefined {
   const holders = holdersOf(held);
   // CRIU would have the leader open the master, as the first of those that have to do with it
   for (const { pid, hostPid, stat } of members) {
     const index = stat.session === hostPid ? terminalIndex(stat.ttyNr) : -1;
     const [first] = holders.filter((holder) => holder.index === index);
     if (index >= 0 && first !== undefined && pid < first.pid)
-      return `${pid} leads the session at /dev/pts/${index}, whose other side only ${first.pid} has open`;
+      return refusal('pty-master-in-later-process', { pid, index, holder: first.pid });
   }
   for (const { pid, index } of holders) {
     const far = holders.find((other) => other.pid === pid && other.index - index > MOST_BETWEEN);
     if (far !== undefined)
-      return `${pid} has the terminals /dev/pts/${index} and /dev/pts/${far.index} of its own, whose numbers are more than ${MOST_BETWEEN} apart`;
+      return refusal('pty-numbers-too-far-apart', { pid, index, otherIndex: far.index, limit: MOST_BETWEEN });
   }
   return undefined;
 }

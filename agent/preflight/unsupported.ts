@@ -2,26 +2,30 @@
 // Pure.
 
 import type { ProcFd } from '../linux/proc/proc';
+import { refusal, type Refusal } from '../../proto/errors';
 
-const NAMED: readonly (readonly [RegExp, string])[] = [
-  [
-    /^\[io_uring\]$/,
-    'it uses io_uring, which cannot be checkpointed; started with krgrun --no-io-uring it does without',
-  ],
-  [/^\[perf_event\]$/, 'it measures with a perf event, which cannot be checkpointed'],
-  [/^\[userfaultfd\]$/, 'it handles page faults through a userfaultfd, which cannot be checkpointed'],
-  [/^\[fanotify\]$/, 'it watches files through fanotify, which is of this node only'],
-  [/^\[?bpf/, "it has a BPF object open, which is of this node's kernel only"],
-  [/^kvm-/, 'it runs a virtual machine of KVM, which cannot be checkpointed'],
-  [/^seccomp/, 'it supervises the system calls of another process, which cannot be checkpointed'],
-];
+const NAMED = [
+  [/^\[io_uring\]$/, 'uses-io-uring'],
+  [/^\[perf_event\]$/, 'uses-perf-event'],
+  [/^\[userfaultfd\]$/, 'uses-userfaultfd'],
+  [/^\[fanotify\]$/, 'uses-fanotify'],
+  [/^\[?bpf/, 'uses-bpf'],
+  [/^kvm-/, 'uses-kvm'],
+  [/^seccomp/, 'uses-seccomp-notify'],
+] as const;
 
-/** Why the object with this link text (`anon_inode:[io_uring]`) keeps a process where it is. */
-export function uncarriedReason(link: string): string {
+/**
+ * The refusal for a kernel object that CRIU cannot dump.
+ *
+ * @param link the object's name in /proc, such as `anon_inode:[io_uring]`
+ * @param holder the process, and its descriptor unless the object is only mapped
+ */
+export function uncarriedReason(link: string, holder: { pid: number; fd?: number }): Refusal {
   const name = link.replace(/^anon_inode:/, '');
-  return (
-    NAMED.find(([pattern]) => pattern.test(name))?.[1] ?? `it has ${link} open, which cannot be checkpointed`
-  );
+  const code = NAMED.find(([pattern]) => pattern.test(name))?.[1];
+  return code === undefined
+    ? refusal('unsupported-kernel-object', { ...holder, link })
+    : refusal(code, holder);
 }
 
 // Locks on files: which of a unit's stay held by a process that stays at home, so that it can move without
@@ -35,9 +39,11 @@ const OF_AN_OPEN_FILE = new Set(['FLOCK', 'OFDLCK']);
  * can be left behind. `keptAtHome`: a process outside the unit has the same open file, at the place where it
  * was locked.
  */
-export function fileLockReason(fd: Pick<ProcFd, 'locks' | 'link'>, keptAtHome: boolean): string | undefined {
+export function fileLockReason(
+  pid: number,
+  fd: Pick<ProcFd, 'fd' | 'locks' | 'link'>,
+  keptAtHome: boolean,
+): Refusal | undefined {
   const lock = fd.locks.find((kind) => !keptAtHome || !OF_AN_OPEN_FILE.has(kind));
-  return lock === undefined
-    ? undefined
-    : `it holds a lock (${lock}) on ${fd.link}, which the other node would not know of; it can move when it has released it`;
+  return lock === undefined ? undefined : refusal('holds-file-lock', { pid, fd: fd.fd, lock, path: fd.link });
 }

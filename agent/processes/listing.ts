@@ -1,5 +1,6 @@
 // The processes of this node as messages for krgps: under cluster PIDs, deputies left out, reasons on demand.
 import { homeNode, homeOf, type Kinship, type ListRequest__Output, type Process } from '../../proto';
+import { formatRefusal } from '../../proto/errors';
 import type { Agent } from '../tasks/agent';
 import type { Around } from '../units/bodies';
 import type { PostcopyClient } from '../units/postcopy-client';
@@ -103,7 +104,8 @@ export class Listing {
     for (const [at, process] of asked.entries()) {
       const row = rows[at];
       if (row?.cantmove !== '') continue;
-      row.cantmove = (await this.unitInspector.glance(process, index)).reason ?? '';
+      const { reason } = await this.unitInspector.glance(process, index);
+      row.cantmove = reason === undefined ? '' : formatRefusal(reason);
       const { mayMove, why } = this.capabilities.moveRule(process);
       row.unasked = mayMove ? '' : why;
     }

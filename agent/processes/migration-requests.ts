@@ -5,7 +5,6 @@ import {
   homeOf,
   ok,
   parseAlias,
-  refuse,
   type Actor__Output,
   type DestinationsReply,
   type DestinationsRequest__Output,
@@ -14,7 +13,7 @@ import {
   type Refusal,
   type Result,
 } from '../../proto';
-import { failure } from '../../proto/errors';
+import { failure, formatRefusal, refusal, refuse, refused, withContext } from '../../proto/errors';
 import { refusalIn, toMessage } from '../cluster/peer-client';
 import { SharedAnswers } from '../daemon/shared-answers';
 import type { Coordinator } from '../migration/home/coordinator';
@@ -84,16 +83,8 @@ export class MigrationRequests {
     if (ofUser !== undefined) return ok(ofUser.id); // which knows its tasks, and all of them may move
     const home = homeNode(pid);
     if (home === undefined || parseAlias(pid) !== undefined)
-      return refuse(
-        'cannot-move',
-        `${pid} cannot move: it was started before krg, so its PID is not unique in the cluster`,
-      );
-    return nodes.some(({ id }) => id === home)
-      ? ok(home)
-      : refuse(
-          'not-found',
-          `there is no process ${pid}: its home would be node ${home}, which is not in this cluster`,
-        );
+      return refused(withContext(`${pid} cannot migrate`, refusal('started-before-krg', { pid })));
+    return nodes.some(({ id }) => id === home) ? ok(home) : refuse('home-not-in-cluster', { pid, home });
   }
 
   private async migrateOwn(request: MigrateRequest__Output): Promise<MigrateReply> {
@@ -115,13 +106,13 @@ export class MigrationRequests {
     const { peers } = this.agent;
     const { pid } = request;
     const home = this.homeAsked(pid);
-    if (!home.ok) return { cantmove: home.error.sentence };
+    if (!home.ok) return { cantmove: formatRefusal(home.error) };
     if (home.value !== peers.self.id) {
       const answer = await peers.ask(home.value, 'Destinations', request, LOOK_LIMIT_MS);
-      return answer.ok ? answer.value : { cantmove: answer.error.sentence };
+      return answer.ok ? answer.value : { cantmove: formatRefusal(answer.error) };
     }
     const why = await this.whyNotAsked(request);
-    if (why !== undefined) return { cantmove: why.sentence };
+    if (why !== undefined) return { cantmove: formatRefusal(why) };
     if (!this.isTask(pid)) return destinationsOf(this.agent, pid);
     const others = peers.members.filter(({ id }) => id !== this.agent.tasks.nodeOf(pid));
     return { nodes: others.map(({ id }) => ({ node: id })) }; // each judges a task when it comes
@@ -139,10 +130,7 @@ export class MigrationRequests {
     const root = this.isTask(pid) ? pid : await this.unitRootOf(pid);
     return root === pid
       ? whyMayNotSignal(this.agent, actor, membersHere(this.agent, pid))
-      : {
-          code: 'cannot-move',
-          sentence: `${pid} belongs to the unit of ${root} and moves with it; move ${root}`,
-        };
+      : refusal('part-of-tree', { pid, root });
   }
 
   // Other nodes are asked only about what was born in a body here and went away with that.

@@ -2,7 +2,7 @@
 import {
   homeNode,
   parseAlias,
-  refuse,
+  legacyRefuse,
   type CapabilityReply,
   type CapabilityRequest__Output,
   type ListRequest__Output,
@@ -63,7 +63,7 @@ export class ProcessRequests extends ClusterRequests {
     });
     const node = processes?.[0]?.node;
     if (node === undefined)
-      return { refusal: toMessage(refuse('not-found', `there is no process ${request.pid}`).error) };
+      return { refusal: toMessage(legacyRefuse('not-found', `there is no process ${request.pid}`).error) };
     const answer = await this.agent.peers.ask(node, 'Capabilities', request, LIMIT_MS);
     return answer.ok ? this.tellHome(request, answer.value) : { refusal: toMessage(answer.error) };
   }

@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import {
   homeNode,
   parseAlias,
-  refuse,
+  legacyRefuse,
   type ActReply,
   type ActRequest__Output,
   type ActResult,
@@ -61,7 +61,7 @@ export class TaskRequests extends ClusterRequests {
     const pid = this.named(request.pid);
     const home = this.homeOf(pid);
     if (home === undefined)
-      return { refusal: toMessage(refuse('not-found', `there is no task ${request.pid}`).error) };
+      return { refusal: toMessage(legacyRefuse('not-found', `there is no task ${request.pid}`).error) };
     if (home === peers.self.id) {
       const target = await this.targetOf(request.target);
       return target.ok
@@ -131,7 +131,7 @@ export class TaskRequests extends ClusterRequests {
     const { peers } = this.member;
     const pid = this.named(shown);
     const home = this.homeOf(pid);
-    const nobody = { refusal: toMessage(refuse('not-found', `there is no task ${shown}`).error) };
+    const nobody = { refusal: toMessage(legacyRefuse('not-found', `there is no task ${shown}`).error) };
     if (home === undefined) return nobody;
     const node = home === peers.self.id ? this.tasks.nodeOf(pid) : home;
     if (node === undefined) return nobody;

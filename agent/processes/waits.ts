@@ -9,7 +9,7 @@ import { startProgram } from '../linux/child-process';
 import { nodeAskedFor, hostPidOf } from '../units/resolve-pid';
 import { ThreadResolver } from '../units/thread-resolver';
 import { sentenceOf, toMessage } from '../cluster/peer-client';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 import type { HomeTasks } from '../tasks/home-tasks';
 import type { Peers } from '../cluster/peers';
 
@@ -31,7 +31,7 @@ export class Waits {
     const node = nodeAskedFor(this.agent, pid);
     if (node === undefined) return answer(null, nobody(pid));
     this.at(node, call, actor, (error, reply, ...more) => {
-      if (reply?.refusal?.code !== 'not-found') return answer(error, reply, ...more);
+      if (reply?.refusal?.kind !== 'not-found') return answer(error, reply, ...more);
       void this.threadResolver.cluster([pid]).then(([found]) => {
         if (found?.pid === pid && found.node !== node) this.at(found.node, call, actor, answer);
         else answer(null, reply);
@@ -65,11 +65,11 @@ export class Waits {
 }
 
 function nobody(pid: number): AwaitReply {
-  return { refusal: toMessage({ code: 'not-found', sentence: `there is no process ${pid}` }) };
+  return { refusal: toMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
 }
 
 function forbidden(pid: number): AwaitReply {
-  return { refusal: toMessage({ code: 'not-permitted', sentence: `(${pid}): Operation not permitted` }) };
+  return { refusal: toMessage(legacyRefusal('not-permitted', `(${pid}): Operation not permitted`)) };
 }
 
 /** What krg-act said, as an answer. */
@@ -79,7 +79,7 @@ export function replyOf(pid: number, said: string): AwaitReply {
   if (said.startsWith('forbidden')) return forbidden(pid);
   return said === ''
     ? nobody(pid)
-    : { refusal: toMessage({ code: 'failed', sentence: `who waited for ${pid} was ended` }) };
+    : { refusal: toMessage(legacyRefusal('failed', `who waited for ${pid} was ended`)) };
 }
 
 /** Answers when the task of this home has ended; at once when there is none. */
@@ -88,7 +88,7 @@ export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, answer
     answer(null, { known: status !== undefined, status: status ?? 0 }),
   );
   if (giveUp === undefined)
-    return answer(null, { refusal: toMessage({ code: 'not-found', sentence: `there is no task ${pid}` }) });
+    return answer(null, { refusal: toMessage(legacyRefusal('not-found', `there is no task ${pid}`)) });
   call.on('cancelled', giveUp);
 }
 
@@ -109,7 +109,7 @@ export function awaitAt(
     .await({ pid, actor }, (error: ServiceError | null, reply?: AwaitReply__Output) => {
       if (error === null && reply !== undefined) return answer(null, { ...reply });
       const sentence = `cannot wait for ${pid} any longer: ${sentenceOf(error, peers.name(node), 0)}`;
-      answer(null, { refusal: toMessage({ code: 'unreachable', sentence }) });
+      answer(null, { refusal: toMessage(legacyRefusal('unreachable', sentence)) });
     });
   call.on('cancelled', () => there.cancel());
 }

@@ -16,7 +16,7 @@ import type { ClusterNode } from '../cluster/member-names';
 import { isKrgrun, readStat } from '../linux/proc/proc';
 import type { HomeRecord, NodeOwn } from '../daemon/record-store';
 import { outcomeOf } from '../cluster/peer-client';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 import type { RunClient } from './run-client';
 
 const ASK_LIMIT_MS = 5_000;
@@ -61,7 +61,7 @@ export class Births {
   ): Promise<Refusal | undefined> {
     const { pid } = remoteProgram.facts.process;
     const { awayUnits } = this.agent;
-    if (!awayUnits.lock(pid)) return { code: 'busy', sentence: `${pid} is being moved already` };
+    if (!awayUnits.lock(pid)) return legacyRefusal('busy', `${pid} is being moved already`);
     const birth = this.bearLocked(remoteProgram, target, client).finally(() => {
       awayUnits.unlock(pid);
       awayUnits.births.delete(pid);
@@ -245,5 +245,5 @@ export class Births {
 }
 
 function gone({ unit, program }: Birth): Refusal {
-  return { code: 'not-found', sentence: `${unit.pid} (${program.comm}) was ended before it began` };
+  return legacyRefusal('not-found', `${unit.pid} (${program.comm}) was ended before it began`);
 }

@@ -1,7 +1,8 @@
 // Whether and how a program can begin on another node, from the krgrun that is about to execute it. What the
 // exec closes and what krgrun has in memory does not count.
-import { refuse, ok, type Result, type UnitDescription } from '../../proto';
+import { legacyRefuse, ok, type Result, type UnitDescription } from '../../proto';
 import { decodeSets, encodeSets } from '../../proto/capability-cgroup';
+import { refused } from '../../proto/errors';
 import type { HomeRecord } from '../daemon/record-store';
 import type { Machine } from '../units/machine';
 import { mayBeOne, planBirth, type BirthPlan } from './program-descriptors';
@@ -63,9 +64,10 @@ export async function gatherBirth(
     familyReason(agent, process) ??
     membersReason([process], around) ??
     namespaceReason(process);
-  if (early !== undefined) return refuse('cannot-move', early);
+  if (early !== undefined)
+    return typeof early === 'string' ? legacyRefuse('cannot-move', early) : refused(early);
   const found = await agent.files.descriptors([process.hostPid]);
-  if ('reason' in found) return refuse('cannot-move', found.reason);
+  if ('reason' in found) return refused(found.reason);
   const held = found.open.flat().filter(({ fd }) => fd !== connection);
   const named: HeldFd[] = held.map((fd) => ({ pid: process.pid, fd }));
   const rights = readFileRights(process.hostPid);

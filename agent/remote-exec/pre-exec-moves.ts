@@ -2,6 +2,7 @@
 // Each waits for a signal, and is on disk, since without one it would wait for ever.
 import { join } from 'node:path';
 import type { Refusal } from '../../proto';
+import { formatRefusal, legacyRefusal } from '../../proto/errors';
 import { RecordStore, type NodeOwn } from '../daemon/record-store';
 import type { NodeProcess } from '../linux/process-table';
 import { readProcLink, readStat } from '../linux/proc/proc';
@@ -64,7 +65,7 @@ export class PreExecMoves {
   whyNotMoved(pid: number): Refusal {
     const sentence = this.reasons.get(pid) ?? 'nothing is known about it';
     this.reasons.delete(pid);
-    return { code: 'failed', sentence };
+    return legacyRefusal('failed', sentence);
   }
 
   /**
@@ -87,7 +88,7 @@ export class PreExecMoves {
   private async move(record: WaitingRecord, node: string, { uid, gid }: Caller, own: NodeOwn): Promise<void> {
     const actor = { uid, gid, pid: 0 };
     const refusal = await this.migrations.migrateAs(actor, record.pid, node, 'krgrun', own);
-    await this.tellLocked(record, refusal?.sentence ?? '');
+    await this.tellLocked(record, refusal === undefined ? '' : formatRefusal(refusal));
   }
 
   // What is locked cannot be moved, so the lock comes last.

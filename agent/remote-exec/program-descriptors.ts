@@ -1,7 +1,8 @@
 // How the descriptors of a program that is born on another node are made there, in the words of PROGRAM
 // (docs/native-protocol.md): as ends of channels, or opened by name. Pure.
 import { constants } from 'node:fs';
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
+import { refused } from '../../proto/errors';
 import {
   channelKey,
   descriptorName,
@@ -60,7 +61,7 @@ export function planBirth(
   const held = open.filter((one) => !isUnseen(one));
   const files = open.filter((one) => isUnseen(one) && one.fd.locks.length === 0);
   const plan = planDescriptors(held, outside);
-  if (plan.reason !== undefined) return refuse('cannot-move', plan.reason);
+  if (plan.reason !== undefined) return refused(plan.reason);
   const streams = fileStreams(files, plan.channels, sameAs, outside.sharedFiles);
   if (!streams.ok) return streams;
   const channels = [...plan.channels, ...streams.value];
@@ -81,7 +82,8 @@ export function birthDescriptors(
   sameAs: ReadonlyMap<number, number>,
 ): Result<string[]> {
   const lines: string[] = [];
-  if (held.length > MOST_DESCRIPTORS) return refuse('cannot-move', `it has ${held.length} open descriptors`);
+  if (held.length > MOST_DESCRIPTORS)
+    return legacyRefuse('cannot-move', `it has ${held.length} open descriptors`);
   for (const fd of held) {
     const earlier = sameAs.get(fd.fd);
     const channel = channels.find((candidate) => isOf(candidate, fd, earlier ?? fd.fd));
@@ -91,7 +93,7 @@ export function birthDescriptors(
       const flags = fd.flags | (isWrittenByOthers(fd, channels) ? constants.O_APPEND : 0);
       lines.push(`open=${fd.fd}:${flags.toString(8)}:${isRegular(fd) ? fd.pos : 0}:${fd.link}`);
     } else
-      return refuse(
+      return legacyRefuse(
         'cannot-move',
         `it has ${fd.link} open, which cannot be opened by name (descriptor ${fd.fd})`,
       );
@@ -112,9 +114,12 @@ export function fileStreams(
   const files = held.filter(({ fd }) => isRegular(fd) && !sameAs.has(fd.fd));
   const both = files.find(({ fd }) => streamDirection(fd, sameAs) === 'io');
   if (both !== undefined)
-    return refuse('cannot-move', `it has ${both.fd.link} open for reading and writing, which is at its home`);
+    return legacyRefuse(
+      'cannot-move',
+      `it has ${both.fd.link} open for reading and writing, which is at its home`,
+    );
   if (channels.length + files.length > MOST_CHANNELS)
-    return refuse('cannot-move', `it has ${files.length} files of its home open`);
+    return legacyRefuse('cannot-move', `it has ${files.length} files of its home open`);
   const streams = files.map(({ pid, fd }, index): ChannelPlan => {
     const key = channelKey('file', fd);
     const isShared = shared.has(descriptorName({ pid, fd }));

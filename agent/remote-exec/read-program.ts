@@ -1,5 +1,5 @@
 // Hears from krgrun which program is to be born elsewhere, and has the kernel say which rights it has.
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import { readProgram, type BornProgram } from './program';
 import { withOwnRights } from '../native/program-rights';
 import type { Caller } from '../native/peer-credentials';
@@ -22,11 +22,13 @@ export async function hearProgram(
   const line = (await client.line(TELL_LIMIT_MS, true)) ?? '';
   const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0: it could not say
   if (!memory.hold(caller.uid, bytes, client))
-    return refuse('busy', 'too much of its user is about to begin elsewhere');
+    return legacyRefuse('busy', 'too much of its user is about to begin elsewhere');
   const text = await client.bytes(bytes, TELL_LIMIT_MS);
   const kernel = readKernelTexts(hostPid);
   const told = text === undefined || kernel === undefined ? undefined : withOwnRights(text, kernel, caller);
   if (told?.ok === false) return told;
   const program = told === undefined ? undefined : readProgram(told.value);
-  return program === undefined ? refuse('cannot-move', 'it cannot say what it begins with') : ok(program);
+  return program === undefined
+    ? legacyRefuse('cannot-move', 'it cannot say what it begins with')
+    : ok(program);
 }

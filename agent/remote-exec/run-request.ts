@@ -1,5 +1,5 @@
 // What krgrun asks for, read from its line, and who says where that begins. Pure.
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import type { CapabilityName } from '../../proto/capabilities';
 import { mayRunOn, setsText, withNodes, type NodeSets } from '../../proto/node-sets';
 import { parseNodeList } from '../../proto/node-list';
@@ -79,7 +79,7 @@ function nodeSpec(which: 'allow' | 'deny', text: string, nodes: readonly Cluster
   const list = parseNodeList(text, nodes);
   return list.ok
     ? ok(list.value.map(({ id }) => id).join(','))
-    : refuse('bad-input', `--${which} ${text}: ${list.error.sentence}`);
+    : legacyRefuse('bad-input', `--${which} ${text}: ${list.error.sentence}`);
 }
 
 /**
@@ -118,7 +118,7 @@ export function contradiction(
   if (mayRunOn(sets, node.id)) return ok(undefined);
   const isTyped = allow !== '' || deny !== '';
   const option = wish === 'home' ? '--home' : `--node ${node.name}`;
-  return refuse(
+  return legacyRefuse(
     isTyped ? 'bad-input' : 'not-permitted',
     `${option}: it may not run on ${node.name}, its user ${setsText(sets, (id) => peers.name(id)) ?? ''}${isTyped ? '' : ' (inherited; --allow or --deny would change that)'}`,
   );

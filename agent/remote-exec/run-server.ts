@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { mayRunOn, setsText, type NodeSets } from '../../proto/node-sets';
-import { exitCodeOf, ok, refuse, type Refusal, type Result } from '../../proto';
+import { exitCodeOf, ok, legacyRefuse, type Refusal, type Result } from '../../proto';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
 import { isStarter } from '../../scheduler/load/program-lifetimes';
 import { homeNode } from '../../proto/pid';
@@ -26,7 +26,7 @@ import type { ClusterNode } from '../cluster/member-names';
 import { readFileRights, readProcLink, readStatus } from '../linux/proc/proc';
 import { execFile } from '../linux/child-process';
 import { isHidden, type NodeProcess } from '../linux/process-table';
-import { failure } from '../../proto/errors';
+import { failure, formatRefusal, legacyRefusal } from '../../proto/errors';
 import type { PreExecMoves } from './pre-exec-moves';
 import { RunClient } from './run-client';
 import { contradiction, readWish, whoPlaces, wishedSets, type Wish as WordedWish } from './run-request';
@@ -96,7 +96,7 @@ export class RunServer {
 
   /** Tells a krgrun why it is not answered. */
   refuse(socket: Socket, sentence: string): void {
-    new RunClient(socket).end(answerOf({ code: 'busy', sentence }));
+    new RunClient(socket).end(answerOf(legacyRefusal('busy', sentence)));
   }
 
   private async answer(client: RunClient, caller: Caller): Promise<void> {
@@ -110,10 +110,10 @@ export class RunServer {
     this.agent.table.refreshRan();
     const process = caller.pid > 0 ? this.agent.table.byHostPid(caller.pid) : undefined;
     if (process === undefined || isHidden(process))
-      return client.end(answerOf({ code: 'not-found', sentence: 'this is no process of this node' }));
+      return client.end(answerOf(legacyRefusal('not-found', 'this is no process of this node')));
     if (!isTheirs(process, caller))
       return client.end(
-        answerOf({ code: 'not-permitted', sentence: `(${process.pid}): Operation not permitted` }),
+        answerOf(legacyRefusal('not-permitted', `(${process.pid}): Operation not permitted`)),
       );
     if (line.startsWith('why ')) return client.end(answerOf(this.preExecMoves.whyNotMoved(process.pid)));
     if (line.startsWith('late ')) return client.end(await this.allowLate(readWish(fields), process, caller));
@@ -123,7 +123,7 @@ export class RunServer {
       return refusal === undefined ? undefined : client.end(answerOf(refusal));
     }
     if (!line.startsWith('run '))
-      return client.end(answerOf({ code: 'bad-input', sentence: 'this is no question of krgrun' }));
+      return client.end(answerOf(legacyRefusal('bad-input', 'this is no question of krgrun')));
     const wish = readWish(fields);
     await this.run(
       client,
@@ -155,10 +155,7 @@ export class RunServer {
     const { pid, locked, capabilities } = wish;
     const process = table.byPid(pid);
     if (process === undefined || !isTheirs(process, caller) || !shareNumbers(process, helper))
-      return answerOf({
-        code: 'not-found',
-        sentence: `no process ${pid} of this user began without an agent`,
-      });
+      return answerOf(legacyRefusal('not-found', `no process ${pid} of this user began without an agent`));
     const filtered = await this.isFiltered(wish, process, caller);
     const own = table.unitOf(process).filter((member) => isTheirs(member, caller)); // sudo may have made others root's
     const nodes = this.capabilities.nodeSets(process);
@@ -263,7 +260,7 @@ export class RunServer {
     const best = leastBurdened(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);
     return node === undefined
-      ? refuse(
+      ? legacyRefuse(
           'no-room',
           `no node that it may run on takes it now: its user ${setsText(sets, (id) => peers.name(id)) ?? ''}`,
         )
@@ -283,7 +280,7 @@ export class RunServer {
   private namedPlace(wanted: Wish, sets: NodeSets): Result<Place> {
     const { peers } = this.agent;
     const found = wanted.wish === 'home' ? ok(peers.self) : peers.find(wanted.node);
-    if (!found.ok) return refuse('bad-input', found.error.sentence);
+    if (!found.ok) return legacyRefuse('bad-input', found.error.sentence);
     const agreed = contradiction(wanted, sets, found.value, peers);
     return agreed.ok
       ? ok({ node: found.value, reason: wanted.wish === 'home' ? '' : 'krgrun --node', limitRunnable: 0 })
@@ -297,13 +294,13 @@ export class RunServer {
     { node, reason, limitRunnable }: Place,
   ): Promise<NotBorn | undefined> {
     const facts = await gatherBirth(this.agent, process, wish);
-    if (!facts.ok) return unfit(facts.error.sentence);
+    if (!facts.ok) return unfit(facts.error);
     if (!(await client.say('tell\n')))
-      return { isUnfit: false, refusal: { code: 'not-found', sentence: 'it was ended before it began' } };
+      return { isUnfit: false, refusal: legacyRefusal('not-found', 'it was ended before it began') };
     const program = await hearProgram(client, process.hostPid, wish.caller, this.memory);
-    if (!program.ok) return unfit(program.error.sentence);
+    if (!program.ok) return unfit(program.error);
     const missing = wish.wish === 'node' ? undefined : await this.whyNotExecutable(process, program.value);
-    if (missing !== undefined) return unfit(missing);
+    if (missing !== undefined) return unfit(legacyRefusal('cannot-move', missing));
     const refusal = await this.births.bear(
       {
         facts: facts.value,
@@ -352,7 +349,7 @@ function shareNumbers(one: NodeProcess, other: NodeProcess): boolean {
 }
 
 function answerOf(refusal: Refusal): string {
-  return `no ${exitCodeOf(refusal)} ${refusal.sentence}\n`;
+  return `no ${exitCodeOf(refusal)} ${formatRefusal(refusal)}\n`;
 }
 
 // What it starts finds places of its own, from here.
@@ -364,6 +361,6 @@ function startsOthers(words: readonly string[]): boolean {
   return isStarter(basename(command));
 }
 
-function unfit(sentence: string): NotBorn {
-  return { isUnfit: true, refusal: { code: 'cannot-move', sentence } };
+function unfit(cause: Refusal): NotBorn {
+  return { isUnfit: true, refusal: { ...cause, kind: 'cannot-move' } };
 }

@@ -5,7 +5,8 @@ import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { ok, refuse, type HomeFiles, type Result } from '../../proto';
+import { ok, type HomeFiles, type Result } from '../../proto';
+import { refuse } from '../../proto/errors';
 import { numeric } from '../cluster/numeric-address';
 import type { Peers } from '../cluster/peers';
 import type { Config } from '../config/config';
@@ -216,11 +217,9 @@ export class FileServers {
     nodeNetwork: boolean,
   ): Promise<Result<{ files: HomeFiles; userName: string }>> {
     const from = await this.findServer(({ id }) => id === room);
-    if (from === undefined) return refuse('not-found', 'its files are not served any more');
-    if (from.user === userText(null) && !this.home.config.rooms.root)
-      return refuse('cannot-move', "its files are root's of another node, which serves them no more");
-    if (this.isHost(target))
-      return refuse('cannot-move', 'its files are those of another node, which lends them to no host');
+    if (from === undefined) return refuse('file-server-gone');
+    if (from.user === userText(null) && !this.home.config.rooms.root) return refuse('root-files-withdrawn');
+    if (this.isHost(target)) return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
     const userName = toldName(Number.parseInt(from.user));

@@ -5,6 +5,7 @@ import type { Peers } from '../cluster/peers';
 import type { NodeProcess } from '../linux/process-table';
 import type { HeldFd } from '../native/channel';
 import { textOf } from '../../proto/byte-text';
+import { refusal } from '../../proto/errors';
 import { FRAME } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
 import type { NativeSockets } from '../native/native-sockets';
@@ -73,7 +74,7 @@ export class HomeLocks {
     locks: readonly { readonly pid: number; readonly number: number }[],
   ): Promise<Refusal | undefined> {
     const from = await this.servers.serverOf(pid);
-    if (from === undefined) return { code: 'not-found', sentence: 'its files are not served any more' };
+    if (from === undefined) return refusal('file-server-gone');
     const wanted = locks.map((lock) => `${lock.pid}:${lock.number}`);
     if (target === this.home.peers.self.id) await this.call('', this.addressOf(from.id), wanted);
     // by its own number: its host could name another program that is just being moved

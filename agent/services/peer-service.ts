@@ -31,7 +31,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { RosterExchange } from '../membership/roster-exchange';
 import { toMessage, type TlsFiles } from '../cluster/peer-client';
-import { failure } from '../../proto/errors';
+import { legacyRefusal, failure } from '../../proto/errors';
 import type { Dumped, OutgoingMigrations } from '../migration/outgoing/outgoing-migrations';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
 import type { PostcopyServer } from '../migration/outgoing/postcopy-server';
@@ -158,7 +158,7 @@ function handlers({
     Capabilities: unary(
       async (request) =>
         (await requests.ownCapabilities(request)) ?? {
-          refusal: { code: 'not-found', sentence: `process ${request.pid} has ended` },
+          refusal: legacyRefusal('not-found', `process ${request.pid} has ended`),
         },
     ),
     SetBalance: unary(({ on }) => {
@@ -215,7 +215,7 @@ function handlers({
     Kept: done(({ pid, incarnation }) =>
       postcopyServer.isNeeded(pid, incarnation)
         ? undefined
-        : { code: 'not-found', sentence: `${agent.peers.self.name} does not have it any more` },
+        : legacyRefusal('not-found', `${agent.peers.self.name} does not have it any more`),
     ),
     Checkpoint: unary((request) => checkpoints.own(request)),
     Jobs: unary(() => jobs.own()),
@@ -237,10 +237,8 @@ function handlers({
     HandSockets: done(({ pid }) => agent.homeSockets.pass(pid)),
     MarkFiles: done(
       ({ token, rewritten, variables }) =>
-        agent.awayUnits.marks.get(token)?.({ rewritten, variables }) ?? {
-          code: 'not-found',
-          sentence: 'its home does not save it',
-        },
+        agent.awayUnits.marks.get(token)?.({ rewritten, variables }) ??
+        legacyRefusal('not-found', 'its home does not save it'),
     ),
     LendFiles: result(
       ({ room, target, nodeNetwork }) => agent.fileServers.lend(room, target, nodeNetwork),

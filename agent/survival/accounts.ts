@@ -1,6 +1,6 @@
 // Whether the user of a saved program may still run something by himself, as cron asks before it runs his, and in
 // which of his groups.
-import { ok, refuse, type Result, type UserRights__Output } from '../../proto';
+import { ok, legacyRefuse, type Result, type UserRights__Output } from '../../proto';
 import { execFile, ProgramFailure } from '../linux/child-process';
 import { userNames } from '../linux/user-names';
 
@@ -16,16 +16,18 @@ export async function rightsLeft(
   const { uid, gid } = user;
   const name = await nameOf(uid);
   if (name === undefined && nameThen === NOBODY_HAS_IT) return ok(user); // it never had an account
-  if (name === undefined) return refuse('not-permitted', `its user ${nameThen} has no account any more`);
+  if (name === undefined)
+    return legacyRefuse('not-permitted', `its user ${nameThen} has no account any more`);
   if (nameThen !== NOBODY_HAS_IT && name !== nameThen)
-    return refuse('not-permitted', `user ${uid} was ${nameThen} and is ${name} now`);
+    return legacyRefuse('not-permitted', `user ${uid} was ${nameThen} and is ${name} now`);
   const invalid = await whyNotValid(name);
-  if (invalid !== undefined) return refuse('not-permitted', `the account ${name} is not valid: ${invalid}`);
+  if (invalid !== undefined)
+    return legacyRefuse('not-permitted', `the account ${name} is not valid: ${invalid}`);
   const { stdout } = await execFile('id', ['-G', '--', name], { timeout: LIMIT_MS });
   const groups = new Set(stdout.trim().split(' ').map(Number));
   return groups.has(gid)
     ? ok({ ...user, groups: user.groups.filter((group) => groups.has(group)) })
-    : refuse('not-permitted', `${name} has left group ${gid}, which it ran in`);
+    : legacyRefuse('not-permitted', `${name} has left group ${gid}, which it ran in`);
 }
 
 async function nameOf(uid: number): Promise<string | undefined> {

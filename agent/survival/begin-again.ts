@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import { makeOpenFiles } from '../migration/home/open-files';
 import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
 import type { Restarts } from '../checkpoint/restarts';
@@ -53,13 +53,16 @@ export async function beginAgain(
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null)
-    return refuse(
+    return legacyRefuse(
       'not-permitted',
       `it has the rights of root, or of several users: root can begin it again with restart ${directory}`,
     );
   const writeAhead = writeAheadReason(writtenPaths(directory));
   if (writeAhead !== undefined)
-    return refuse('cannot-move', `${writeAhead}: root can begin it all the same with restart ${directory}`);
+    return legacyRefuse(
+      'cannot-move',
+      `${writeAhead}: root can begin it all the same with restart ${directory}`,
+    );
   const rights = await rightsLeft(user, manifest.userName);
   if (!rights.ok) return rights;
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
@@ -78,7 +81,7 @@ export async function beginAgain(
     return run(agent, manifest, [...cuttingLines(directory, appended, diedByMs), ...back.lines, ...words]);
   });
   if (said === undefined)
-    return refuse(
+    return legacyRefuse(
       'busy',
       'it is being begun again: its files are not there yet, or its disk does not answer',
     );
@@ -88,7 +91,7 @@ export async function beginAgain(
     .trim()
     .replaceAll(/^restart: /gm, '')
     .replaceAll('\n', '; ');
-  if (!BEGUN.test(said)) return refuse('failed', sentences || `${pid} ended as it began`);
+  if (!BEGUN.test(said)) return legacyRefuse('failed', sentences || `${pid} ended as it began`);
   const shared = [...appended.filter(({ isShared }) => isShared).map(({ path }) => path), ...back.shared];
   const left = shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
   const all = back.whyNot === '' ? '' : `what it has written over is left as it is: ${back.whyNot}`;

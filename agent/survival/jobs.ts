@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseSpan } from '../../text/time';
 import { hasCapability } from '../../proto/capabilities';
 import type { Job as ShownJob, JobList } from '../../proto';
+import { formatRefusal, RefusalError, type Refusal } from '../../proto/errors';
 import { saveIntervalMs } from '../../scheduler/survival/save-interval';
 import { nextJob, planAfter, type SaveOutcome, type SavePlan } from '../../scheduler/survival/save-plan';
 import { bytesText, msText } from '../../scheduler/state/quantities';
@@ -212,7 +213,12 @@ export class Jobs {
     try {
       await (isLost ? this.begin(job) : this.save(job));
     } catch (error) {
-      this.failed(job, error instanceof Error ? error.message : String(error));
+      this.failed(
+        job,
+        error instanceof RefusalError
+          ? error.refusal
+          : { sentence: error instanceof Error ? error.message : String(error) },
+      );
     }
     this.served.set(uid, performance.now());
     if (this.othersWaitMs === othersWaitMs) this.othersWaitMs = 0;
@@ -251,8 +257,8 @@ export class Jobs {
     job.state = 'saving';
     const saved = await saveJob(agent, this.parts.checkpoints, this.store, job.record);
     if (!saved.ok) {
-      const { code, sentence } = saved.error;
-      return code === 'busy' ? this.planned(job, 'busy', sentence) : this.failed(job, sentence);
+      const { kind, sentence } = saved.error;
+      return kind === 'busy' ? this.planned(job, 'busy', sentence) : this.failed(job, saved.error);
     }
     const { record, frozenMs, note } = saved.value;
     const isFirst = job.savedMs === 0;
@@ -271,9 +277,9 @@ export class Jobs {
     );
   }
 
-  private failed(job: Job, why: string): void {
+  private failed(job: Job, why: Omit<Refusal, 'kind'>): void {
     const { pid, comm } = job.record;
-    const sentence = why.replace(`${pid} (${comm}) cannot be saved: `, '');
+    const sentence = formatRefusal({ code: why.code, sentence: why.detail ?? why.sentence });
     const what = job.state === 'held' ? 'is not begun again' : 'was not saved';
     if (job.reason !== sentence && (job.state === 'held' || this.isThere(job)))
       this.agent.journal.add('refused', `${pid} (${comm}) ${what}: ${sentence}`);
@@ -320,8 +326,8 @@ export class Jobs {
         this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
         return this.runsAgain(job);
       }
-      this.failed(job, begun.error.sentence);
-      if (begun.error.code !== 'failed') return;
+      this.failed(job, begun.error);
+      if (begun.error.kind !== 'failed') return;
     }
   }
 

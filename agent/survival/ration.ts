@@ -1,6 +1,6 @@
 // The part of the disk that the saves of a user's jobs may take, with what he has saved himself: the oldest go first,
 // but the last of each job stays.
-import { ok, refuse, type Result } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto';
 import { bytesText } from '../../scheduler/state/quantities';
 import { ownDirectory } from '../checkpoint/checkpoints';
 import { roomIn, type Room } from '../checkpoint/disk-room';
@@ -39,7 +39,8 @@ export async function makeRoom(
       return ok({ room, note });
     }
     const oldest = await oldestSpare(store, uid);
-    if (oldest === undefined) return refuse('no-room', `it takes ${bytesText(wantedBytes)}, and ${why}`);
+    if (oldest === undefined)
+      return legacyRefuse('no-room', `it takes ${bytesText(wantedBytes)}, and ${why}`);
     await discard(oldest);
   }
 }

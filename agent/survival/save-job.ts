@@ -1,5 +1,5 @@
 // One save of a job: what its user's part of the disk takes, which files it appends to, and then `checkpoint`.
-import { ok, refuse, type Refusal, type Result } from '../../proto';
+import { ok, legacyRefuse, type Refusal, type Result } from '../../proto';
 import type { Checkpoints } from '../checkpoint/checkpoints';
 import { keepOpenFiles } from '../migration/home/open-files';
 import { readRewritten } from '../checkpoint/rewritten-files';
@@ -73,7 +73,7 @@ async function save(
   if (refusal) return { ok: false, error: refusal as Refusal };
   const directory = checkpoint?.directory ?? '';
   const gone = await keepAtHome(agent, pid, directory);
-  return gone === undefined ? ok({ directory, frozenMs: Number(frozenMs ?? 0) }) : refuse('busy', gone);
+  return gone === undefined ? ok({ directory, frozenMs: Number(frozenMs ?? 0) }) : legacyRefuse('busy', gone);
 }
 
 // One that is away had that done before the save counted.

@@ -1,6 +1,6 @@
 // One task at its home, which has its newest state, delivers its output once and has it go on elsewhere.
 import { EventEmitter } from 'node:events';
-import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../proto';
+import { legacyRefuse, type Refusal, type Result, type TaskStart__Output } from '../../proto';
 import { whyLost } from '../../scheduler/transfer/task-loss';
 import { Incarnation, type Hosts } from './incarnation';
 import { StateKeeper } from './task-state';
@@ -104,7 +104,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // Decides which incarnation counts, before it begins, so that no message of it is lost. The one before
   // stands still or is gone; it counts again when this one does not begin.
   private async commit(next: Incarnation): Promise<Refusal | undefined> {
-    if (this.hasEnded) return refuse('not-found', 'it has ended').error;
+    if (this.hasEnded) return legacyRefuse('not-found', 'it has ended').error;
     const before = { current: this.current, stateBytes: this.stateBytes };
     this.current = next;
     this.stateBytes = this.comingBytes = 0;
@@ -145,7 +145,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   /** Has it go on elsewhere. When that fails it goes on where it was, from the same state. */
   async move(node: number, limitRunnable = 0): Promise<Result<MovedTask>> {
-    if (this.isMoving) return refuse('busy', 'another move of it is under way');
+    if (this.isMoving) return legacyRefuse('busy', 'another move of it is under way');
     if (node === this.node) return { ok: true, value: { frozenMs: 0, totalMs: 0 } };
     this.isMoving = true;
     const beganMs = performance.now();
@@ -269,7 +269,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // From the newest state, here: of this node it is known that it lives.
   private async recover(sentence: string): Promise<void> {
     if (this.hasEnded) return;
-    this.arrival.end(refuse('unreachable', sentence).error);
+    this.arrival.end(legacyRefuse('unreachable', sentence).error);
     const deliveredSince = this.current?.output.deliveredBehind(this.stateBytes) ?? 0;
     const why = whyLost({ deliveredSince, losses: this.losses });
     this.losses += 1;
@@ -302,7 +302,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (this.hasEnded) return;
     this.current?.output.release();
     this.launched.send(message);
-    this.arrival.end(refuse('not-found', 'it has ended').error);
+    this.arrival.end(legacyRefuse('not-found', 'it has ended').error);
     this.close(statusOf(message));
   }
 

@@ -8,7 +8,7 @@ import {
   nativeRange,
   ok,
   packageDefinition,
-  refuse,
+  legacyRefuse,
   type MigrateReply,
   type Process,
   type Refusal,
@@ -82,7 +82,12 @@ export class HomeTasks {
       if (message.kind !== 'launch' || message.start === undefined || task !== undefined) return;
       const start = this.startFor(message.start, caller);
       if (!start.ok)
-        return void send({ kind: 'refused', code: start.error.code, text: start.error.sentence });
+        return void send({
+          kind: 'refused',
+          refusalKind: start.error.kind,
+          refusalCode: start.error.code,
+          text: start.error.sentence,
+        });
       const isKept = message.start.key.length > 0; // and has to be sealed with the key of whoever keeps it
       const bundle = message.data ?? Buffer.alloc(0);
       task = new HomeTask(this.hosts, { start: start.value, bundle, send, state, isKept, room });
@@ -110,7 +115,7 @@ export class HomeTasks {
   // As it is told to nodes, whatever krgrun says of itself.
   private startFor(said: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
     const pid = this.shown(caller.pid);
-    if (this.entries.has(pid)) return refuse('busy', `${pid} has a task already`);
+    if (this.entries.has(pid)) return legacyRefuse('busy', `${pid} has a task already`);
     const rights = this.readRights(caller);
     const { uid, gid } = this.hosts.peers.self.owner ?? caller; // as machines know him
     const key = said.key.length > 0 ? said.key : randomBytes(KEY_BYTES);
@@ -135,7 +140,7 @@ export class HomeTasks {
       failure('it cannot begin', error),
     );
     if (refusal === undefined) return;
-    send({ kind: 'refused', code: refusal.code, text: refusal.sentence });
+    send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.sentence });
     task.close();
   }
 
@@ -161,7 +166,7 @@ export class HomeTasks {
       const found = peers.findMember(node);
       return found.ok
         ? ok({ node: found.value, limitRunnable: 0 })
-        : refuse('bad-input', found.error.sentence);
+        : legacyRefuse('bad-input', found.error.sentence);
     }
     const placed =
       wish === 'home'
@@ -228,7 +233,7 @@ export class HomeTasks {
   async move(pid: number, target: ClusterNode, reason: string, limitRunnable: number): Promise<MigrateReply> {
     const entry = this.entries.get(pid);
     if (entry === undefined)
-      return { refusal: toMessage(refuse('not-found', `there is no task ${pid}`).error) };
+      return { refusal: toMessage(legacyRefuse('not-found', `there is no task ${pid}`).error) };
     const source = entry.task.node;
     const done = await entry.task.move(target.id, limitRunnable);
     const name = `${pid} (${entry.file})`;

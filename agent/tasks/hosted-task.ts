@@ -123,7 +123,8 @@ export class HostedTask {
     if (refusal !== undefined)
       return void this.send({
         kind: 'refused',
-        code: refusal.code,
+        refusalKind: refusal.kind,
+        refusalCode: refusal.code,
         text: refusal.sentence,
         figure: Number(refusal.facts?.runnable ?? 0),
       });

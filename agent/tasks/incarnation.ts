@@ -1,7 +1,7 @@
 // The home's side of one incarnation of a task: gets a node ready for it, starts it there, and asks for its
 // state.
-import { refuse, type Refusal, type TaskStart__Output } from '../../proto';
-import { isRefusalCode } from '../../proto/errors';
+import { legacyRefuse, type Refusal, type TaskStart__Output } from '../../proto';
+import { decodeRefusal } from '../../proto/errors';
 import { whyNotOf } from '../cluster/peer-authorization';
 import { whyNotToHost } from '../cluster/hosts';
 import type { Peers } from '../cluster/peers';
@@ -65,7 +65,8 @@ export class Incarnation {
   /** Resolves when the node could begin at once, or with why it does not take it. */
   ready(): Promise<Refusal | undefined> {
     // before it is told anything
-    if (this.obstacle !== undefined) return Promise.resolve(refuse('not-permitted', this.obstacle).error);
+    if (this.obstacle !== undefined)
+      return Promise.resolve(legacyRefuse('not-permitted', this.obstacle).error);
     this.link.send({ kind: 'prepare', start: this.start });
     return this.wait('ready', READY_LIMIT_MS);
   }
@@ -116,7 +117,7 @@ export class Incarnation {
   close(): void {
     this.isClosed = true;
     this.link.close();
-    this.settleAll(refuse('failed', 'it was given up').error);
+    this.settleAll(legacyRefuse('failed', 'it was given up').error);
   }
 
   private wait(kind: TaskMessage['kind'], limitMs: number): Promise<Refusal | undefined> {
@@ -127,7 +128,8 @@ export class Incarnation {
         resolve(refusal);
       };
       const timer = setTimeout(
-        () => settle(refuse('unreachable', `${this.name} did not answer within ${limitMs / 1000} s`).error),
+        () =>
+          settle(legacyRefuse('unreachable', `${this.name} did not answer within ${limitMs / 1000} s`).error),
         limitMs,
       );
       this.waits.set(kind, settle);
@@ -146,7 +148,7 @@ export class Incarnation {
   private lose(sentence: string): void {
     if (this.isClosed) return;
     const isAwaited = this.waits.size > 0; // whoever waits is told, and nobody twice
-    this.settleAll(refuse('unreachable', sentence).error);
+    this.settleAll(legacyRefuse('unreachable', sentence).error);
     this.close();
     if (!isAwaited) this.listener.lost(sentence);
   }
@@ -157,7 +159,7 @@ export class Incarnation {
 }
 
 // `figure`: the load that was too much.
-function refusalOf({ code = '', text = '', figure = 0 }: TaskMessage): Refusal {
-  return refuse(isRefusalCode(code) ? code : 'failed', text, figure > 0 ? { runnable: figure } : undefined)
-    .error;
+function refusalOf({ refusalKind, refusalCode, text = '', figure = 0 }: TaskMessage): Refusal {
+  const received = decodeRefusal({ kind: refusalKind, code: refusalCode, sentence: text });
+  return figure > 0 ? { ...received, facts: { runnable: figure } } : received;
 }

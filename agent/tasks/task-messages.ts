@@ -22,7 +22,7 @@ export type HostOrder =
 export type TaskNews =
   | 'code' // the bundle is not here
   | 'ready' // for all that was sent before
-  | 'refused' // `code`, `text`
+  | 'refused' // `refusalKind`, `refusalCode`, `text`
   | 'began'
   | 'output' // `data`: what it wrote to its standard output
   | 'log' // `data`: the same of its standard error
@@ -52,7 +52,8 @@ export interface TaskMessage {
   readonly outputBytes?: number;
   readonly cpuMs?: number;
   readonly rssBytes?: number;
-  readonly code?: string;
+  readonly refusalKind?: string;
+  readonly refusalCode?: string | undefined;
 }
 
 /** Takes a message about a task. False: the receiver is slow, and should get no more output for now. */

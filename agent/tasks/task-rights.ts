@@ -1,6 +1,6 @@
 // What the process of a task may do: what its krgrun may at home, by the kernel's word, on whichever node.
 import { join } from 'node:path';
-import { homeOf, ok, refuse, type Result, type TaskStart__Output } from '../../proto';
+import { homeOf, ok, legacyRefuse, type Result, type TaskStart__Output } from '../../proto';
 import type { Cgroups } from '../linux/cgroups';
 import { readKernelTexts } from '../linux/proc/exec-texts';
 import type { Caller } from '../native/peer-credentials';
@@ -17,9 +17,10 @@ export function readRights(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
   // first: whoever is its user's alone after that was so then
   const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
   const kernel = readKernelTexts(krgrun.pid);
-  if (kernel === undefined) return refuse('not-found', 'whoever asked for the task has ended');
+  if (kernel === undefined) return legacyRefuse('not-found', 'whoever asked for the task has ended');
   const rights = kernelRights(kernel, krgrun, 0);
-  if (!rights.ok) return refuse('not-permitted', `no task begins for this process: ${rights.error.sentence}`);
+  if (!rights.ok)
+    return legacyRefuse('not-permitted', `no task begins for this process: ${rights.error.sentence}`);
   return ok([
     ...rights.value,
     ...kernelLimits(kernel),

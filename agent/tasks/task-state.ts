@@ -1,6 +1,6 @@
 // The newest state of a task at its home. While the task stands still it comes and goes on as a change of the
 // state before; a whole state is made of it only when somebody needs one.
-import { type Refusal, refuse } from '../../proto';
+import { type Refusal, legacyRefuse } from '../../proto';
 import { changed, fits, isChange } from '../../task/change';
 import type { MessageHandler } from './task-messages';
 
@@ -60,8 +60,10 @@ export class StateWait {
       const timer = setTimeout(
         () =>
           this.end(
-            refuse('cannot-move', `it has not reached a checkpoint for ${LIMIT_MS / 1000} s, and goes on`)
-              .error,
+            legacyRefuse(
+              'cannot-move',
+              `it has not reached a checkpoint for ${LIMIT_MS / 1000} s, and goes on`,
+            ).error,
           ),
         LIMIT_MS,
       );

@@ -16,8 +16,9 @@ import {
   type SetChange,
   type SetName,
 } from '../../proto/capabilities';
-import { ok, refuse, type CapabilityRequest__Output, type Result } from '../../proto';
+import { ok, type CapabilityRequest__Output, type Result } from '../../proto';
 import { ANYWHERE, withNodes, type NodeSets } from '../../proto/node-sets';
+import { refuse } from '../../proto/errors';
 import { Cgroups } from '../linux/cgroups';
 import type { NodeProcess } from '../linux/process-table';
 
@@ -132,8 +133,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     const wanted = this.read(changes, this.written(process));
     if (!wanted.ok) return wanted;
     const sets = applyChanges(this.sets(process), wanted.value.sets);
-    if (sets.ok && this.isMoving(process))
-      return refuse('busy', `${process.pid} is being moved; try again when it has arrived`);
+    if (sets.ok && this.isMoving(process)) return refuse('migration-in-progress', { pid: process.pid });
     if (sets.ok) this.assign(process, sets.value, wanted.value);
     return sets;
   }
@@ -149,7 +149,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
         if (!changed.ok) return changed;
         wanted.nodes = changed.value;
       } else if (which !== undefined) sets.push({ which, spec });
-      else return refuse('bad-input', `there is no capability set called ${JSON.stringify(set)}`);
+      else return refuse('unknown-capability-set', { name: JSON.stringify(set) });
     }
     return ok(wanted);
   }

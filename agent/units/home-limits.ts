@@ -1,6 +1,7 @@
 // Keeps the limits of bodies what the cgroups of their deputies allow at home: `systemctl set-property` tells nobody,
 // so it is looked at.
 import type { LimitRequest__Output, Outcome } from '../../proto';
+import { refusal } from '../../proto/errors';
 import { limitLevels, limitTexts, type CgroupLimits } from '../linux/cgroup-limits';
 import type { AwayUnit } from './away-unit';
 import type { Machine } from './machine';
@@ -37,9 +38,7 @@ export class HomeLimits {
   /** The home of a body that runs here says what its cgroups allow by now. */
   take({ unit, limits }: LimitRequest__Output): Outcome {
     const isDone = unit !== null && this.agent.bodies.limit(unit, limits ?? {});
-    return isDone
-      ? {}
-      : { refusal: { code: 'not-found', sentence: `${unit?.pid ?? 'that'} does not run here` } };
+    return isDone ? {} : { refusal: refusal('guest-not-found', { pid: unit?.pid ?? 0 }) };
   }
 }
 

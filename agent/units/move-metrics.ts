@@ -13,7 +13,7 @@ export class MoveMetrics {
   /** A move that this node coordinated has ended; one of a process that was there already counts as none. */
   note(done: Result<Moved>): void {
     if (done.ok && done.value.totalMs === 0) return;
-    const result = done.ok ? 'moved' : done.error.code;
+    const result = done.ok ? 'moved' : done.error.kind;
     this.results.set(result, (this.results.get(result) ?? 0) + 1);
     if (!done.ok) return;
     this.totalS.observe(done.value.totalMs / 1000);

@@ -1,6 +1,7 @@
 // The target's side of post-copy: bodies that run while krg-pages still fetches memory of theirs from the
 // source.
 import type { Refusal } from '../../proto';
+import { refusal } from '../../proto/errors';
 import type { Machine } from './machine';
 import { awakeMs } from '../daemon/awake-clock';
 import { Cgroups } from '../linux/cgroups';
@@ -123,7 +124,7 @@ export class PostcopyClient {
     if (entry === undefined) return undefined;
     const isComplete = (): boolean => entry.isOver || entry.pages.completion !== undefined;
     await entry.pages.until(isComplete, COMPLETE_LIMIT_MS, 'its memory is not here').catch(() => undefined);
-    return isComplete() ? undefined : { code: 'failed', sentence: `${pid} still misses memory` };
+    return isComplete() ? undefined : refusal('post-copy-timeout', { pid });
   }
 
   /** Asks the sources of broken connections whether they still have the memory. Periodic. */

@@ -2,6 +2,7 @@
 // so it is looked at, about 2 us a deputy. A priority that a program gives itself elsewhere is its own.
 import { getPriority, setPriority } from 'node:os';
 import type { Outcome, ReniceRequest__Output } from '../../proto';
+import { refusal } from '../../proto/errors';
 import type { Machine } from './machine';
 import type { AwayUnit } from './away-unit';
 import { bodyOf } from './nested-units';
@@ -60,7 +61,7 @@ export class Priorities {
       found?.place !== 'guest' ||
       bodyOf(this.agent, found) !== body
     )
-      return { refusal: { code: 'not-found', sentence: `${member} does not run here` } };
+      return { refusal: refusal('guest-not-found', { pid: member }) };
     setPriority(found.hostPid, priority);
     return {};
   }

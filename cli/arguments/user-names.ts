@@ -1,6 +1,6 @@
 // Users as people type them, by name or number.
 import { execFileSync } from 'node:child_process';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 /** The uids of a list `ann,1001`. */
 export function parseUsers(list: string): Result<readonly number[]> {
@@ -8,7 +8,7 @@ export function parseUsers(list: string): Result<readonly number[]> {
   for (const word of list.split(',')) {
     const uid = /^\d{1,10}$/.test(word) ? Number(word) : uidOf(word);
     if (uid === undefined)
-      return refuse('bad-input', `there is no user ${JSON.stringify(word)}; write a name or a uid`);
+      return legacyRefuse('bad-input', `there is no user ${JSON.stringify(word)}; write a name or a uid`);
     uids.push(uid);
   }
   return ok(uids);

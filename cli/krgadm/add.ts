@@ -1,7 +1,7 @@
 // krgadm nodes add and cluster wait_start: wait until nodes are there, as Kerrighed's did. Nodes come by
 // krgadm join.
 import { setTimeout as pause } from 'node:timers/promises';
-import { refuse } from '../../proto/errors';
+import { legacyRefuse } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
 import {
@@ -18,7 +18,7 @@ const LOOK_MS = 1000; // as Kerrighed's
 /** Waits as long as it takes. */
 export async function addNodes(options: NodeChoice, terminal: Terminal): Promise<number> {
   const obstacle = choiceObstacle(options);
-  if (obstacle !== undefined) return report(refuse('failed', obstacle).error, terminal);
+  if (obstacle !== undefined) return report(legacyRefuse('failed', obstacle).error, terminal);
   return withAgent(async (agent) => {
     const known = await agent.nodes();
     if (!known.ok) return report(known.error, terminal);

@@ -1,6 +1,6 @@
 // krgadm netboot: machines that ask to join without a token, as the root of the first node answers them.
 import type { AskingMachine__Output, AskingReply__Output } from '../../proto';
-import { refuse } from '../../proto/errors';
+import { legacyRefuse } from '../../proto/errors';
 import { report, type Terminal } from '../../commands/command';
 import { formatBytes } from '../../text/printable';
 import { layoutTable, type TableColumn } from '../../text/table';
@@ -60,7 +60,7 @@ export async function answerAsking(
 ): Promise<number> {
   if ((number === undefined) === (options.all === undefined))
     return report(
-      refuse(
+      legacyRefuse(
         'bad-input',
         act === 'forget'
           ? 'wanted a node, such as krgadm netboot forget krg-990002, or --all'
@@ -83,7 +83,7 @@ async function approveAll(
   const [machines, forMs] = [Number(all), parseSpan(span ?? '')];
   if (!(Number.isInteger(machines) && machines > 0) || forMs === undefined || forMs < 1000)
     return report(
-      refuse(
+      legacyRefuse(
         'bad-input',
         'wanted how many machines, and for how long: krgadm netboot approve --all 30 --for 10m',
       ).error,

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { refuse, type Result } from '../../proto/errors';
+import { legacyRefuse, type Result } from '../../proto/errors';
 import type { ClusterSize } from '../../proto/pid';
 
 const PROGRAM = join(__dirname, '../../agent/membership/bootstrap-main.js');
@@ -58,7 +58,7 @@ export async function bringUp(
   } finally {
     child.stdin.end();
   }
-  return refuse('failed', `this machine could not be made a node: ${lastLine(await trouble)}`);
+  return legacyRefuse('failed', `this machine could not be made a node: ${lastLine(await trouble)}`);
 }
 
 function lastLine(trouble: string): string {

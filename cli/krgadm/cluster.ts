@@ -1,5 +1,5 @@
 // krgadm cluster: is it up, and may processes move by themselves. The texts are Kerrighed's, to the letter.
-import { refuse, type Refusal } from '../../proto/errors';
+import { legacyRefuse, type Refusal } from '../../proto/errors';
 import { withAgent } from '../connection';
 import { awaitNodes } from './add';
 import { chooseAwaited, choiceObstacle } from './node-choice';
@@ -15,7 +15,7 @@ export async function clusterStatus(
   { json }: { readonly json?: boolean } = {},
 ): Promise<number> {
   const reply = await withAgent((agent) => agent.nodes());
-  if (json === true && (reply.ok || reply.error.code === 'unreachable')) {
+  if (json === true && (reply.ok || reply.error.kind === 'unreachable')) {
     const nodes = reply.ok ? reply.value.nodes : [];
     terminal.print(`${JSON.stringify({ up: reply.ok, online: countOnline(nodes), nodes: nodes.length })}\n`);
     return 0;
@@ -24,7 +24,7 @@ export async function clusterStatus(
     terminal.print(`status: up on ${countOnline(reply.value.nodes)} nodes\n`);
     return 0;
   }
-  if (reply.error.code === 'unreachable') {
+  if (reply.error.kind === 'unreachable') {
     terminal.print('status: down\n');
     return 0;
   }
@@ -52,7 +52,7 @@ export async function startCluster(
       nodes !== undefined && count !== undefined
         ? 'only one of --nodes and --await can be waited for'
         : choiceObstacle(choice);
-    if (obstacle !== undefined) return report(refuse('bad-input', obstacle).error, terminal);
+    if (obstacle !== undefined) return report(legacyRefuse('bad-input', obstacle).error, terminal);
     const awaited = chooseAwaited(choice, []);
     if (!awaited.ok) return report(awaited.error, terminal);
     const { value } = awaited;
@@ -86,6 +86,6 @@ export function succeed(what: string, unreachable: readonly string[], terminal: 
 
 /** The same when it was refused. */
 export function fail(what: string, refusal: Refusal, terminal: Terminal): number {
-  terminal.print(`${what}${refusal.code === 'unreachable' ? 'fail (cluster not running)' : 'fail'}\n`);
+  terminal.print(`${what}${refusal.kind === 'unreachable' ? 'fail (cluster not running)' : 'fail'}\n`);
   return report(refusal, terminal);
 }

@@ -1,6 +1,6 @@
 // krgadm nodes del: nodes leave the cluster for good, one after the other, each emptied first. Until a node
 // is removed everything is taken back by an interrupt.
-import { exitCodeOf, refuse, type Result } from '../../proto/errors';
+import { exitCodeOf, legacyRefuse, type Result } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
 import { whileEmpty } from './emptying';
@@ -18,7 +18,7 @@ const AUTHORITY = 1; // the first node has it, and only there a node can be remo
 /** Exit status 0 when all were removed, 1 when one was not: it and those after it go on as before. */
 export async function removeNodes(options: DelOptions, terminal: Terminal): Promise<number> {
   const obstacle = choiceObstacle(options);
-  if (obstacle !== undefined) return report(refuse('failed', obstacle).error, terminal);
+  if (obstacle !== undefined) return report(legacyRefuse('failed', obstacle).error, terminal);
   return withAgent(async (agent) => {
     const [all, may] = [await agent.nodes(), await agent.listTokens()];
     if (!all.ok) return report(all.error, terminal);
@@ -66,9 +66,9 @@ function removeOne(
   const wishes = isOnline ? [{ node: name, leave: true }] : [];
   return whileEmpty(agent, wishes, terminal, async ({ obstacle, isInterrupted }) => {
     if (isInterrupted)
-      return refuse('failed', `interrupted: ${name} stays in the cluster, and takes processes again`);
+      return legacyRefuse('failed', `interrupted: ${name} stays in the cluster, and takes processes again`);
     if (obstacle !== undefined && !force)
-      return refuse('failed', `${name} stays in the cluster, and takes processes again: ${obstacle}`);
+      return legacyRefuse('failed', `${name} stays in the cluster, and takes processes again: ${obstacle}`);
     const removed = await agent.remove(id);
     if (!removed.ok) return removed;
     for (const other of removed.value.unreachable.filter((told) => told !== name))

@@ -3,7 +3,7 @@
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { clustersIn, SERVICE, type FoundCluster } from '../../proto/discovery';
-import { refuse } from '../../proto/errors';
+import { legacyRefuse } from '../../proto/errors';
 import { layoutTable, type TableColumn } from '../../text/table';
 import { report, type Terminal } from '../../commands/command';
 
@@ -20,7 +20,7 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
 export async function discover(terminal: Terminal): Promise<number> {
   const troubles = new Set<string>();
   const found = await ask((trouble) => troubles.add(trouble));
-  if (found.length === 0) return report(refuse('not-found', nobody(troubles)).error, terminal);
+  if (found.length === 0) return report(legacyRefuse('not-found', nobody(troubles)).error, terminal);
   terminal.print(
     `${layoutTable(
       COLUMNS,

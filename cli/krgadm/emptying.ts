@@ -2,6 +2,7 @@
 // takes everything back.
 import type { ExpelEvent__Output as ExpelEvent, ExpelRequest } from '../../proto';
 import type { Refusal } from '../../proto/errors';
+import { legacyRefusal } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import type { Terminal } from '../../commands/command';
 
@@ -56,7 +57,7 @@ export async function whileEmpty<T>(
 }
 
 function isForbidden(end: number | Refusal): end is Refusal {
-  return typeof end !== 'number' && (end.code === 'not-permitted' || end.code === 'busy');
+  return typeof end !== 'number' && (end.kind === 'not-permitted' || end.kind === 'busy');
 }
 
 function obstacleIn(ends: readonly (number | Refusal)[]): string | undefined {
@@ -89,7 +90,7 @@ function empty(
     void agent
       .expel(wish, hear, release)
       .then((ended) =>
-        resolve(ended.ok ? { code: 'failed', sentence: `${wish.node} was not emptied` } : ended.error),
+        resolve(ended.ok ? legacyRefusal('failed', `${wish.node} was not emptied`) : ended.error),
       );
   });
 }

@@ -1,6 +1,6 @@
 // krgadm cluster stop, poweroff and reboot: all processes of the cluster come home first, and until they are
 // there an interrupt takes it back. The texts are Kerrighed's.
-import { refuse } from '../../proto/errors';
+import { legacyRefuse } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
 import { whileEmpty } from './emptying';
@@ -37,7 +37,7 @@ export async function endCluster(
     if (away !== undefined && !force)
       return fail(
         what,
-        refuse(
+        legacyRefuse(
           'failed',
           `${away}: the cluster runs on, and its nodes take processes again; --force ends it all the same`,
         ).error,
@@ -71,7 +71,8 @@ function whileAllHome(
       if (isInterrupted)
         return fail(
           what,
-          refuse('failed', 'interrupted: the cluster runs on, and its nodes take processes again').error,
+          legacyRefuse('failed', 'interrupted: the cluster runs on, and its nodes take processes again')
+            .error,
           terminal,
         );
       return then(agent, obstacle);

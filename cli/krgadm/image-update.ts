@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { report, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
@@ -59,7 +59,7 @@ export function updateAll(
 ): Promise<number> {
   return untilInterrupt((stop) =>
     oneByOne(agent, nodes, self, work, terminal, (done, failures) => {
-      const missing = failures.filter(({ code }) => code === 'unreachable');
+      const missing = failures.filter(({ kind }) => kind === 'unreachable');
       return stop.aborted || (done === 0 && missing.length > 1);
     }),
   );
@@ -81,12 +81,12 @@ async function thoseToUpdate(
 // As a node is told of it (agent/evacuation/next-image.ts).
 async function findImage(agent: LocalAgent): Promise<Result<string>> {
   if (!existsSync(join(IMAGE, 'version')))
-    return refuse('not-found', 'there is no image here yet: krgadm image makes one');
+    return legacyRefuse('not-found', 'there is no image here yet: krgadm image makes one');
   const version = readFileSync(join(IMAGE, 'version'), 'utf8').trim();
   const netboot = await agent.netboot({});
   if (!netboot.ok) return netboot;
   if (netboot.value.files === '')
-    return refuse(
+    return legacyRefuse(
       'failed',
       'the image is not served, and machines fetch it by the network: krgadm netboot start',
     );

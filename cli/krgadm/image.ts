@@ -2,7 +2,7 @@
 // machine's krg and CRIU. For the network it stays here, and the same goes on a stick or CD.
 import { spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { report, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 
@@ -21,7 +21,7 @@ export async function image(
   terminal: Terminal,
 ): Promise<number> {
   if (process.geteuid?.() !== 0)
-    return report(refuse('not-permitted', 'only root can make an image').error, terminal);
+    return report(legacyRefuse('not-permitted', 'only root can make an image').error, terminal);
   const words = file === undefined ? ok('') : await kernelWords();
   if (!words.ok) return report(words.error, terminal);
   const made = run('make-image', [IMAGE, ...add]);

@@ -2,7 +2,7 @@
 // again.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { below, type PlannedFile } from './install-plan';
 
 const MANIFEST = '/var/lib/krg/installed.json';
@@ -24,7 +24,7 @@ export function readManifest(root: string): Result<Manifest | undefined> {
     const { files, folders } = JSON.parse(readFileSync(path, 'utf8')) as Manifest;
     return ok({ files: files.map(String), folders: folders.map(String) });
   } catch {
-    return refuse(
+    return legacyRefuse(
       'failed',
       `${path} does not say what is installed; remove what krgadm(1) lists by hand, and it as well`,
     );
@@ -44,7 +44,7 @@ export function putFiles(
     ({ target }) => !earlier.files.includes(target) && existsSync(below(root, target)),
   );
   if (foreign !== undefined)
-    return refuse(
+    return legacyRefuse(
       'failed',
       `${below(root, foreign.target)} is there and was not put there by krgadm install: move it away`,
     );

@@ -6,6 +6,7 @@ import { withAgent } from '../connection';
 import { missingFolders, putFiles, readManifest, removeFiles } from './install-files';
 import { agentWords, below, PACKAGE_OF_APT, planInstall, type Ingredients } from './install-plan';
 import { report, type Terminal } from '../../commands/command';
+import { legacyRefusal } from '../../proto/errors';
 
 export interface InstallOptions {
   readonly root?: string;
@@ -235,5 +236,5 @@ function recordsIn(folder: string): string[] {
 }
 
 function refused(sentence: string, terminal: Terminal): number {
-  return report({ code: 'failed', sentence }, terminal);
+  return report(legacyRefusal('failed', sentence), terminal);
 }

@@ -3,7 +3,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeStatus__Output } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { readClusterSize } from '../../proto/pid';
 import { AUTOMATIC, isAutomaticName } from '../../proto/automatic-modes';
 import { bringUp, type BringUp, type MadeNode } from './bring-up';
@@ -50,7 +50,7 @@ export async function init(options: FoundOptions, terminal: Terminal): Promise<n
   const address = options.address ?? ownAddress();
   if (address === undefined)
     return report(
-      refuse(
+      legacyRefuse(
         'bad-input',
         'this machine has no IPv4 address of its own: give what the others shall dial with --address',
       ).error,
@@ -125,9 +125,9 @@ async function readCredentials(options: JoinOptions): Promise<Credentials> {
   const { token, ask, authority, setClock, tpm } = options;
   if (ask === true) return readAsking(options);
   if ((authority ?? setClock ?? tpm) !== undefined)
-    return refuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --ask');
+    return legacyRefuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --ask');
   if (token === undefined)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       '--token is missing: krgadm init and krgadm token create print one; --token - reads it from stdin; --ask does without',
     );
@@ -136,14 +136,14 @@ async function readCredentials(options: JoinOptions): Promise<Credentials> {
 
 function readAsking({ token, authority, setClock = false, tpm, user }: JoinOptions): Credentials {
   if (token !== undefined || user === true)
-    return refuse('bad-input', '--ask is for a machine without a token: leave out --token and --user');
+    return legacyRefuse('bad-input', '--ask is for a machine without a token: leave out --token and --user');
   if (!AUTHORITY.test(authority ?? ''))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       '--ask wants --authority with the 43 letters that krgadm netboot allow and krgadm discover print',
     );
   if (tpm !== undefined && !REGISTERS.test(tpm))
-    return refuse('bad-input', `--tpm ${tpm}: wanted registers of the TPM, such as 4+8+9`);
+    return legacyRefuse('bad-input', `--tpm ${tpm}: wanted registers of the TPM, such as 4+8+9`);
   return ok({ asking: { authority: authority ?? '', setClock, registers: tpm } });
 }
 
@@ -168,7 +168,7 @@ async function make(
   const { address, port, user } = options;
   const number = port === undefined ? PORT : Number(port);
   if (!Number.isInteger(number) || number < 1)
-    return refuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`);
+    return legacyRefuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`);
   const wish = { name: nameOf(options), address, port: number, ...(user === true ? { user } : {}), ...more };
   return bringUp(wish, show);
 }
@@ -217,7 +217,7 @@ function readSeed(where: string): Result<{ host: string; port: number }> {
   const [, host, port] = /^([A-Za-z0-9.-]+)(?::(\d{1,5}))?$/.exec(where) ?? [];
   const number = port === undefined ? JOIN_PORT : Number(port);
   if (host === undefined || number < 1 || number > 65_535)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(where)} is no HOST:PORT; krgadm init and krgadm token create print it`,
     );

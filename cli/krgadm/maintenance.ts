@@ -7,7 +7,14 @@ import type {
   Job__Output as Job,
   NodeStatus__Output as NodeStatus,
 } from '../../proto';
-import { ok, refuse, type Refusal, type Result } from '../../proto/errors';
+import {
+  formatRefusal,
+  legacyRefusal,
+  legacyRefuse,
+  ok,
+  type Refusal,
+  type Result,
+} from '../../proto/errors';
 import { parseNode, parseNodeList } from '../../proto/node-list';
 import { homeNode } from '../../proto/pid';
 import type { LocalAgent } from '../../commands/agent-client';
@@ -66,7 +73,7 @@ async function rebootWith(
   const waitS = secondsOf(wait);
   if (!waitS.ok) return report(waitS.error, terminal);
   if (name === undefined)
-    return report(refuse('bad-input', 'which node? write krgadm nodes reboot NODE').error, terminal);
+    return report(legacyRefuse('bad-input', 'which node? write krgadm nodes reboot NODE').error, terminal);
   return withAgent(async (agent) => {
     const known = await allNodes(agent);
     if (!known.ok) return report(known.error, terminal);
@@ -99,7 +106,7 @@ async function upgradeWith(
   if (!waitS.ok) return report(waitS.error, terminal);
   if (command === undefined || command.trim() === '')
     return report(
-      refuse('bad-input', "what is to be run is missing: --command 'apt-get -y upgrade'").error,
+      legacyRefuse('bad-input', "what is to be run is missing: --command 'apt-get -y upgrade'").error,
       terminal,
     );
   return withAgent(async (agent) => {
@@ -162,7 +169,7 @@ export function secondsOf(text: string | undefined): Result<number> {
   if (text === undefined) return ok(DEFAULT_WAIT_S);
   return /^[1-9]\d{0,5}$/.test(text)
     ? ok(Number(text))
-    : refuse('bad-input', `--wait ${JSON.stringify(text)}: wanted a whole number of seconds`);
+    : legacyRefuse('bad-input', `--wait ${JSON.stringify(text)}: wanted a whole number of seconds`);
 }
 
 function listOf(names: readonly string[]): string {
@@ -209,13 +216,13 @@ async function lookAfter(
     worked.ok && worked.value === 'wants-reboot'
       ? await reboot(agent, node, self, work, terminal, withoutGuests)
       : worked;
-  if (!ended.ok && ended.error.code === 'unreachable') return ended;
+  if (!ended.ok && ended.error.kind === 'unreachable') return ended;
   const untilMs = performance.now() + SETTLED_MS;
   const isInterrupted = await untilInterrupt(async (stop) => {
     for (const guest of guests) await fetchBack(agent, guest, node, untilMs, stop, terminal);
     return stop.aborted;
   });
-  return isInterrupted && ended.ok ? refuse('failed', 'interrupted') : ended;
+  return isInterrupted && ended.ok ? legacyRefuse('failed', 'interrupted') : ended;
 }
 
 // A second interrupt ends us at once.
@@ -238,8 +245,8 @@ async function whyNotAtAll(
   { command, reboots, force }: Work,
 ): Promise<Refusal | undefined> {
   const { name, state } = node;
-  if (state !== 'online') return { code: 'unreachable', sentence: `${name} is ${state}` };
-  if (hostsTasksOnly(node)) return { code: 'cannot-move', sentence: `${name} hosts tasks only` };
+  if (state !== 'online') return legacyRefusal('unreachable', `${name} is ${state}`);
+  if (hostsTasksOnly(node)) return legacyRefusal('cannot-move', `${name} hosts tasks only`);
   const isCertain = command === undefined || (reboots === 'always' && node.id !== self);
   return isCertain ? whyNoReboot(agent, node, self, force) : undefined;
 }
@@ -251,9 +258,9 @@ function whyNotBegun(
 ): Refusal | undefined {
   const runsOn = `${name} runs on and takes processes again`;
   if (forbidden !== undefined) return forbidden;
-  if (isInterrupted) return { code: 'failed', sentence: `interrupted: ${runsOn}` };
+  if (isInterrupted) return legacyRefusal('failed', `interrupted: ${runsOn}`);
   if (obstacle === undefined || force) return undefined;
-  return { code: 'failed', sentence: `${runsOn}: ${obstacle}; --force goes on all the same` };
+  return legacyRefusal('failed', `${runsOn}: ${obstacle}; --force goes on all the same`);
 }
 
 async function run(
@@ -265,7 +272,7 @@ async function run(
   const { id, name } = node;
   const status = await runOn(node, command, terminal, terminal.isLost() ? 'ignore' : 'inherit');
   if (status !== 0)
-    return refuse(
+    return legacyRefuse(
       'failed',
       typeof status === 'string'
         ? `the command was ended by ${status} on ${name}`
@@ -273,12 +280,12 @@ async function run(
     );
   if (reboots === 'always') return ok('wants-reboot');
   const seen = await untilThere(agent, id, SETTLED_MS); // a new krg has its agent started anew
-  if (seen === 'interrupted') return refuse('failed', `interrupted: the command has ended on ${name}`);
+  if (seen === 'interrupted') return legacyRefuse('failed', `interrupted: the command has ended on ${name}`);
   const wanted = await runOn(node, `[ ! -e ${REBOOT_WANTED} ] || exit ${WANTED}`, terminal, 'ignore');
   if (wanted === 0) return ok('done');
   return wanted === WANTED
     ? ok('wants-reboot')
-    : refuse('failed', `${name} could not be asked whether it wants a reboot`);
+    : legacyRefuse('failed', `${name} could not be asked whether it wants a reboot`);
 }
 
 // Without guests once more: an agent that was started anew has forgotten that it takes none.
@@ -297,7 +304,7 @@ async function reboot(
     return ok('wants-reboot');
   }
   const seen = await untilThere(agent, node.id, SETTLED_MS);
-  if (seen === 'interrupted') return refuse('failed', `interrupted: ${node.name} was not rebooted`);
+  if (seen === 'interrupted') return legacyRefuse('failed', `interrupted: ${node.name} was not rebooted`);
   const jobs = (await returningJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
   const told = await withoutGuests(async () => {
     if (jobs.length > 0)
@@ -323,10 +330,10 @@ async function whyNoReboot(
 ): Promise<Refusal | undefined> {
   const was = `${name} was not rebooted`;
   if (id === self)
-    return {
-      code: 'failed',
-      sentence: `${was}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
-    };
+    return legacyRefusal(
+      'failed',
+      `${was}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
+    );
   if (force) return undefined;
   const reply = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
   if (!reply.ok) return reply.error;
@@ -339,10 +346,10 @@ async function whyNoReboot(
   if (first.length === 0) return undefined;
   const named = first.slice(0, NAMED).map(({ pid, comm }) => `${pid} (${comm})`);
   const more = first.length > NAMED ? [`${first.length - NAMED} more`] : [];
-  return {
-    code: 'failed',
-    sentence: `${was}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
-  };
+  return legacyRefusal(
+    'failed',
+    `${was}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
+  );
 }
 
 // Those of users begin again by themselves when their home is back. Of an agent that does not answer there are none.
@@ -393,8 +400,9 @@ async function awaitBoot(
     return ok('done');
   }
   const elsewhere = 'what was on it runs where it is now';
-  if (seen === 'interrupted') return refuse('unreachable', `interrupted: ${name} reboots; ${elsewhere}`);
-  return refuse(
+  if (seen === 'interrupted')
+    return legacyRefuse('unreachable', `interrupted: ${name} reboots; ${elsewhere}`);
+  return legacyRefuse(
     'unreachable',
     seen === 'as before'
       ? `${name} was told to reboot and still runs after ${waitS} s; its journal may say why`
@@ -435,10 +443,10 @@ async function fetchBack(
     if (stop.aborted) return terminal.print(`${pid} (${comm}) stays where it is: interrupted\n`);
     const done = await agent.migrate({ pid, target: String(id), reason: `${name} has been looked after` });
     if (done.ok) return terminal.print(`${pid} (${comm}) runs on ${name}\n`);
-    const { code, sentence } = done.error;
-    if (code === 'not-found') return; // it has ended
-    if ((code !== 'busy' && code !== 'unreachable') || performance.now() > untilMs)
-      return terminal.print(`${pid} (${comm}) stays where it is: ${printable(sentence)}\n`);
+    const { kind } = done.error;
+    if (kind === 'not-found') return; // it has ended
+    if ((kind !== 'busy' && kind !== 'unreachable') || performance.now() > untilMs)
+      return terminal.print(`${pid} (${comm}) stays where it is: ${printable(formatRefusal(done.error))}\n`);
     await pause(LOOK_MS);
   }
 }

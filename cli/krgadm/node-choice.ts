@@ -1,6 +1,6 @@
 // Which nodes `krgadm nodes add` and `nodes del` are about, in Kerrighed's grammar: one of -n LIST, -c COUNT,
 // -t TOTAL and -a. Pure.
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { parseNodeList, type NamedNode } from '../../proto/node-list';
 import { isNodeId } from '../../proto/pid';
 
@@ -52,17 +52,17 @@ export function chooseRemoved<Node extends ChoosableNode>(
     const named = parseNodeList(choice.nodes, nodes);
     if (!named.ok) return named;
     if (named.value.some(({ id }) => id === self))
-      return refuse('failed', 'Unable to suppress current node.');
+      return legacyRefuse('failed', 'Unable to suppress current node.');
     const away = force ? undefined : named.value.find(({ state }) => state !== 'online');
     return away === undefined
       ? named
-      : refuse('failed', `Unable to suppress node ${away.id} (must be 'online').`);
+      : legacyRefuse('failed', `Unable to suppress node ${away.id} (must be 'online').`);
   }
-  if (others.length === 0) return refuse('failed', 'No online node to remove.');
+  if (others.length === 0) return legacyRefuse('failed', 'No online node to remove.');
   if (choice.all === true) return ok(others);
   const count = choice.count === undefined ? online.length - Number(choice.total) : Number(choice.count);
   return count > others.length || count < 0
-    ? refuse('failed', 'Not enough nodes to remove. Aborting.')
+    ? legacyRefuse('failed', 'Not enough nodes to remove. Aborting.')
     : ok(others.slice(0, count));
 }
 
@@ -71,7 +71,7 @@ export function chooseAwaited(choice: NodeChoice, nodes: readonly ChoosableNode[
   if (choice.nodes !== undefined) {
     const ids = readIds(choice.nodes);
     return ids === undefined
-      ? refuse(
+      ? legacyRefuse(
           'bad-input',
           `${JSON.stringify(choice.nodes.slice(0, 40))} is not a list of node ids; write ids and ranges such as 1,3-5`,
         )

@@ -1,7 +1,7 @@
 // krgadm node, and mosctl as openMosix had it: the switches of one node, and what there is to know of it.
 import { Argument, type Command } from 'commander';
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { parseNode } from '../../proto/node-list';
 import type { LocalAgent } from '../../commands/agent-client';
 import { newCommand, parseArguments } from '../../commands/command-line';
@@ -79,7 +79,7 @@ export async function node([verb = '', ...words]: readonly string[], terminal: T
   const [named, tooMuch] = verb === 'setspeed' ? words.slice(1) : words;
   if (verb === 'setspeed' && speed === undefined)
     return report(
-      refuse(
+      legacyRefuse(
         'bad-input',
         'setspeed wants the speed, 1 being the standard node, or default for the one that was measured',
       ).error,
@@ -87,7 +87,7 @@ export async function node([verb = '', ...words]: readonly string[], terminal: T
     );
   if (tooMuch !== undefined)
     return report(
-      refuse(
+      legacyRefuse(
         'bad-input',
         `${JSON.stringify(tooMuch)} is one word too many; wanted one node, or none for this one`,
       ).error,
@@ -134,7 +134,7 @@ function figure(text: (node: NodeStatus) => string): Act {
   return (node, terminal) => {
     if (node.state === 'online' && !tellsNothing(node)) return say(text(node), terminal);
     return report(
-      refuse(
+      legacyRefuse(
         'failed',
         node.state === 'online' ? `${node.name} is quiet: ask there` : `${node.name} is ${node.state}`,
       ).error,

@@ -4,7 +4,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { withAgent } from '../connection';
 import { PACKAGE_OF_APT, SYSTEMD_PLACES } from './install-plan';
 
@@ -31,7 +31,7 @@ export async function startService(): Promise<Result<string>> {
     if ((await withAgent((agent) => agent.nodes())).ok) return started;
     await pause(LOOK_MS);
   }
-  return refuse(
+  return legacyRefuse(
     'failed',
     `krgd does not serve after ${START_LIMIT_MS / 1000} s; ${existsSync(SYSTEMD) ? 'journalctl -u krgd' : LOG_FILE} says why`,
   );
@@ -40,7 +40,7 @@ export async function startService(): Promise<Result<string>> {
 function startUnit(): Result<string> {
   const done = spawnSync('systemctl', ['enable', '--now', 'krgd.service'], { encoding: 'utf8' });
   if (done.status !== 0)
-    return refuse(
+    return legacyRefuse(
       'failed',
       `systemctl enable --now krgd.service failed: ${(done.error?.message ?? done.stderr).trim()}`,
     );

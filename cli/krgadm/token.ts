@@ -2,7 +2,7 @@
 // when it is made.
 import { formatMoment } from '../../text/time';
 import { isUsersAgent, withAgent } from '../connection';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { layoutTable, type TableColumn } from '../../text/table';
 import { report, type Terminal } from '../../commands/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
@@ -24,11 +24,14 @@ const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((he
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
   if (!(hours > 0))
-    return report(refuse('bad-input', `--hours ${options.hours}: wanted a number above 0`).error, terminal);
+    return report(
+      legacyRefuse('bad-input', `--hours ${options.hours}: wanted a number above 0`).error,
+      terminal,
+    );
   const host = options.host === true;
   if (host && options.user !== undefined)
     return report(
-      refuse('bad-input', 'a token is for hosts (--host) or for one user (--user)').error,
+      legacyRefuse('bad-input', 'a token is for hosts (--host) or for one user (--user)').error,
       terminal,
     );
   const owner = ownerOf(options.user);
@@ -49,10 +52,10 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
   if (!found.ok) return found;
   const [uid = 0, ...more] = found.value;
   if (uid === 0 || more.length > 0)
-    return refuse('bad-input', `--user ${user}: wanted one user who is not root`);
+    return legacyRefuse('bad-input', `--user ${user}: wanted one user who is not root`);
   const gid = groupOf(uid);
   return gid === undefined
-    ? refuse('bad-input', `there is no user ${user} on this machine`)
+    ? legacyRefuse('bad-input', `there is no user ${user} on this machine`)
     : ok({ uid, gid });
 }
 
@@ -73,7 +76,7 @@ export async function listTokens(terminal: Terminal): Promise<number> {
 export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
   if (id === undefined)
     return report(
-      refuse('bad-input', 'which token is missing; krgadm token list shows those that are good').error,
+      legacyRefuse('bad-input', 'which token is missing; krgadm token list shows those that are good').error,
       terminal,
     );
   const whole = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have

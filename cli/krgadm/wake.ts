@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { parseNodeList } from '../../proto/node-list';
-import { refuse } from '../../proto/errors';
+import { legacyRefuse } from '../../proto/errors';
 import { report, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 
@@ -15,7 +15,7 @@ const REPEATED = 16;
 export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
   if (nodes === undefined)
     return report(
-      refuse('bad-input', 'which node is missing, such as krgadm nodes wake node7').error,
+      legacyRefuse('bad-input', 'which node is missing, such as krgadm nodes wake node7').error,
       terminal,
     );
   const reply = await withAgent((agent) => agent.nodes());

@@ -5,7 +5,7 @@ import { withAgent } from '../connection';
 import { parsePid } from '../../commands/arguments/pid-list';
 import { checkpointLines, checkpointText } from '../../text/checkpoint-table';
 import { report, type Terminal } from '../../commands/command';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 interface Wanted {
   readonly dir?: string;
@@ -39,12 +39,15 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
   if (wanted.list === true) return listCheckpoints(directory, terminal);
   const [program, version] = command.args;
   if (program === undefined)
-    return report(refuse('bad-input', 'no program was named; write its PID, or --list').error, terminal);
+    return report(
+      legacyRefuse('bad-input', 'no program was named; write its PID, or --list').error,
+      terminal,
+    );
   const pid = parsePid(program);
   if (!pid.ok) return report(pid.error, terminal);
   if (wanted.remove === true) return removeCheckpoints(pid.value, version, directory, terminal);
   if (version !== undefined)
-    return report(refuse('bad-input', `a version, ${version}, is for --remove`).error, terminal);
+    return report(legacyRefuse('bad-input', `a version, ${version}, is for --remove`).error, terminal);
   return withAgent(async (agent) => {
     const reply = await agent.checkpoint({ pid: pid.value, directory, kill: wanted.kill === true });
     if (!reply.ok) return report(reply.error, terminal);
@@ -76,7 +79,10 @@ async function removeCheckpoints(
 export function parseVersion(text: string): Result<number> {
   return /^\d{1,9}$/.test(text)
     ? ok(Number(text))
-    : refuse('bad-input', `${JSON.stringify(text)} is no version; write a number that restart --list shows`);
+    : legacyRefuse(
+        'bad-input',
+        `${JSON.stringify(text)} is no version; write a number that restart --list shows`,
+      );
 }
 
 /** Shows what was saved below a directory of this node; empty: the agent's own. */

@@ -1,5 +1,5 @@
 // krgpkill: signals the processes of the cluster that fit a pattern, with the options of pkill(1).
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { ask, isDone, whyNot } from '../../commands/act-results';
 import type { LocalAgent } from '../../commands/agent-client';
 import { newCommand, parseArguments } from '../../commands/command-line';
@@ -95,7 +95,7 @@ function read(patterns: readonly string[], options: Options): Result<Wanted> {
     pattern.uids.length === 0 &&
     pattern.parents.length === 0 &&
     pattern.only === undefined;
-  if (isAnybody) return refuse('bad-input', 'nobody to signal: name a pattern, or -u, -P, -n or -o');
+  if (isAnybody) return legacyRefuse('bad-input', 'nobody to signal: name a pattern, or -u, -P, -n or -o');
   return ok({ signal: signal.value, pattern, echo: options.echo === true, count: options.count === true });
 }
 
@@ -108,18 +108,19 @@ function readName(
   text: string | undefined,
   { exact, ignoreCase, full, newest, oldest, older = '0' }: Options,
 ): Result<RegExp | undefined> {
-  if (!/^\d{1,9}$/.test(older)) return refuse('bad-input', `--older ${older}: wanted a number of seconds`);
+  if (!/^\d{1,9}$/.test(older))
+    return legacyRefuse('bad-input', `--older ${older}: wanted a number of seconds`);
   if (newest === true && oldest === true)
-    return refuse('bad-input', '--newest and --oldest at once; choose one');
+    return legacyRefuse('bad-input', '--newest and --oldest at once; choose one');
   if (text === undefined) return ok(undefined);
   const name = compile(text, exact === true, ignoreCase === true);
   if (name === undefined)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(text)} is no regular expression; put a \\ before what stands for itself`,
     );
   if (full !== true && isTooLong(text))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(text)} is longer than the 15 characters a name has; use --full to search command lines`,
     );

@@ -2,7 +2,7 @@
 // whose child the program is.
 import { join, resolve } from 'node:path';
 import type { RestartRequest } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { listCheckpoints, parseVersion } from './checkpoint';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
@@ -48,7 +48,7 @@ export function requestFor(
   dir: string | undefined,
 ): Result<RestartRequest> {
   if (program === '')
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'no program was named; write its PID, the directory it was saved in, or --list',
     );

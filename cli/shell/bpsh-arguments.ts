@@ -1,6 +1,6 @@
 // BProc's bpsh and bpstat in krg's terms. Pure. It refuses BProc's master, -1, which krg has none of.
 import type { NodeStatus__Output } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 /** Arguments of krgsh for `bpsh [-nspdaAL] NODES COMMAND...`. */
 export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
@@ -9,18 +9,18 @@ export function bpshArguments(argv: readonly string[]): Result<readonly string[]
   const words = first < 0 ? [] : argv.slice(first);
   const odd = letters.find((letter) => !'aApsnNLd'.includes(letter));
   if (odd !== undefined)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `-${odd}: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing`,
     );
   if (words[0]?.startsWith('-') === true)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${words[0]}: krg has no master node; name nodes such as 1,3-5, or -a for all`,
     );
   const isAll = letters.some((letter) => letter === 'a' || letter === 'A');
   if (words.length < (isAll ? 1 : 2))
-    return refuse('bad-input', 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...');
+    return legacyRefuse('bad-input', 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...');
   return ok([
     ...letters.filter((letter) => letter === 'p' || letter === 's').map((letter) => `-${letter}`),
     ...(isAll ? ['-a'] : []),

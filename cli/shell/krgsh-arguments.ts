@@ -1,6 +1,6 @@
 // Reads a krgsh command line: its own form, that of rsh and ssh, and the fan-out of bpsh. Pure; the nodes are
 // passed in.
-import { ok, refuse, type Refused, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../proto/node-list';
 
 /** A node as people may name it: by id, name or address. */
@@ -77,16 +77,22 @@ function anywhere(
   command: readonly string[],
 ): Result<KrgshRequest> {
   if (isPrefixed || isSequential)
-    return refuse('bad-input', '-p and -s are about several nodes; name them, or -a for all');
+    return legacyRefuse('bad-input', '-p and -s are about several nodes; name them, or -a for all');
   if (files === 'node' || network === 'node')
-    return refuse('bad-input', `--${files === 'node' ? 'files' : 'network'} node is about a node; name one`);
+    return legacyRefuse(
+      'bad-input',
+      `--${files === 'node' ? 'files' : 'network'} node is about a node; name one`,
+    );
   return ok({ form: 'one', node: undefined, isRemote: false, files: 'home', network: 'home', command });
 }
 
 // As with ssh: whatever files it sees, what is started on a node is heard there.
 function whoseOf({ files = 'node', network = 'node' }: Read): Result<Whose> {
   return files === 'node' && network === 'home'
-    ? refuse('bad-input', '--network home wants --files home: what sees the files of a node has its network')
+    ? legacyRefuse(
+        'bad-input',
+        '--network home wants --files home: what sees the files of a node has its network',
+      )
     : ok({ files, network });
 }
 
@@ -132,7 +138,7 @@ function takeOption(
 function takeOwner(words: string[], read: Read, what: keyof Whose): Refused | undefined {
   const owner = words.shift();
   if (owner !== 'home' && owner !== 'node')
-    return refuse('bad-input', `--${what} wants home or node: whose ${what} the command has`);
+    return legacyRefuse('bad-input', `--${what} wants home or node: whose ${what} the command has`);
   read[what] = owner;
   return undefined;
 }
@@ -142,7 +148,7 @@ function takeNode(words: string[], read: Read, nodes: readonly AddressedNode[]):
   const [next] = words;
   if (read.node !== undefined || next === undefined || next.startsWith('-')) return undefined;
   if (!isNodes(next, nodes))
-    return refuse('bad-input', `-n ${next}: there is no such node; krgadm nodes lists them`);
+    return legacyRefuse('bad-input', `-n ${next}: there is no such node; krgadm nodes lists them`);
   read.node = words.shift() ?? '';
   return undefined;
 }
@@ -150,7 +156,7 @@ function takeNode(words: string[], read: Read, nodes: readonly AddressedNode[]):
 function takeForeign(word: string, words: string[]): Refused | undefined {
   if (IGNORED_WITH_VALUE.test(word)) words.shift();
   else if (!IGNORED.test(word) && !/^-[lpo]./.test(word))
-    return refuse('bad-input', `${word} is no option of krgsh; see krgsh --help`);
+    return legacyRefuse('bad-input', `${word} is no option of krgsh; see krgsh --help`);
   return undefined;
 }
 
@@ -197,7 +203,7 @@ function many(
 ): Result<KrgshRequest> {
   const { isPrefixed, isSequential } = read;
   if (command.length === 0)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'a command is missing: on several nodes at once krgsh runs commands, not shells',
     );

@@ -1,5 +1,5 @@
 // openMosix's mosrun, as arguments of krgrun. Pure: nodes and chance are passed in.
-import { ok, refuse, type Refused, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../proto/node-list';
 
 export interface StatedNode extends NamedNode {
@@ -49,7 +49,7 @@ export function mosrunArguments(
     if (refused !== undefined) return refused;
   }
   if (words.length === 0)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...',
     );
@@ -82,7 +82,7 @@ function take(
     );
   else if (ADVICE_WITH_VALUE.has(word)) words.shift();
   else if (!ADVICE.has(word))
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       WITHOUT_ANSWER.get(word.slice(0, 2)) ??
         `${word} is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L`,
@@ -99,7 +99,7 @@ function takeNodes(text: string, wanted: Wanted, nodes: readonly StatedNode[]): 
 
 function placeOf({ home, best, nodes, force }: Wanted, rng: () => number): Result<readonly string[]> {
   if ([home, best, nodes.length > 0].filter(Boolean).length > 1)
-    return refuse('bad-input', '-h, -b and a node exclude each other: wanted one place to begin');
+    return legacyRefuse('bad-input', '-h, -b and a node exclude each other: wanted one place to begin');
   if (home) return ok(['--home']);
   if (best) return ok(['--best']);
   if (nodes.length === 0) return ok([]);
@@ -108,7 +108,7 @@ function placeOf({ home, best, nodes, force }: Wanted, rng: () => number): Resul
   if (chosen !== undefined) return ok(['--node', String(chosen.id)]);
   return force
     ? ok(['--best'])
-    : refuse(
+    : legacyRefuse(
         'unreachable',
         `${nodes.map(({ name }) => name).join(', ')}: not up; -F would start it anywhere`,
       );
@@ -121,7 +121,7 @@ export function runonArguments(
 ): Result<readonly string[]> {
   const found = parseNode(node, nodes);
   if (!found.ok) return found;
-  if (command.length === 0) return refuse('bad-input', 'a command is missing: runon NODE COMMAND...');
+  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing: runon NODE COMMAND...');
   return ok(['--node', String(found.value.id), '--files', 'node', '--lock', '--', ...command]);
 }
 
@@ -130,7 +130,7 @@ export function runonArguments(
  * begins at home.
  */
 export function homeArguments(command: readonly string[]): Result<readonly string[]> {
-  if (command[0] === '-z') return refuse('bad-input', WITHOUT_ANSWER.get('-z') ?? '');
-  if (command.length === 0) return refuse('bad-input', 'a command is missing');
+  if (command[0] === '-z') return legacyRefuse('bad-input', WITHOUT_ANSWER.get('-z') ?? '');
+  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing');
   return ok(['--home', '--lock', '--', ...command]);
 }

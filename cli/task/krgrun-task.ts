@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import { Option } from 'commander';
 import type { TaskChunk__Output } from '../../proto';
-import { refuse, ok, type Result } from '../../proto/errors';
+import { legacyRefuse, ok, type Result } from '../../proto/errors';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { socketPath } from '../connection';
 import { TaskCheckpoints } from './task-checkpoints';
@@ -107,9 +107,9 @@ interface Typed {
 function readWish(typed: Typed, [file, ...args]: readonly string[]): Result<Wish> {
   const { node = '', best, home, checkpointDir: directory, restart: isRestart = false } = typed;
   if (file === undefined || file.startsWith('-'))
-    return refuse('bad-input', `--task wants the file of a task behind it: ${USAGE}`);
+    return legacyRefuse('bad-input', `--task wants the file of a task behind it: ${USAGE}`);
   if (isRestart && directory === undefined)
-    return refuse('bad-input', '--restart wants to know from where: --checkpoint-dir DIRECTORY');
+    return legacyRefuse('bad-input', '--restart wants to know from where: --checkpoint-dir DIRECTORY');
   const checkpointMs = intervalOf(typed);
   return checkpointMs.ok
     ? ok({
@@ -132,7 +132,7 @@ function intervalOf({
   const ms = parseSpan(checkpointEvery) ?? 0;
   return ms >= LEAST_MS && ms <= MOST_MS
     ? ok(ms)
-    : refuse(
+    : legacyRefuse(
         'bad-input',
         `--checkpoint-every ${checkpointEvery}: wanted a time from 100ms to 1d, such as 10s`,
       );
@@ -150,7 +150,7 @@ async function bundleOf(file: string): Promise<Result<{ readonly code: Buffer; r
   try {
     return ok(await bundling.bundleTask(file));
   } catch (error) {
-    if (error instanceof bundling.BundleError) return refuse('bad-input', error.message);
+    if (error instanceof bundling.BundleError) return legacyRefuse('bad-input', error.message);
     throw error;
   } finally {
     await bundling.endBundling();

@@ -14,7 +14,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 const KEY_BYTES = 32;
 
@@ -34,16 +34,19 @@ export class TaskCheckpoints {
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       if (!isOwn(directory, 0o022))
-        return refuse('not-permitted', `${directory} has to be yours, and nobody else may write there`);
+        return legacyRefuse('not-permitted', `${directory} has to be yours, and nobody else may write there`);
       if (!isRestart && existsSync(path))
-        return refuse(
+        return legacyRefuse(
           'bad-input',
           `there is a checkpoint already: go on from it with --restart, or remove ${path}`,
         );
       const key = keyIn(directory);
       return key.ok ? ok(new TaskCheckpoints(directory, path, key.value)) : key;
     } catch (error) {
-      return refuse('failed', `no checkpoints can be kept in ${directory}: ${(error as Error).message}`);
+      return legacyRefuse(
+        'failed',
+        `no checkpoints can be kept in ${directory}: ${(error as Error).message}`,
+      );
     }
   }
 
@@ -76,7 +79,10 @@ function keyIn(directory: string): Result<Buffer> {
   }
   const key = readFileSync(path);
   if (key.length !== KEY_BYTES || !isOwn(path, 0o077))
-    return refuse('not-permitted', `${path} has to have ${KEY_BYTES} bytes, and nobody but you may read it`);
+    return legacyRefuse(
+      'not-permitted',
+      `${path} has to have ${KEY_BYTES} bytes, and nobody but you may read it`,
+    );
   return ok(key);
 }
 

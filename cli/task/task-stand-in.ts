@@ -2,6 +2,7 @@
 // and ends as it ends.
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { TaskChunk__Output } from '../../proto';
+import { decodeRefusal, exitCodeOf, formatRefusal } from '../../proto/errors';
 import { ProgressBar } from './progress-bar';
 import type { TaskStream } from './task-client';
 import type { Terminal } from '../../commands/command';
@@ -33,8 +34,14 @@ export function standFor(stream: TaskStream, name: string, terminal: Terminal): 
       if (word.kind === 'output' || word.kind === 'log') write(stream, bar, word);
       else if (word.kind === 'progress') bar.show(word.figure);
       else if (word.kind === 'done') end(0);
-      else if (word.kind === 'refused') end(word.code === 'bad-input' ? 2 : 1, word.text);
-      else if (word.kind === 'failed') end(word.figure === 0 ? 1 : word.figure, word.text);
+      else if (word.kind === 'refused') {
+        const received = decodeRefusal({
+          kind: word.refusalKind,
+          code: word.refusalCode,
+          sentence: word.text,
+        });
+        end(exitCodeOf(received), formatRefusal(received));
+      } else if (word.kind === 'failed') end(word.figure === 0 ? 1 : word.figure, word.text);
       else if (word.kind === 'ended') {
         end(1);
         process.kill(process.pid, word.signal); // nobody listens any more, so that it ends this process too

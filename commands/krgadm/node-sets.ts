@@ -1,6 +1,6 @@
 // krgadm allow and krgadm deny: on which nodes a process and what it starts from now on may run.
 import { parseNodeList } from '../../proto/node-list';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { LocalAgent } from '../agent-client';
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../text/printable';
@@ -38,5 +38,5 @@ async function specOf(which: 'allow' | 'deny', list: string, agent: LocalAgent):
   if (!known.ok) return known;
   const nodes = parseNodeList(list, known.value.nodes);
   if (nodes.ok) return ok(nodes.value.map(({ id }) => id).join(','));
-  return refuse('bad-input', nodes.error.sentence);
+  return legacyRefuse('bad-input', nodes.error.sentence);
 }

@@ -1,6 +1,6 @@
 // krgadm scheduler and krgadm why: how the nodes decide, and why a process is where it is.
 import type { SchedulerReply__Output as SchedulerReply, SchedulerSetting } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { AUTOMATIC, AUTOMATIC_MODES, automaticNameFor, isAutomaticName } from '../../proto/automatic-modes';
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../text/printable';
@@ -67,29 +67,29 @@ function readAutomatic(
 ): Result<SchedulerSetting[]> {
   const [value] = words;
   if (value === undefined || words.length > 1)
-    return refuse('bad-input', `wanted one of ${AUTOMATIC_MODES.join(', ')} or default`);
+    return legacyRefuse('bad-input', `wanted one of ${AUTOMATIC_MODES.join(', ')} or default`);
   if (user !== undefined && group !== undefined)
-    return refuse('bad-input', 'only one of --user and --group can be given');
+    return legacyRefuse('bad-input', 'only one of --user and --group can be given');
   const [kind, account] = user === undefined ? (['group', group] as const) : (['user', user] as const);
   const name = account === undefined ? AUTOMATIC : automaticNameFor(kind, account);
   return isAutomaticName(name)
     ? ok([{ name, value }])
-    : refuse('bad-input', `${JSON.stringify(account)} is no name of a ${kind}`);
+    : legacyRefuse('bad-input', `${JSON.stringify(account)} is no name of a ${kind}`);
 }
 
 function noWords(words: readonly string[]): Result<SchedulerSetting[]> {
   return words.length === 0
     ? ok([])
-    : refuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${words.join(' ')}`);
+    : legacyRefuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${words.join(' ')}`);
 }
 
 function readSettings(words: readonly string[]): Result<SchedulerSetting[]> {
   if (words.length === 0)
-    return refuse('bad-input', 'nothing to set; wanted a name and a value such as policy=mosix');
+    return legacyRefuse('bad-input', 'nothing to set; wanted a name and a value such as policy=mosix');
   const pairs = words.map((word) => /^([^=]+)=(.+)$/.exec(word));
   const wrong = pairs.indexOf(null);
   if (wrong >= 0)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `${JSON.stringify(words[wrong])} sets nothing; wanted a name and a value such as policy=mosix`,
     );

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { enterArguments } from '../exec';
 import { treeFile } from '../layout';
-import { refusal } from '../refusal';
+import { legacyLabRefusal } from '../refusal';
 import type { Lab } from '../state';
 import type { ClusterView, Looker } from './cluster-view';
 import { launchScript, LOOPS } from './loops';
@@ -47,7 +47,7 @@ export async function runBatch(
     while (!teller.ended()) {
       batch.elapsedMs = (teller.finishedMs ?? performance.now()) - teller.startedMs;
       if (batch.elapsedMs > PATIENCE * LOOPS * work.loopCpuMs + 30_000)
-        throw refusal('failed', 'the loops do not come to an end');
+        throw legacyLabRefusal('failed', 'the loops do not come to an end');
       await observe(batch, looker);
       show(batch);
       await sleep(LOOK_INTERVAL_MS, undefined, { signal });
@@ -56,7 +56,7 @@ export async function runBatch(
     shell.kill('SIGKILL'); // what it started ends with the lab
   }
   if (batch.loops.length < LOOPS || batch.loops.some((loop) => loop.status === undefined)) {
-    throw refusal(
+    throw legacyLabRefusal(
       'failed',
       `the shell on the first node did not start and await all loops: ${teller.complaint()}`,
     );

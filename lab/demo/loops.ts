@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { refusal } from '../refusal';
+import { legacyLabRefusal } from '../refusal';
 
 export const LOOPS = 6;
 
@@ -24,7 +24,7 @@ export async function calibrate(cpuMs: number, signal: AbortSignal): Promise<num
     const usedMs = await measure(rounds, signal);
     if (usedMs >= CALIBRATION_CPU_MS) return Math.max(1, Math.round((rounds * cpuMs) / usedMs));
   }
-  throw refusal(
+  throw legacyLabRefusal(
     'failed',
     'awk needs no time at all for an empty loop, so that there is nothing to share out',
   );

@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { exitCodeOf } from '../../proto/errors';
 import { Interrupted, interruptible } from '../interruption';
-import { LabRefusal, refusal } from '../refusal';
+import { LabRefusal, legacyLabRefusal } from '../refusal';
 import { demonstrate } from './demonstration';
 import { openScreen } from './screen';
 
@@ -15,7 +15,7 @@ async function main(): Promise<void> {
     const sound = await interruptible((signal) =>
       demonstrate({ loopCpuMs }, openScreen(process.stdout), signal),
     );
-    if (!sound) throw refusal('failed', 'a loop was harmed: see the table');
+    if (!sound) throw legacyLabRefusal('failed', 'a loop was harmed: see the table');
   } catch (error) {
     process.exitCode = report(error);
   }
@@ -25,14 +25,17 @@ function readSeconds(): number {
   const text = readOption() ?? String(LOOP_SECONDS);
   const seconds = Number(text);
   if (seconds >= 0.1 && seconds <= 600) return seconds;
-  throw refusal('bad-input', `--seconds ${text}: wanted a number from 0.1 to 600`);
+  throw legacyLabRefusal('bad-input', `--seconds ${text}: wanted a number from 0.1 to 600`);
 }
 
 function readOption(): string | undefined {
   try {
     return parseArgs({ options: { seconds: { type: 'string' } } }).values.seconds;
   } catch {
-    throw refusal('bad-input', 'the demo takes --seconds S, the CPU time of one loop, and nothing else');
+    throw legacyLabRefusal(
+      'bad-input',
+      'the demo takes --seconds S, the CPU time of one loop, and nothing else',
+    );
   }
 }
 

@@ -1,6 +1,6 @@
 // The constants that an administrator may set (`krgadm scheduler set`), with their bounds. What only
 // measurements take out, or what would break a promise, is not among them.
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import {
   AUTOMATIC,
   AUTOMATIC_MEANINGS,
@@ -230,7 +230,10 @@ export function withSetting(settings: Settings, name: string, text: string): Res
   const known = NUMBERS.find(({ key }) => nameOf(key) === name);
   const key = known?.key ?? SWITCHES.find((one) => nameOf(one.key) === name)?.key;
   if (key === undefined)
-    return refuse('bad-input', `there is no knob ${JSON.stringify(name)}; krgadm scheduler show lists them`);
+    return legacyRefuse(
+      'bad-input',
+      `there is no knob ${JSON.stringify(name)}; krgadm scheduler show lists them`,
+    );
   const { [key]: _old, ...others } = settings.options;
   if (text === 'default') return ok({ ...settings, options: others });
   const value = known === undefined ? switchOf(name, text) : numberOf(known, text);
@@ -270,7 +273,7 @@ function policySetting({ policy: _old, ...others }: Settings, text: string): Res
   if (text === 'default') return ok(others);
   const policy = POLICY_NAMES.find((known) => known === text);
   if (policy === undefined)
-    return refuse(
+    return legacyRefuse(
       'bad-input',
       `there is no policy ${JSON.stringify(text)}; wanted ${POLICY_NAMES.slice(0, -1).join(', ')} or ${POLICY_NAMES[POLICY_NAMES.length - 1] ?? ''}`,
     );
@@ -282,7 +285,7 @@ function speedSetting({ speed: _old, ...others }: Settings, text: string): Resul
   const speed = parse(text);
   return speed > 0 && speed <= 1000
     ? ok({ ...others, speed })
-    : refuse(
+    : legacyRefuse(
         'bad-input',
         `speed is ${JSON.stringify(text)}; wanted a number above 0 and up to 1000, 1 being the standard node, or default`,
       );
@@ -300,7 +303,7 @@ function automaticSetting(settings: Settings, name: string, text: string): Resul
   if (text === 'default') return ok({ ...settings, automatic: others });
   const mode = AUTOMATIC_MODES.find((known) => known === text);
   return mode === undefined
-    ? refuse(
+    ? legacyRefuse(
         'bad-input',
         `${name} is ${JSON.stringify(text)}; wanted ${AUTOMATIC_MODES.join(', ')} or default`,
       )
@@ -310,7 +313,7 @@ function automaticSetting(settings: Settings, name: string, text: string): Resul
 function numberOf({ key, low, high, isWhole }: Knob, text: string): Result<number> {
   const value = parse(text);
   if (value >= low && value <= high && (isWhole !== true || Number.isInteger(value))) return ok(value);
-  return refuse(
+  return legacyRefuse(
     'bad-input',
     `${nameOf(key)} is ${JSON.stringify(text)}; wanted a ${isWhole === true ? 'whole ' : ''}number from ${low} to ${high}, or default`,
   );
@@ -318,7 +321,7 @@ function numberOf({ key, low, high, isWhole }: Knob, text: string): Result<numbe
 
 function switchOf(name: string, text: string): Result<boolean> {
   if (text === 'on' || text === 'off') return ok(text === 'on');
-  return refuse('bad-input', `${name} is ${JSON.stringify(text)}; wanted on, off or default`);
+  return legacyRefuse('bad-input', `${name} is ${JSON.stringify(text)}; wanted on, off or default`);
 }
 
 // Number() takes empty text for 0 and reads hexadecimal; people mean neither.

@@ -1,5 +1,5 @@
 // What happens to the scheduler: together with decisions.ts its whole contract with the agent.
-import type { RefusalCode } from '../../proto/errors';
+import type { RefusalKind } from '../../proto/errors';
 import type { Admission, News, WireEntry } from '../gossip/news';
 import type { NodeSwitches } from '../config/node-switches';
 import type { PolicyConfig, PolicyName } from '../config/config';
@@ -80,7 +80,7 @@ export interface MigrationFinishedEvent {
    * Why it failed. `unreachable` and `busy` are held against the target, `no-room` against both, all others
    * against the process.
    */
-  readonly code?: RefusalCode | undefined;
+  readonly code?: RefusalKind | undefined;
   /** The fact `runnable` of a target that declined because it was too loaded by then; held against nobody. */
   readonly targetRunnable?: number | undefined;
 }
@@ -141,7 +141,7 @@ export interface ReserveAnswerEvent {
   readonly granted: boolean;
   /** What it has at the moment, promised ones included, this one not. */
   readonly runnable: number;
-  readonly code?: RefusalCode | undefined;
+  readonly code?: RefusalKind | undefined;
   readonly reason: string;
   /** What it told besides: its load, and nodes that it thinks have room. */
   readonly news?: readonly WireEntry[] | undefined;

@@ -1,6 +1,7 @@
 // Which way a unit moves: held until its memory is across, run at once with the memory following, or copied
 // ahead while it runs.
-import { ok, refuse, type MoveMode, type Result, type WantedMode } from '../../proto';
+import { ok, type MoveMode, type Result, type WantedMode } from '../../proto';
+import { refuse } from '../../proto/errors';
 import { bytesText, msText, rateText } from '../state/quantities';
 
 /** What the administrator of the source says about choosing. */
@@ -91,10 +92,12 @@ export function chooseMode(question: ModeQuestion): Result<ModeChoice> {
 function demandedMode(question: ModeQuestion, mode: MoveMode): Result<ModeChoice> {
   const obstacle = obstacleOf(question, mode);
   if (obstacle !== undefined)
-    return refuse(
-      'cannot-move',
-      `${question.subject} cannot move by ${mode}: ${obstacle}; ${alternative(question, mode)} would work`,
-    );
+    return refuse('mode-unavailable', {
+      subject: question.subject,
+      mode,
+      obstacle,
+      alternative: alternative(question, mode),
+    });
   if (mode === 'postcopy' && question.lazyBytes === 0)
     return ok(chosen(question, 'copy', 'it has no memory that could follow'));
   return ok(chosen(question, mode, question.wanted === 'auto' ? 'it is configured' : 'it was asked for'));

@@ -45,9 +45,9 @@ const questions = {
 
 const verdict = (answer) => {
   if (!answer.ok)
-    return answer.error.code === 'not-permitted'
+    return answer.error.kind === 'not-permitted'
       ? `no: ${answer.error.sentence}`
-      : `yes, but ${answer.error.code}`;
+      : `yes, but ${answer.error.kind}`;
   if ((answer.value?.cantmove ?? '') !== '') return `no: ${answer.value.cantmove}`;
   const [result] = answer.value?.results ?? [];
   return (result?.errno ?? 0) === 0 ? 'yes' : `no: errno ${result.errno}`;

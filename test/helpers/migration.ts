@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ProcessList__Output, MigrateReply__Output, Result } from '../../proto';
+import { formatRefusal, type Refusal } from '../../proto/errors';
 import { eventually } from './eventually';
 import type { Lab } from './lab';
 import { askAgent } from './node-client';
@@ -26,7 +27,10 @@ export async function where(lab: Lab, pid: number, from = 'n1'): Promise<string>
 }
 
 // Until it has become its command it is krgrun, and one that begins on another node is a move to there.
-const JUST_BEGUN = /\(krgrun\) cannot move|is being moved already/;
+function isStillLaunching(pid: number, { code, sentence }: Refusal): boolean {
+  if (code === 'criu-dump-failed' || code === 'criu-restore-failed') return false;
+  return code === 'migration-in-progress' || sentence.includes(`${pid} (krgrun)`);
+}
 
 /**
  * Moves a process and fails the test with the agent's own sentence if it does not move. One that krgrun has
@@ -35,9 +39,9 @@ const JUST_BEGUN = /\(krgrun\) cannot move|is being moved already/;
 export async function move(lab: Lab, pid: number, target: string, from = 'n1'): Promise<void> {
   const done = await eventually(
     () => tryMove(lab, pid, target, from),
-    (result) => result.ok || !JUST_BEGUN.test(result.error.sentence),
+    (result) => result.ok || !isStillLaunching(pid, result.error),
   );
-  if (!done.ok) throw new Error(`migrate ${pid} ${target}: ${done.error.sentence}`);
+  if (!done.ok) throw new Error(`migrate ${pid} ${target}: ${formatRefusal(done.error)}`);
 }
 
 /** Moves a process, as migrate(1) asks for it; the refusal when it did not move. */

@@ -27,7 +27,7 @@ export async function startVictim(lab: Lab, argv: readonly string[]): Promise<Vi
  */
 export async function refusalOf(lab: Lab, pid: number): Promise<string> {
   const { said, shown } = await bothAnswers(lab, pid);
-  expect(said).toBe(`migrate: ${pid} (${said.split(/[()]/)[1] ?? ''}) cannot move: ${shown}`);
+  expect(said).toBe(`migrate: ${pid} (${said.split(/[()]/)[1] ?? ''}) cannot migrate: ${shown}`);
   return shown;
 }
 
@@ -35,7 +35,7 @@ export async function refusalOf(lab: Lab, pid: number): Promise<string> {
 export async function targetsRefusalOf(lab: Lab, pid: number): Promise<string> {
   const { said, shown } = await bothAnswers(lab, pid);
   expect(shown).toBe('not by itself: it has not CAN_MIGRATE');
-  return said.replace(`migrate: n2 cannot take ${pid}: `, '');
+  return said.replace(`migrate: n2 cannot accept ${pid}: `, '');
 }
 
 // Start time and cgroup stay when nothing was tried: what is dumped gets into another cgroup. One command,

@@ -7,6 +7,8 @@ import { compileVictim, eventually, scratchDirectory, tryMove } from '../helpers
 import { askAgent } from '../helpers/node-client';
 import type { Running } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
+import { refusalLike, refusalText } from '../helpers/refusal-matchers';
+import { formatRefusal } from '../../proto/errors';
 
 const scratch = scratchDirectory();
 const PROMPT_MS = 1000; // a node that is silent for some seconds is taken for dead
@@ -29,14 +31,17 @@ async function python(script: string): Promise<{ run: Running; pid: number }> {
   return { run, pid: Number((await run.printed(/^(\d+)$/m))[1]) };
 }
 
+// The timeout has no code yet when it is thrown as an exception (agent/native/user-files.ts).
+const FILE_SYSTEM_TIMEOUT = /\[file-system-timeout\]$|file system of .* does not answer$/;
+
 async function whyNot(pid: number): Promise<string> {
   const moved = await tryMove(lab, pid, 'n2');
-  return moved.ok ? '' : moved.error.sentence;
+  return moved.ok ? '' : formatRefusal(moved.error);
 }
 
 async function whyNotSaved(pid: number): Promise<string> {
   const saved = await askAgent(lab, 'n1', (agent) => agent.checkpoint({ pid, directory: '', kill: false }));
-  return saved.ok ? '' : saved.error.sentence;
+  return saved.ok ? '' : formatRefusal(saved.error);
 }
 
 /** The longest that n1 took to say which nodes there are, while `work` went on. */
@@ -80,9 +85,7 @@ time.sleep(60)`;
   const run = startAsUser(lab, 'n1', `exec krgrun --node n2 --files node /usr/bin/python3 -c "${script}"`);
   const pid = Number((await run.printed(/^(\d+)$/m))[1]);
   expect(await tryMove(lab, pid, 'n1')).toMatchObject({
-    error: {
-      sentence: `n1 cannot take ${pid}: its open file ${victim} belongs to somebody else there (user 0 and group 0, not ${ATTACKER} and ${ATTACKER})`,
-    },
+    error: refusalLike('file-owner-differs', 'n1', pid, victim, '0:0', `${ATTACKER}:${ATTACKER}`),
   });
   run.kill('SIGKILL');
   expect(await lab.output('n1', ['cat', victim])).toBe('secret');
@@ -120,9 +123,7 @@ print(os.pread(5, 9, 0))'`;
   const opened = ['bash', '-c', `exec ${rightsOf(ATTACKER).join(' ')} bash -c 'echo $$; read' 5<>${own}/log`];
   const other = lab.spawn('n1', opened, { cwd: '/' });
   const his = Number((await other.printed(/^(\d+)$/m))[1]);
-  expect(await whyNot(his)).toContain(
-    `its file ${own}/log, open for reading and writing, is one that its user may not open there`,
-  );
+  expect(await whyNot(his)).toMatch(refusalText('restricted-read-write-file', `${own}/log`));
   other.stdin.end('\n');
 });
 
@@ -151,10 +152,12 @@ os.close(far)`);
   const questions = Array.from({ length: 20 }, () => reasons(many.pid));
   const slowestMs = await slowestAnswerMs(
     Promise.all([
-      expect(silent).resolves.toMatch(/file system of .* does not answer$/),
-      ...questions.map((answer) => expect(answer).resolves.toBe('it has more than 8192 descriptors open')),
-      expect(whyNot(hung.pid)).resolves.toMatch(/file system of .* does not answer$/),
-      expect(whyNotSaved(asleep.pid)).resolves.toMatch(/file system of .* does not answer$/),
+      expect(silent).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+      ...questions.map((answer) =>
+        expect(answer).resolves.toMatch(refusalText('too-many-descriptors', 8192)),
+      ),
+      expect(whyNot(hung.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+      expect(whyNotSaved(asleep.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
     ]),
   );
   expect(slowestMs).toBeLessThan(PROMPT_MS);
@@ -171,7 +174,7 @@ test('a number that is somebody else on another node does not go there', async (
     `cp /etc/passwd /etc/kept; sed -i /:${ATTACKER}:/d /etc/passwd; echo ${bob} >>/etc/passwd`,
   ]);
   const { run, pid } = await python('');
-  expect(await whyNot(pid)).toMatch(new RegExp(`^n2 cannot take ${pid}: user ${ATTACKER} is bob there and `));
+  expect(await whyNot(pid)).toMatch(refusalText('uid-mismatch', 'n2', pid, ATTACKER, 'bob'));
   await lab.output('n2', ['mv', '/etc/kept', '/etc/passwd']);
   expect(await whyNot(pid)).toBe('');
   run.kill('SIGKILL');

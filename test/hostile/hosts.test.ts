@@ -5,6 +5,8 @@ import { startLab, type Lab } from '../helpers/lab';
 import { eventually, move, tryMove, where } from '../helpers/migration';
 import { methodsOf } from '../helpers/peer-server';
 import type { Running } from '../helpers/running';
+import { refusalText } from '../helpers/refusal-matchers';
+import { formatRefusal } from '../../proto/errors';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
 const CALLS = Object.keys(methodsOf('Peer'));
@@ -41,7 +43,7 @@ async function start(node: string, uid: number): Promise<{ run: Running; pid: nu
 
 const whyNot = async (pid: number, target: string, from = 'n1'): Promise<string> => {
   const moved = await tryMove(lab, pid, target, from);
-  return moved.ok ? 'moved' : moved.error.sentence;
+  return moved.ok ? 'moved' : formatRefusal(moved.error);
 };
 
 test("a user's program computes there and comes home; root's stays, and so does what is at home there", async () => {
@@ -54,13 +56,9 @@ test("a user's program computes there and comes home; root's stays, and so does 
   expect(await where(lab, anna.pid)).toBe('n1');
   anna.run.stdin.write('home\n');
   await anna.run.printed(/^heard home$/m);
-  expect(await whyNot(root.pid, 'n2')).toBe(
-    "it cannot move to n2: it is root's, and n2 is a host, where others may be root",
-  );
+  expect(await whyNot(root.pid, 'n2')).toMatch(refusalText('root-on-untrusted-node', 'n2'));
   expect([await whyNot(root.pid, 'balance'), await where(lab, root.pid)]).toEqual(['moved', 'n1']);
-  expect(await whyNot(own.pid, 'n1', 'n2')).toBe(
-    'it cannot move to n1: n2 is a host, which sends nothing of its own to others',
-  );
+  expect(await whyNot(own.pid, 'n1', 'n2')).toMatch(refusalText('source-untrusted', 'n2', 'n1'));
   for (const { run } of [anna, root, own]) run.kill();
 });
 

@@ -280,7 +280,7 @@ export class Simulator {
       return this.after(this.options.moveMs ?? MOVE_MS, () => this.finishMove(task, source, target));
     }
     this.declined += 1;
-    const { code, facts } = accepted.error;
+    const { kind: code, facts } = accepted.error;
     const targetRunnable = facts === undefined ? undefined : Number(facts['runnable']);
     const answer = {
       kind: 'migration-finished',

@@ -7,7 +7,7 @@ import type {
   PastSpan__Output,
   Process__Output,
 } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { ViewAgent } from '../../web/view-agent';
 
 export interface MadeUpOptions {
@@ -122,7 +122,8 @@ export class MadeUpCluster implements ViewAgent {
 
   destinations(pid: number): ReturnType<ViewAgent['destinations']> {
     const process = this.#programs.get(pid)?.process;
-    if (process === undefined) return Promise.resolve(refuse('not-found', `there is no process ${pid}`));
+    if (process === undefined)
+      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
     const others = this.#nodes.filter(({ id }) => id !== process.node);
     return Promise.resolve(
       ok({
@@ -164,7 +165,8 @@ export class MadeUpCluster implements ViewAgent {
 
   why(pid: number): ReturnType<ViewAgent['why']> {
     const program = this.#programs.get(pid);
-    if (program === undefined) return Promise.resolve(refuse('not-found', `there is no process ${pid}`));
+    if (program === undefined)
+      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
     const { comm, node, nmigs, load, rssBytes } = program.process;
     const { name = '', load: all = 0, cpus = 1 } = this.#nodes.find(({ id }) => id === node) ?? {};
     const minutes = Math.round((this.nowMs - program.arrivedMs) / 60_000);
@@ -179,11 +181,12 @@ export class MadeUpCluster implements ViewAgent {
 
   migrate({ pid = 0, target = '' }: Parameters<ViewAgent['migrate']>[0]): ReturnType<ViewAgent['migrate']> {
     const program = this.#programs.get(pid);
-    if (program === undefined) return Promise.resolve(refuse('not-found', `there is no process ${pid}`));
+    if (program === undefined)
+      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
     const to = this.#target(program.process, target);
-    if (to === undefined) return Promise.resolve(refuse('not-found', `there is no node ${target}`));
+    if (to === undefined) return Promise.resolve(legacyRefuse('not-found', `there is no node ${target}`));
     const refusal = refusalOf(to, program.process);
-    if (refusal !== '') return Promise.resolve(refuse('busy', refusal));
+    if (refusal !== '') return Promise.resolve(legacyRefuse('busy', refusal));
     const frozenMs = this.#move(program, to, 'requested in krgview');
     for (const tell of this.#listeners) tell();
     const rest = { refusal: null, note: '', steps: [], mode: 'copy', modeReason: '' };
@@ -215,7 +218,7 @@ export class MadeUpCluster implements ViewAgent {
 
   async expel(...[{ node: name }, hear, stop]: Parameters<ViewAgent['expel']>): Promise<Result<undefined>> {
     const from = this.#nodes.find((node) => node.name === name);
-    if (from === undefined) return refuse('not-found', `there is no node ${name}`);
+    if (from === undefined) return legacyRefuse('not-found', `there is no node ${name}`);
     const leaving = [...this.#programs.values()].filter(({ process }) => process.node === from.id);
     for (const program of leaving) {
       if (stop.aborted) break;

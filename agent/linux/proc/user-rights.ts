@@ -1,5 +1,6 @@
 // Whose rights processes have: users, groups and capabilities as the kernel tells them. Pure.
 import type { UserRights__Output } from '../../../proto';
+import { refusal, type Refusal } from '../../../proto/errors';
 
 /** CAP_WAKE_ALARM, which systemd gives to everybody who sits at a machine: it opens nothing. */
 export const HARMLESS = 1n << 35n;
@@ -11,7 +12,7 @@ export interface UnitUser {
   /** The rights that all its processes have; null: they are root's. */
   readonly user: UserRights__Output | null;
   /** Why it is nobody's alone, as a shell is that has started a setuid program. */
-  readonly reason?: string;
+  readonly reason?: Refusal;
 }
 
 /** Whose a unit is, by /proc/PID/status of its processes. */
@@ -19,10 +20,8 @@ export function unitUser(statuses: readonly string[]): UnitUser {
   if (statuses.every((status) => numbers(status, 'Uid')[0] === 0)) return { user: null };
   const [user, ...others] = statuses.map(rightsOf);
   if (user === undefined || others.some((other) => JSON.stringify(other) !== JSON.stringify(user)))
-    return { user: null, reason: 'its processes have the rights of several users or groups' };
-  return statuses.some(hasCapabilities)
-    ? { user, reason: 'it has capabilities that its user has not' }
-    : { user };
+    return { user: null, reason: refusal('mixed-credentials') };
+  return statuses.some(hasCapabilities) ? { user, reason: refusal('extra-linux-capabilities') } : { user };
 }
 
 // CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, LINUX_IMMUTABLE, MKNOD, SETFCAP: native/room/home/home.c

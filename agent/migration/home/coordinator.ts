@@ -1,14 +1,7 @@
 // Coordinates the moves of the units that were born here, whoever asked: finds the target, lets a unit make one
 // move at a time, and writes down what came of it.
-import {
-  homeNode,
-  ok,
-  refuse,
-  type MigrateRequest__Output,
-  type MoveUnderWay,
-  type Result,
-} from '../../../proto';
-import { failure } from '../../../proto/errors';
+import { homeNode, ok, type MigrateRequest__Output, type MoveUnderWay, type Result } from '../../../proto';
+import { failure, formatRefusal, refuse } from '../../../proto/errors';
 import { nextMoveNumber, planMove, type MovePlan } from '../../../scheduler/handoff/home-record';
 import type { ClusterNode } from '../../cluster/member-names';
 import { moveId } from '../../daemon/log';
@@ -89,7 +82,7 @@ export class Coordinator {
     const { pid } = request;
     const { awayUnits, peers } = this.agent;
     const source = awayUnits.get(pid)?.record.node ?? peers.self.id;
-    if (!awayUnits.lock(pid)) return refuse('busy', `${pid} is being moved already`);
+    if (!awayUnits.lock(pid)) return refuse('migration-in-progress', { pid });
     const done = this.moveLocked(request, target, saved).finally(() => {
       this.underWay.delete(pid);
       awayUnits.unlock(pid);
@@ -106,13 +99,11 @@ export class Coordinator {
   /** The node that is meant by a target. */
   async resolve(request: MigrateRequest__Output): Promise<Result<ClusterNode>> {
     if (homeNode(request.pid) !== this.agent.peers.self.id)
-      return refuse('not-found', `${request.pid} was not born on ${this.agent.peers.self.name}`);
+      return refuse('wrong-home-node', { pid: request.pid, node: this.agent.peers.self.name });
     if (request.target === 'home') return ok(this.agent.peers.self);
     if (request.target !== 'balance') return this.agent.peers.find(request.target);
     const chosen = await this.choose(request.pid);
-    return chosen === undefined
-      ? refuse('no-room', `no node is better for ${request.pid} than the one it is on`)
-      : ok(chosen);
+    return chosen === undefined ? refuse('no-better-node', { pid: request.pid }) : ok(chosen);
   }
 
   private async moveLocked(
@@ -160,7 +151,7 @@ export class Coordinator {
     table.refreshRan();
     return awayUnits.get(pid) !== undefined || table.byPid(pid) !== undefined
       ? ok(notMoved(target.id))
-      : refuse('not-found', `there is no process ${pid} on ${target.name}`);
+      : refuse('process-not-on-node', { pid, node: target.name });
   }
 
   private report(
@@ -172,7 +163,7 @@ export class Coordinator {
     const { awayUnits, journal } = this.agent;
     const comm = awayUnits.get(pid)?.record.comm ?? 'process';
     if (!done.ok) {
-      const why = `(${reason}): ${done.error.sentence}`;
+      const why = `(${reason}): ${formatRefusal(done.error)}`;
       journal.add('refused', `${pid} was not moved to ${target.name} ${why}`, before);
     } else if (done.value.totalMs > 0) {
       const move = { pid, comm, source, target: target.id, reason, frozenMs: done.value.frozenMs };

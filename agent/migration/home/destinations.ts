@@ -1,6 +1,6 @@
 // Where a unit of this home could go: what a move asks before it freezes anything, asked of all nodes at once.
 import type { Destination, DestinationsReply, UnitDescription__Output } from '../../../proto';
-import { failure, RefusalError } from '../../../proto/errors';
+import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/member-names';
 import { barred } from '../../preflight/node-affinity';
 import type { Machine } from '../../units/machine';
@@ -21,7 +21,7 @@ export async function destinationsOf(agent: Machine, pid: number): Promise<Desti
     const others = peers.nodes.filter(({ id }) => id !== source);
     return { nodes: await Promise.all(others.map((node) => consider(agent, node, source, description))) };
   } catch (error) {
-    return { cantmove: failure(`${pid} cannot move`, error).sentence };
+    return { cantmove: formatRefusal(failure(`${pid} cannot migrate`, error)) };
   }
 }
 
@@ -42,6 +42,9 @@ async function consider(
     checkTies(target, description, await considerTarget(agent, target, whose, request));
     return { node: target.id, sentence: '' };
   } catch (error) {
-    return { node: target.id, sentence: failure(`${pid} cannot go there`, error).sentence };
+    return {
+      node: target.id,
+      sentence: formatRefusal(failure(`${pid} cannot migrate to ${target.name}`, error)),
+    };
   }
 }

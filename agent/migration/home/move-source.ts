@@ -6,7 +6,7 @@ import type {
   Result,
   UnitDescription__Output,
 } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError } from '../../../proto/errors';
 import type { MovePlan } from '../../../scheduler/handoff/home-record';
 import { outcomeOf, replyOf } from '../../cluster/peer-client';
 import { toldName } from '../../linux/user-names';
@@ -49,7 +49,7 @@ export function readDescription(
   reply: Result<DescribeReply__Output>,
 ): UnitDescription__Output {
   const { description } = replyOf(reply);
-  if (description === null) throw new RefusalError({ code: 'failed', sentence: 'an empty description' });
+  if (description === null) throw new RefusalError(refusal('empty-description'));
   const told = peers.isBelieved(source)
     ? description
     : withRightsHere(awayUnits.get(description.unit?.pid ?? 0), description);
@@ -62,8 +62,7 @@ function withRightsHere(
   description: UnitDescription__Output,
 ): UnitDescription__Output {
   const user = away?.user ?? null;
-  if (away === undefined || user === null)
-    throw new RefusalError({ code: 'not-found', sentence: 'nobody knows here whose program that is' });
+  if (away === undefined || user === null) throw new RefusalError(refusal('owner-unknown'));
   const limits = (away.record.limits ?? null) as UnitDescription__Output['limits'];
   return fromHost(description, { user, limits });
 }
@@ -84,7 +83,7 @@ export class RunningUnit implements MoveSource {
     const { before } = this.plan;
     const untilMs = performance.now() + SETTLE_LIMIT_MS;
     let reply = await peers.ask(this.node, 'Describe', before, DESCRIBE_LIMIT_MS);
-    while (outcomeOf(reply)?.code === 'busy' && performance.now() <= untilMs) {
+    while (outcomeOf(reply)?.kind === 'busy' && performance.now() <= untilMs) {
       await new Promise((resolve) => setTimeout(resolve, SETTLE_PAUSE_MS));
       reply = await peers.ask(this.node, 'Describe', before, DESCRIBE_LIMIT_MS);
     }

@@ -7,7 +7,7 @@ import type {
   RoomRef,
   UnitDescription__Output,
 } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/member-names';
 import { whyNotToHost } from '../../cluster/hosts';
 import { replyOf } from '../../cluster/peer-client';
@@ -51,7 +51,9 @@ export async function prepareTarget(
   const { peers } = agent;
   const full = fullReason(agent.config.paths);
   if (full !== undefined)
-    throw new RefusalError({ code: 'no-room', sentence: `its home ${peers.self.name} ${full}` });
+    throw new RefusalError(
+      refusal('node-out-of-disk', { node: `home node ${peers.self.name}`, shortage: full }),
+    );
   const room = request.description?.room ?? null;
   checkHost(peers, target, whose, room);
   const { nodeFiles, nodeNetwork } = whose;
@@ -68,11 +70,12 @@ function checkHost(
   { user }: Whose,
   room: RoomRef | null,
 ): void {
-  const sentence = `it cannot move to ${target.name}: that is a host, and its files are not those of its home`;
-  const refusal =
+  const rejection =
     whyNotToHost(peers, target, user === null) ??
-    (target.isHost === true && room !== null ? { code: 'cannot-move' as const, sentence } : undefined);
-  if (refusal !== undefined) throw new RefusalError(refusal);
+    (target.isHost === true && room !== null
+      ? refusal('foreign-files-on-untrusted-node', { node: target.name })
+      : undefined);
+  if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
 async function prepareServed(
@@ -147,14 +150,13 @@ export function checkTies(
   const why =
     // the nodes that share files do not know of each other's locks
     lock !== '' && files === null
-      ? lock
+      ? decodeRefusal({ kind: 'cannot-move', code: 'holds-file-lock', sentence: lock })
       : // what it has open stays at home, and it can have that only where it has its home's network
         socket !== undefined && !network
-        ? `it has ${socketText(socket)} open, and ${name} would not have its home's network`
+        ? refusal('home-network-unavailable', { socket: socketText(socket), node: name })
         : undefined;
   if (why === undefined) return;
-  const sentence = `${unit?.pid ?? 0} (${members[0]?.comm ?? ''}) cannot move: ${why}`;
-  throw new RefusalError({ code: 'cannot-move', sentence });
+  throw new RefusalError(cannotMigrate(unit?.pid ?? 0, members[0]?.comm ?? '', why));
 }
 
 // A child that was born in a room keeps the files that it has there.
@@ -184,10 +186,9 @@ function whyStays(
 ): Refusal | undefined {
   const told = description?.unserved ?? '';
   if (user !== null || (config.rooms.root && told === '')) return undefined;
-  const why = config.rooms.root
-    ? `${told}, so that its files cannot be served there`
-    : `it is root's, and no other node sees root's files of ${peers.self.name} ([rooms] root is false)`;
-  return { code: 'cannot-move', sentence: `it cannot move to ${target.name}: ${why}` };
+  return config.rooms.root
+    ? refusal('credentials-not-servable', { node: target.name, cause: told })
+    : refusal('root-files-not-exported', { node: target.name, homeName: peers.self.name });
 }
 
 // What root has opened for a program its user may not open, and so the server does not open it either: open files are
@@ -205,12 +206,11 @@ async function checkOpenable(
   const own = wanted.find(({ path }) => OF_THE_NODE.test(path));
   const named = wanted.filter(({ use }) => !isStream(use));
   const closed = await findClosed(files, user, named);
-  const sentence =
-    (unseen && `${nameOf(unseen)} is one that no other node sees ([rooms] hidden)`) ??
-    (own && `${nameOf(own)} is one that no other node sees: each has a /run of its own`) ??
+  const cause =
+    (unseen && refusal('file-hidden', { file: nameOf(unseen) })) ??
+    (own && refusal('file-node-local', { file: nameOf(own) })) ??
     (closed && closedTo(closed));
-  if (sentence !== undefined)
-    throw new RefusalError({ code: 'cannot-move', sentence: `it cannot move: ${sentence}` });
+  if (cause !== undefined) throw new RefusalError(withContext('cannot migrate', cause));
 }
 
 function isStream(use: string): boolean {

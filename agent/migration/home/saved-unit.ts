@@ -1,7 +1,7 @@
 // A unit that is taken from its last save, for the node on which it ran has died: this node, its home, has that on
 // disk and sends it as a source sends what it has dumped.
 import type { DumpReply__Output, PrepareReply__Output, UnitDescription__Output } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { legacyRefusal, refusal, RefusalError } from '../../../proto/errors';
 import type { MovePlan } from '../../../scheduler/handoff/home-record';
 import { damagedText, findDamaged } from '../../criu/checksums';
 import { removeCopy, unpackedCopy } from '../../criu/packed-memory';
@@ -44,10 +44,10 @@ export class SavedUnit implements MoveSource {
     const description = this.read();
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
-      throw new RefusalError({ code: 'failed', sentence: damagedText(directory, damaged) });
+      throw new RefusalError(legacyRefusal('failed', damagedText(directory, damaged)));
     const unit = awayUnits.get(this.plan.before.pid);
     if (unit?.isJoined === true)
-      throw new RefusalError({ code: 'busy', sentence: `${peers.name(unit.record.node)} is back` });
+      throw new RefusalError(refusal('remote-node-returned', { node: peers.name(unit.record.node) }));
     unit?.suspend(); // it may be back from now on, and the program must not run there
     await this.keepOut(); // first: a host that is back would get the server of its files that it had
     const members = description.members.map((member) => ({ ...member, userName: toldName(member.uid) }));
@@ -59,10 +59,7 @@ export class SavedUnit implements MoveSource {
     try {
       return readUnitFiles(directory).description;
     } catch {
-      throw new RefusalError({
-        code: 'not-found',
-        sentence: `what was saved in ${directory} is not there any more`,
-      });
+      throw new RefusalError(refusal('checkpoint-missing', { path: directory }));
     }
   }
 
@@ -71,7 +68,7 @@ export class SavedUnit implements MoveSource {
   }
 
   async dump(target: number, { data }: PrepareReply__Output): Promise<DumpReply__Output> {
-    if (data === null) throw new RefusalError({ code: 'failed', sentence: 'nobody waits for its images' });
+    if (data === null) throw new RefusalError(refusal('no-image-endpoint'));
     const { after, before } = this.plan;
     const { directory } = this.saved;
     const description = this.read();

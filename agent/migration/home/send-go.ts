@@ -18,7 +18,7 @@ export async function sendGo(
     const refusal = outcomeOf(await agent.peers.ask(node.id, 'Go', unit, untilMs - performance.now()));
     if (refusal === undefined) return true;
     agent.log.warn({ pid: unit.pid, refusal }, 'go was not heard');
-    if (refusal.code === 'not-found') return true; // it died while it was held: joining the relay will tell
+    if (refusal.kind === 'not-found') return true; // it died while it was held: joining the relay will tell
     await new Promise((resolve) => setTimeout(resolve, GO_PAUSE_MS));
   }
   return false;

@@ -6,7 +6,7 @@ import type {
   PrepareReply__Output,
   UnitDescription__Output,
 } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError } from '../../../proto/errors';
 import { endOfSource, type MovePlan } from '../../../scheduler/handoff/home-record';
 import type { ClusterNode } from '../../cluster/member-names';
 import { replyOf } from '../../cluster/peer-client';
@@ -186,8 +186,7 @@ export class UnitMove {
     const { pid } = this;
     const hasDeputy = this.agent.awayUnits.get(pid)?.record.members.includes(pid) === true;
     const killed = this.old === undefined ? this.originals.killedMember(pid) : hasDeputy ? undefined : pid;
-    if (killed !== undefined)
-      throw new RefusalError({ code: 'not-found', sentence: `${killed} was killed while it was moved` });
+    if (killed !== undefined) throw new RefusalError(refusal('killed-during-migration', { pid: killed }));
     this.checkDatabases();
   }
 

@@ -1,13 +1,13 @@
 // Why this node cannot take a unit, as far as that can be known before it is frozen.
 import {
   ok,
-  refuse,
   type FileIdentity__Output,
   type Refusal,
   type Result,
   type UnitDescription__Output,
 } from '../../../proto';
 import { isBornInGuest } from '../../../proto/pid';
+import { cannotAccept, refusal, refused } from '../../../proto/errors';
 import type { Machine } from '../../units/machine';
 import { criuVersion, isOlder } from '../../criu/criu';
 import type { EntrustedFile } from '../../criu/image-entrusted';
@@ -21,8 +21,7 @@ import { otherUserReason } from '../../linux/user-names';
 const MEMORY_MARGIN = 1.1; // page tables and the shim, on top of what is resident
 
 /**
- * Why this unit cannot run here, whatever files it has; undefined: it can. The sentence speaks of the unit as "it",
- * of this node as "there".
+ * Why this unit cannot run here, whatever files it has; undefined: it can.
  */
 export function checkArrival(
   agent: Pick<Machine, 'config' | 'peers' | 'table'>,
@@ -31,20 +30,17 @@ export function checkArrival(
   agent.table.refreshRan();
   const taken = unit.members.find((member) => agent.table.guestPidTaken(member.pid));
   if (taken !== undefined && isBornInGuest(taken.pid, agent.peers.self.id))
-    return {
-      code: 'cannot-move',
-      sentence: `${taken.pid} was born there as the child of a moved program, and its deputy has its PID there`,
-    };
-  if (taken !== undefined) return { code: 'busy', sentence: `its PID ${taken.pid} is taken there` };
-  const sentence =
+    return refusal('pid-held-by-deputy', { pid: taken.pid });
+  if (taken !== undefined) return refusal('pid-in-use', { pid: taken.pid });
+  return (
     criuSentence(agent.config.criu.command, unit.criuVersion) ??
     tracingReason(unit.criuVersion !== '' && unit.user !== null) ??
     cpuSentence(unit) ??
     descriptorReason(unit.highestDescriptor) ??
-    userSentence(unit);
-  if (sentence !== undefined) return { code: 'cannot-move', sentence };
-  const full = memorySentence(unit) ?? imagesSentence(agent, unit);
-  return full === undefined ? undefined : { code: 'no-room', sentence: full };
+    userSentence(unit) ??
+    memorySentence(unit) ??
+    imagesSentence(agent, unit)
+  );
 }
 
 /** Why the files that it has of this node itself will not do; or those of them that root has to open for it. */
@@ -53,24 +49,22 @@ export async function checkOwnFiles(
   unit: UnitDescription__Output,
 ): Promise<Result<readonly EntrustedFile[]>> {
   const { reason, entrusted } = await compare(agent, unit);
-  return reason === undefined ? ok(entrusted) : refuse('cannot-move', reason);
+  return reason === undefined ? ok(entrusted) : refused(reason);
 }
 
-function criuSentence(command: string, theirs: string): string | undefined {
+function criuSentence(command: string, theirs: string): Refusal | undefined {
   if (theirs === '') return undefined; // nothing is restored: it is born there
   const own = criuVersion(command);
-  if (own === undefined) return `CRIU is not installed there or does not run (${command})`;
-  return isOlder(own, theirs)
-    ? `CRIU there is ${own}, older than the ${theirs} that would write the images`
-    : undefined;
+  if (own === undefined) return refusal('criu-unavailable', { command });
+  return isOlder(own, theirs) ? refusal('criu-too-old', { version: own, sourceVersion: theirs }) : undefined;
 }
 
-function cpuSentence({ cpuFeatures }: UnitDescription__Output): string | undefined {
+function cpuSentence({ cpuFeatures }: UnitDescription__Output): Refusal | undefined {
   const lacking = lackingText(cpuFeatures, ownFeatures());
-  return lacking === undefined ? undefined : `its ${lacking}`;
+  return lacking === undefined ? undefined : refusal('cpu-features-missing', { lacking });
 }
 
-function userSentence({ members }: UnitDescription__Output): string | undefined {
+function userSentence({ members }: UnitDescription__Output): Refusal | undefined {
   return members
     .map(({ uid, userName }) => otherUserReason(uid, userName))
     .find((reason) => reason !== undefined);
@@ -87,7 +81,10 @@ async function compare(
       unit.criuVersion === '' ? found.entrusted[0] : found.entrusted.filter(({ use }) => use === 'cwd')[1];
     return closed === undefined ? found : { reason: closedTo(closed), entrusted: [] };
   } catch (error) {
-    return { reason: error instanceof Error ? error.message : String(error), entrusted: [] };
+    return {
+      reason: refusal('inspection-failed', { error: error instanceof Error ? error.message : String(error) }),
+      entrusted: [],
+    };
   }
 }
 
@@ -108,34 +105,38 @@ export async function checkFrozen(
   const users = new Set(announced.members.map(({ uid }) => uid));
   const other = frozen.members.find(({ uid }) => !users.has(uid));
   const since =
-    other === undefined
-      ? cpuSentence(frozen)
-      : `${other.pid} has become user ${other.uid} since it was asked`;
+    other === undefined ? cpuSentence(frozen) : refusal('uid-changed', { pid: other.pid, uid: other.uid });
   const { reason, entrusted } =
     since === undefined
       ? await compare(agent, { ...frozen, files: hasOwnFiles ? files : [] })
       : { reason: since, entrusted: [] };
   return reason === undefined
     ? ok(entrusted)
-    : refuse('cannot-move', `${agent.peers.self.name} cannot take ${frozen.unit?.pid ?? 0}: ${reason}`);
+    : refused(cannotAccept(agent.peers.self.name, frozen.unit?.pid ?? 0, reason));
 }
 
 function imagesSentence(
   { config, peers }: Pick<Machine, 'config' | 'peers'>,
   { criuVersion: written, user, rssBytes }: UnitDescription__Output,
-): string | undefined {
+): Refusal | undefined {
   const { name } = peers.self;
   const isHeldThere = written !== '' && noLazyReason(name, user !== null) !== '';
   const full = fullReason(config.paths, isHeldThere ? rssBytes : 0);
-  return full === undefined ? undefined : `it ${full}`;
+  return full === undefined ? undefined : refusal('node-out-of-disk', { node: name, shortage: full });
 }
 
-function memorySentence(unit: UnitDescription__Output): string | undefined {
+function memorySentence(unit: UnitDescription__Output): Refusal | undefined {
   const { availableBytes, freeHugePagesBytes } = readMemory();
   if (unit.rssBytes * MEMORY_MARGIN > availableBytes)
-    return `it needs ${mebibytes(unit.rssBytes)} of memory and ${mebibytes(availableBytes)} are free there`;
+    return refusal('target-out-of-memory', {
+      needed: mebibytes(unit.rssBytes),
+      available: mebibytes(availableBytes),
+    });
   if (unit.hugePagesBytes > freeHugePagesBytes)
-    return `it needs ${mebibytes(unit.hugePagesBytes)} of huge pages and ${mebibytes(freeHugePagesBytes)} are free there`;
+    return refusal('target-out-of-huge-pages', {
+      needed: mebibytes(unit.hugePagesBytes),
+      available: mebibytes(freeHugePagesBytes),
+    });
   return undefined;
 }
 

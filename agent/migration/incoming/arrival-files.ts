@@ -1,12 +1,7 @@
 // Where a unit that is to come will find its files: on this node itself if its home has the same, else in a room.
-import {
-  ok,
-  refuse,
-  type HomeFiles__Output,
-  type Result,
-  type UnitDescription__Output,
-} from '../../../proto';
+import { ok, type HomeFiles__Output, type Result, type UnitDescription__Output } from '../../../proto';
 import { homeNode } from '../../../proto/pid';
+import { refuse } from '../../../proto/errors';
 import { numeric } from '../../cluster/numeric-address';
 import type { EntrustedFile } from '../../criu/image-entrusted';
 import type { RoomRecord } from '../../daemon/record-store';
@@ -41,14 +36,10 @@ export async function findFiles(
   if (unit.sockets.length === 0 || offered === null)
     return ok({ room: undefined, shared: [], entrusted: own.value });
   if (offered.port === 0) return ok('wants-files');
-  if (offered.networkPort === 0) return refuse('cannot-move', `it has ${SOCKETS}, and ${NO_NETWORK}`);
+  if (offered.networkPort === 0) return refuse('network-proxy-disabled');
   const room = await haveRoom(agent, unit, offered, (address) => agent.rooms.openNetwork(address, offered));
   return room.ok ? ok({ room: room.value, shared: [], entrusted: own.value }) : room;
 }
-
-const SOCKETS = 'connections or ports open';
-const NO_NETWORK =
-  'its home does not serve it its network ([rooms] network is false, or krgrun --network node started it)';
 
 async function openRoom(
   agent: Machine,
@@ -73,12 +64,12 @@ async function haveRoom(
 ): Promise<Result<RoomRecord>> {
   const home = offered.home > 0 ? offered.home : homeNode(unit.unit?.pid ?? 0);
   const address = peers.nodes.find(({ id }) => id === home)?.address;
-  if (address === undefined) return refuse('failed', 'its home is not known there');
+  if (address === undefined) return refuse('home-node-unknown', { home: home ?? 0 });
   try {
     return ok(await open(await numeric(address)));
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    return refuse('failed', `its home's files and network cannot be had there: ${why}`);
+    return refuse('home-connection-failed', { address, error: why });
   }
 }
 

@@ -1,6 +1,7 @@
 // How much memory is on its way to this node, and the limit for it: while a program comes it takes twice what
 // it will need, for its images lie in memory too.
 import type { Refusal } from '../../../proto';
+import { refusal } from '../../../proto/errors';
 import { bytesText } from '../../../scheduler/state/quantities';
 
 interface Arriving {
@@ -31,10 +32,11 @@ export class ArrivalMemory {
       followingBytes,
     );
     if (others > 0 && others + unit.rssBytes > mostBytes) {
-      return {
-        code: 'no-room',
-        sentence: `${bytesText(others)} of memory are on their way there already, and with its ${bytesText(unit.rssBytes)} it would be more than the ${bytesText(mostBytes)} it takes at once`,
-      };
+      return refusal('incoming-memory-limit', {
+        pending: bytesText(others),
+        needed: bytesText(unit.rssBytes),
+        maximum: bytesText(mostBytes),
+      });
     }
     return undefined;
   }

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import {
   homeNode,
   ok,
-  refuse,
   type DataEndpoint,
   type Result,
   type PrepareReply,
@@ -15,7 +14,7 @@ import {
   type UnitDescription__Output,
   type UnitRef__Output,
 } from '../../../proto';
-import { failure } from '../../../proto/errors';
+import { cannotAccept, failure, refuse, refused, withContext, refusal } from '../../../proto/errors';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import { isMeant, judgeGo, judgePrepare } from '../../../scheduler/handoff/target-copy';
 import type { SchedulerState } from '../../../scheduler/state/state';
@@ -90,7 +89,7 @@ export class IncomingMigrations {
   async prepare(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
     const { description } = request;
     const ref = description?.unit ?? null;
-    if (description === null || ref === null) return refuse('bad-input', 'a request without a unit');
+    if (description === null || ref === null) return refuse('request-without-tree');
     const { pid } = ref;
     const full = this.checkMemory('claim', pid, description.rssBytes);
     if (full !== undefined) return { ok: false, error: full };
@@ -117,7 +116,7 @@ export class IncomingMigrations {
   async consider(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
     const { description, files } = request;
     const pid = description?.unit?.pid;
-    if (description === null || pid === undefined) return refuse('bad-input', 'a request without a unit');
+    if (description === null || pid === undefined) return refuse('request-without-tree');
     const full = this.checkMemory('whyFull', pid, description.rssBytes);
     if (full !== undefined) return { ok: false, error: full };
     const welcome = this.welcome(request, description, pid);
@@ -130,7 +129,7 @@ export class IncomingMigrations {
     const { config, peers } = this.agent;
     const mostBytes = (config.limits.arriving_percent / 100) * readMemory().totalBytes;
     const full = this.arrivalMemory[how]({ pid, rssBytes }, mostBytes, this.memory.missingBytes);
-    return full && { ...full, sentence: `${peers.self.name} cannot take ${pid} now: ${full.sentence}` };
+    return full && cannotAccept(peers.self.name, pid, full);
   }
 
   private welcome(
@@ -159,7 +158,7 @@ export class IncomingMigrations {
     if (!welcome.ok) return welcome;
     const earlier = this.units.get(pid);
     if (judgePrepare(earlier, { pid, incarnation, move }) === 'stale')
-      return refuse('busy', `${pid} is on its way to ${name} already`);
+      return refuse('already-incoming', { pid, node: name });
     if (earlier !== undefined) await this.undo(earlier);
     await this.oldCopies.gone(pid, OLD_COPY_LIMIT_MS);
     return this.findPlace(pid, description, files);
@@ -172,8 +171,7 @@ export class IncomingMigrations {
   ): Promise<Result<ArrivalFiles | 'wants-files'>> {
     const place = await findFiles(this.agent, description, files);
     if (place.ok) return place;
-    const sentence = `${this.agent.peers.self.name} cannot take ${pid}: ${place.error.sentence}`;
-    return refuse(place.error.code, sentence);
+    return refused(cannotAccept(this.agent.peers.self.name, pid, place.error));
   }
 
   private async expectUnit(
@@ -278,8 +276,7 @@ export class IncomingMigrations {
       if (!later.ok) return later.error;
       const opened = [...entrusted, ...later.value];
       const foreign = plan.isFromHost === true ? opened.find(({ use }) => use !== 'cwd') : undefined;
-      if (foreign !== undefined)
-        return { code: 'cannot-move', sentence: `${unit.pid} cannot move: ${closedTo(foreign)}` };
+      if (foreign !== undefined) return withContext(`${unit.pid} cannot migrate`, closedTo(foreign));
       const handed = [
         ...handFiles(unit.directory, opened),
         ...handLockedFiles(unit.directory, frozen.locks, this.agent.homeLocks.addressFor(unit.pid)),
@@ -429,7 +426,7 @@ export class IncomingMigrations {
     if (verdict === 'runs') return undefined;
     const unit = this.find(ref);
     if (verdict === 'not-held' || unit?.phase.name !== 'held')
-      return { code: 'not-found', sentence: `${ref.pid} is not held on ${this.agent.peers.self.name}` };
+      return refusal('not-paused-on-target', { pid: ref.pid, node: this.agent.peers.self.name });
     const { shim, record } = unit.phase;
     clearTimeout(unit.doubtTimer);
     this.agent.bodies.add({ ...record, held: false }, shim);

@@ -1,5 +1,6 @@
 // A unit on its way to this node, and the phases it goes through.
 import type { MoveMode, Refusal, Result, Step, UnitDescription__Output } from '../../../proto';
+import { refusal } from '../../../proto/errors';
 import type { PendingRef } from '../../../scheduler/handoff/target-copy';
 import type { BodyRecord } from '../../daemon/record-store';
 import type { EntrustedFile } from '../../criu/image-entrusted';
@@ -121,13 +122,10 @@ export function pendingRef({ pid, incarnation, move, phase }: IncomingUnit): Pen
 
 /** Why the home must not count on a unit it asks for. */
 export function notHeld(node: string, pid: number): Refusal {
-  return {
-    code: 'failed',
-    sentence: `${node} does not hold ${pid} any more: it was given up, or died there`,
-  };
+  return refusal('restored-copy-lost', { node, pid });
 }
 
 /** What the source hears of a unit that was not announced here, or given up. */
 export function notExpected(node: string, pid: number): Refusal {
-  return { code: 'failed', sentence: `${node} expects no images of ${pid}` };
+  return refusal('images-not-expected', { node, pid });
 }

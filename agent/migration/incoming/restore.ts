@@ -1,6 +1,7 @@
 // Restores a unit from the images that have arrived, up to where its shim holds it: complete, recorded, and
 // not one instruction run.
-import { homeNode, ok, refuse, type Refusal, type Result } from '../../../proto';
+import { homeNode, ok, type Refusal, type Result } from '../../../proto';
+import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/errors';
 import type { Machine } from '../../units/machine';
 import { explainFailure } from '../../criu/criu';
 import type { Cgroups } from '../../linux/cgroups';
@@ -33,7 +34,9 @@ export async function startEarly(agent: Machine, plan: ShimPlan): Promise<Result
   } catch (error) {
     const trouble = error instanceof Error ? error.message : String(error);
     agent.log.warn({ pid: plan.pid, error: trouble }, 'no shim yet');
-    return refuse('cannot-move', `${agent.peers.self.name} cannot take ${plan.pid}: ${trouble}`);
+    return refused(
+      cannotAccept(agent.peers.self.name, plan.pid, refusal('shim-start-failed', { error: trouble })),
+    );
   }
 }
 
@@ -110,8 +113,7 @@ async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Pr
   const { pid, description, directory, program, lazy } = plan;
   const comm = description.members[0]?.comm ?? '';
   const unreadable = program === undefined ? await renameGhosts(directory, description.user) : undefined;
-  if (unreadable !== undefined)
-    return { code: 'cannot-move', sentence: `${pid} (${comm}) cannot move: ${unreadable}` };
+  if (unreadable !== undefined) return cannotMigrate(pid, comm, unreadable);
   const streams = program === undefined ? readStreams(directory) : undefined;
   if (streams !== undefined) shim.sendEncoded(streams);
   const answer = shim.expect([FRAME.held, FRAME.failed], RESTORE_LIMIT_MS);
@@ -123,9 +125,10 @@ async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Pr
   } else startBirth(shim, pid, program);
   const frame = await answer;
   if (frame.type !== FRAME.failed) return undefined;
-  const what =
-    program === undefined ? `CRIU could not restore ${pid} (${comm})` : `${comm} cannot begin on ${node}`;
-  return { code: 'failed', sentence: `${what}: ${explainRestore(directory, frame)}` };
+  const error = explainRestore(directory, frame);
+  return program === undefined
+    ? refusal('criu-restore-failed', { pid, comm, error })
+    : refusal('remote-launch-failed', { comm, node, error });
 }
 
 // CRIU's own error, or what the shim says when CRIU was not even started, or had no log yet.

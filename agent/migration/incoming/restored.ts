@@ -72,6 +72,6 @@ async function heldBy(
   hostPids: readonly number[],
 ): Promise<Map<number, readonly ProcFd[]>> {
   const found = await files.descriptors(hostPids);
-  if ('reason' in found) throw new Error(found.reason);
+  if ('reason' in found) throw new Error(found.reason.sentence);
   return new Map(hostPids.map((hostPid, at) => [hostPid, found.open[at] ?? []]));
 }

@@ -1,5 +1,6 @@
 // Writes the images of a frozen unit: runs CRIU and puts right in them what CRIU cannot carry.
 import type { Refusal } from '../../../proto';
+import { refusal } from '../../../proto/errors';
 import { dumpRequest, explainFailure, missingFromDump, type DumpOptions } from '../../criu/criu';
 import { renamePipes } from '../../criu/image-pipes';
 import { changeFileLocks, type ImageLock } from '../../criu/image-locks';
@@ -69,10 +70,11 @@ export async function runDump(
   const status = await asked;
   stepTimer.end('dump');
   if (status !== 0)
-    return {
-      code: 'failed',
-      sentence: `CRIU could not dump ${pid} (${root.stat.comm}): ${explainFailure(unit.directory, 'dump', status)}`,
-    };
+    return refusal('criu-dump-failed', {
+      pid,
+      comm: root.stat.comm,
+      error: explainFailure(unit.directory, 'dump', status),
+    });
   if (isLazy) makeEager(unit.directory);
   forgetForeignSessions(
     unit.directory,
@@ -88,12 +90,12 @@ export async function runDump(
   disconnectServices(unit.directory, services);
   forgetSizes(unit.directory, areSameFiles);
   renamePipes(unit.directory, channels);
-  const refusal = native ? noteSignals(frozen, unit, guest) : undefined;
+  const rejection = native ? noteSignals(frozen, unit, guest) : undefined;
   resumeWaits(unit.directory, waits);
   makeTimersRelative(unit.directory);
   for (const { hostPid } of members)
     rearmDueTimers(unit.directory, hostPid, ({ tid, innerTid }) => (guest ? innerTid : tid));
-  return refusal ?? missingFromDump(pid, unit.directory);
+  return rejection ?? missingFromDump(pid, unit.directory);
 }
 
 // Resolves with CRIU's status when the images are in the unit's directory. In a room it has the rights of the user
@@ -153,8 +155,10 @@ function noteSignals(frozen: FrozenUnits, unit: FrozenUnit, guest: boolean): Ref
   const many = members.find((member) => member.seen.length > MOST_SEEN);
   return many === undefined
     ? undefined
-    : {
-        code: 'cannot-move',
-        sentence: `${many.seen.length} signals wait for ${many.pid} (${many.comm}), more than ${MOST_SEEN} cannot be handed over`,
-      };
+    : refusal('too-many-pending-signals', {
+        count: many.seen.length,
+        pid: many.pid,
+        comm: many.comm,
+        limit: MOST_SEEN,
+      });
 }

@@ -1,6 +1,6 @@
 // LMDB's databases that a unit has open when it leaves home: nobody else there may have them open, or open them from
 // then on, since their programs share memory through a file.
-import { RefusalError } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { ImageLock } from '../../criu/image-locks';
 import type { NodeProcess } from '../../linux/process-table';
 import { hasLockAt, type ProcFd } from '../../linux/proc/proc';
@@ -40,8 +40,13 @@ export async function takeEnvironments(
   for (const group of groupsOf(open))
     await agent.files.run(['take', ...group.map(wordOf)]).catch((error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
-      const sentence = `${root.pid} (${root.stat.comm}) cannot move: it has an LMDB database open (${group[0]?.fd.link}), whose programs share memory, and ${why}`;
-      throw new RefusalError({ code: 'cannot-move', sentence });
+      throw new RefusalError(
+        cannotMigrate(
+          root.pid,
+          root.stat.comm,
+          refusal('lmdb-lock-failed', { path: group[0]?.fd.link ?? '', error: why }),
+        ),
+      );
     });
   return open;
 }

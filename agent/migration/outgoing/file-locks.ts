@@ -9,7 +9,7 @@ import {
   type TargetFiles__Output,
   type UnitRef,
 } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { cannotMigrate, refusal, RefusalError, withContext } from '../../../proto/errors';
 import { outcomeOf } from '../../cluster/peer-client';
 import type { ImageLock } from '../../criu/image-locks';
 import type { NodeProcess } from '../../linux/process-table';
@@ -122,8 +122,7 @@ function freezesFor({ mayLeave }: KeepingLock): number {
 }
 
 function whyLocked(root: NodeProcess, { pid, path = 'a file' }: KeepingLock): Refusal {
-  const sentence = `${root.pid} (${root.stat.comm}) cannot move: ${pid} holds a lock on ${path}; it can move when it has released it`;
-  return { code: 'cannot-move', sentence };
+  return cannotMigrate(root.pid, root.stat.comm, refusal('lock-cannot-migrate', { pid, path }));
 }
 
 /** Locks that need not keep a unit at its home: they go where its home serves its files. */
@@ -191,10 +190,12 @@ async function leaveWithLocks(
   if (writer !== undefined && shared !== undefined)
     throw new RefusalError(whyLocked(root, { pid: writer.pid, path: shared.fd.link }));
   if (writer !== undefined && ownLocked.length > MOST_LOCKED)
-    throw new RefusalError({
-      code: 'cannot-move',
-      sentence: `${root.pid} (${root.stat.comm}) cannot move: it has locks on more than ${MOST_LOCKED} open files`,
-    });
+    throw new RefusalError(
+      withContext(
+        `${root.pid} (${root.stat.comm}) cannot migrate`,
+        refusal('too-many-locked-files', { limit: MOST_LOCKED }),
+      ),
+    );
   const others = going.filter(
     ({ pid, fd }) => !environments.some((one) => one.pid === pid && one.fd.fd === fd.fd),
   );
@@ -251,12 +252,11 @@ async function locksAtHome(agent: Machine, root: NodeProcess): Promise<LocksAtHo
   if (locks.length === 0) return { own: [], rooms: [], environments: new Map(), sharer: undefined };
   const members = agent.table.unitOf(root);
   if (locks.some(({ kind, pid }) => kind === PROMISED && members.some((member) => member.pid === pid)))
-    throw new RefusalError({
-      code: 'busy',
-      sentence: `${root.pid} (${root.stat.comm}) cannot move yet: its locks on files are just being taken over`,
-    });
+    throw new RefusalError(
+      withContext(`${root.pid} (${root.stat.comm}) cannot migrate`, refusal('lock-transfer-in-progress')),
+    );
   const found = await agent.files.descriptors(members.map(({ hostPid }) => hostPid));
-  if ('reason' in found) throw new RefusalError({ code: 'cannot-move', sentence: found.reason });
+  if ('reason' in found) throw new RefusalError(found.reason);
   const inodes = new Set(locks.map(({ inode }) => inode));
   const open = members.flatMap(({ pid, hostPid }, at) =>
     (found.open[at] ?? [])

@@ -2,7 +2,7 @@
 // a moment at which CRIU can dump it.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Refusal, UnitRef__Output } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError } from '../../../proto/errors';
 import { judgeDump } from '../../../scheduler/handoff/source-copy';
 import type { Machine } from '../../units/machine';
 import { fullReason } from '../../daemon/own-directory';
@@ -41,20 +41,13 @@ export function whyNotFrozen(
   const verdict = judgeDump(running, earlier === undefined ? undefined : frozenRef(earlier), ref);
   const node = agent.peers.self.name;
   if (verdict === 'not-found')
-    return {
-      code: 'not-found',
-      sentence: `what runs on ${node} as ${ref.pid} is not incarnation ${ref.incarnation}`,
-    };
-  if (verdict === 'busy')
-    return { code: 'busy', sentence: `${ref.pid} is still frozen on ${node} from an earlier move` };
+    return refusal('stale-generation', { node, pid: ref.pid, generation: ref.incarnation });
+  if (verdict === 'busy') return refusal('still-frozen', { pid: ref.pid, node });
   const other = overlapping(agent, frozen.all(), root);
   if (other !== undefined)
-    return {
-      code: 'busy',
-      sentence: `${other.record.pid} (${other.record.comm}) of the same family is being moved`,
-    };
+    return refusal('relative-migrating', { pid: other.record.pid, comm: other.record.comm });
   const full = fullReason(agent.config.paths);
-  return full === undefined ? undefined : { code: 'no-room', sentence: `${node} ${full}` };
+  return full === undefined ? undefined : refusal('node-out-of-disk', { node, shortage: full });
 }
 
 // A unit frozen here for a move of its own that has members in common with the one below `root`, or lives in it.
@@ -148,8 +141,7 @@ async function gatherInFreezeCgroup(
     // one that is about to end can be moved no more, and ends only when it has had a CPU: on a busy node that takes time
     if (round >= HASTY_ROUNDS) await pause(PATIENCE_MS * round);
     agent.table.refreshRan();
-    if (hasEnded(root))
-      throw new RefusalError({ code: 'not-found', sentence: `process ${root.pid} has ended` });
+    if (hasEnded(root)) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
     const missing = agent.table
       .unitOf(root)
       .filter((member) => !Cgroups.members(unit.freezeCgroup).includes(member.hostPid));

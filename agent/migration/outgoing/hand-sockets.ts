@@ -1,7 +1,7 @@
 // Connections and ports of a frozen unit that has them wherever it goes: its home keeps the sockets, and is told who has
 // them next.
 import { homeNode, type UnitRef } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError, withContext } from '../../../proto/errors';
 import { outcomeOf } from '../../cluster/peer-client';
 import type { NodeProcess } from '../../linux/process-table';
 import type { UnitFacts } from '../../preflight/unit-facts';
@@ -47,13 +47,15 @@ export async function handSockets(
   };
   await handing().catch((error: unknown) => {
     const why = error instanceof Error ? error.message : String(error);
-    throw new RefusalError({
-      code: 'cannot-move',
-      sentence: `${root.pid} (${root.stat.comm}) cannot move: ${why}`,
-    });
+    throw new RefusalError(
+      withContext(
+        `${root.pid} (${root.stat.comm}) cannot migrate`,
+        refusal('socket-transfer-failed', { error: why }),
+      ),
+    );
   });
   if (rooms.length === 0) return;
   const home = homeNode(root.pid) ?? 0;
-  const refusal = outcomeOf(await agent.peers.ask(home, 'HandSockets', unit, HAND_LIMIT_MS));
-  if (refusal !== undefined) throw new RefusalError(refusal);
+  const rejection = outcomeOf(await agent.peers.ask(home, 'HandSockets', unit, HAND_LIMIT_MS));
+  if (rejection !== undefined) throw new RefusalError(rejection);
 }

@@ -3,7 +3,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   parseWantedMode,
-  refuse,
   ok,
   type DataEndpoint__Output,
   type EndRequest__Output,
@@ -17,7 +16,7 @@ import {
   type UnitRef__Output,
   type UserRights__Output,
 } from '../../../proto';
-import { failure } from '../../../proto/errors';
+import { cannotMigrate, failure, refuse, refused } from '../../../proto/errors';
 import type { ModeChoice } from '../../../scheduler/transfer/move-mode';
 import type { CriuWorker } from '../../criu/worker';
 import type { NodeProcess } from '../../linux/process-table';
@@ -117,7 +116,7 @@ export class OutgoingMigrations {
     const stepTimer = new StepTimer(this.agent.peers.self.id);
     this.agent.table.refreshRan();
     const root = this.agent.table.byPid(ref.pid);
-    if (root === undefined) return refuse('not-found', `process ${ref.pid} has ended`);
+    if (root === undefined) return refuse('process-exited', { pid: ref.pid });
     const obstacle = whyNotFrozen(this.agent, this.frozen, ref, root);
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const wanted = parseWantedMode(mode);
@@ -205,8 +204,7 @@ export class OutgoingMigrations {
       isServed: files !== null,
       keepsNetwork: network,
     });
-    if (facts.reason !== undefined)
-      return refuse('cannot-move', `${ref.pid} (${root.stat.comm}) cannot move: ${facts.reason}`);
+    if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
     await leaveLog(this.agent, facts);
     const locks = await handLocks(this.agent, root, facts, ref, target, environments, home);
     const handing = handSockets(this.agent, root, facts, ref);
@@ -262,7 +260,7 @@ export class OutgoingMigrations {
 
   // What somebody has frozen meanwhile shall not run elsewhere.
   private whyHeld(unit: FrozenUnit, { pid, stat: { comm } }: NodeProcess): Result<never> | undefined {
-    return this.frozen.isHeld(unit) ? refuse('cannot-move', heldSentence(pid, comm)) : undefined;
+    return this.frozen.isHeld(unit) ? refused(heldSentence(pid, comm)) : undefined;
   }
 
   // `user`: whose rights it takes, if root may not look at the unit's files.

@@ -1,6 +1,7 @@
 // What the source sends of a frozen unit: opens its memory, says where its images grow, and knows when the
 // target has them all.
 import type { MoveMode, Refusal } from '../../../proto';
+import { refusal, withContext } from '../../../proto/errors';
 import type { Machine } from '../../units/machine';
 import { openMemory, openSender } from '../data-link';
 import { FRAME } from '../../native/frames';
@@ -71,9 +72,7 @@ export async function finishSending(
   pages?.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
   const refusal = await Promise.race([askArrived(agent, record), givenUp(pages)]);
   if (refusal === undefined) await agent.failpoints.pass('source-sent');
-  return refusal === undefined
-    ? undefined
-    : { ...refusal, sentence: `the images could not be sent: ${refusal.sentence}` };
+  return refusal === undefined ? undefined : withContext('the images could not be sent', refusal);
 }
 
 async function askArrived(
@@ -88,5 +87,7 @@ async function askArrived(
 // The target cannot tell a sender that is gone from one that is slow, and the unit is frozen for as long as
 // it waits.
 function givenUp(pages: Pages | undefined): Promise<Refusal> {
-  return new Promise((resolve) => pages?.onFailure((sentence) => resolve({ code: 'failed', sentence })));
+  return new Promise((resolve) =>
+    pages?.onFailure((sentence) => resolve(refusal('page-transfer-failed', { error: sentence }))),
+  );
 }

@@ -2,7 +2,6 @@
 import {
   homeNode,
   ok,
-  refuse,
   type FileIdentity__Output,
   type FileRange,
   type Result,
@@ -11,7 +10,15 @@ import {
 } from '../../../proto';
 import { defaultSets, hasCapability } from '../../../proto/capabilities';
 import { decodeSets, effectiveSetsFor, withFilter, withMigration } from '../../../proto/capability-cgroup';
-import { failure } from '../../../proto/errors';
+import {
+  cannotMigrate,
+  failure,
+  refusal,
+  refuse,
+  refused,
+  withContext,
+  type Refusal,
+} from '../../../proto/errors';
 import { KeyedMutex } from '../../daemon/keyed-mutex';
 import type { UnaskedMoves } from '../../units/capability-store';
 import type { Machine } from '../../units/machine';
@@ -32,7 +39,7 @@ import { isKrgrun, readStat, readStatus, readUptimeMs, TICK_MS } from '../../lin
 import { isReadByKeys } from '../../linux/terminal';
 import { findSharer, isDatabaseMemory, isEnvironment } from '../../preflight/databases';
 import { DescriptorIndex } from '../../preflight/descriptor-index';
-import { UNKNOWN_SOCKET } from '../../preflight/plan-descriptors';
+
 import {
   gatherBody,
   gatherNative,
@@ -51,8 +58,8 @@ type AskedFacts = Partial<
 >;
 
 /** Why what somebody else has frozen stays. */
-export function heldSentence(pid: number, comm: string): string {
-  return `${pid} (${comm}) cannot move: somebody has frozen its cgroup, as systemctl freeze does`;
+export function heldSentence(pid: number, comm: string): Refusal {
+  return cannotMigrate(pid, comm, refusal('cgroup-frozen', { pid }));
 }
 
 export class UnitInspector {
@@ -70,36 +77,37 @@ export class UnitInspector {
     this.agent.table.refreshRan();
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined)
-      return refuse('not-found', `there is no process ${ref.pid} on ${this.agent.peers.self.name}`);
+      return refuse('process-not-on-node', { pid: ref.pid, node: this.agent.peers.self.name });
     const follows = this.follows(root);
     if (follows !== undefined)
-      return refuse('busy', `${ref.pid} (${root.stat.comm}) cannot move yet: ${follows}`);
+      return refused(
+        cannotMigrate(ref.pid, root.stat.comm, refusal('post-copy-in-progress', { status: follows })),
+      );
     const held = this.whyHeld(root);
-    if (held !== undefined) return refuse('cannot-move', held);
+    if (held !== undefined) return refused(held);
     let first = await this.facts(root);
-    for (let look = 1; look < LOOKS && first.reason?.startsWith(UNKNOWN_SOCKET) === true; look++)
+    for (let look = 1; look < LOOKS && first.reason?.code === 'unknown-socket'; look++)
       first = await this.facts(root);
     const { facts, lock } = await this.lockedFacts(root, first);
-    if (facts.reason !== undefined)
-      return refuse('cannot-move', `${ref.pid} (${root.stat.comm}) cannot move: ${facts.reason}`);
+    if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
     const obstacle = dumpObstacle(this.agent.config.criu.command);
     if (obstacle !== undefined)
-      return refuse('cannot-move', `${this.agent.peers.self.name} cannot let ${ref.pid} go: ${obstacle}`);
+      return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, obstacle));
     try {
       const resident = await this.residentFiles(facts);
       return ok({ ...(await this.description(ref, root, facts)), lock, resident });
     } catch (error) {
-      return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot move`, error) };
+      return { ok: false, error: failure(`${ref.pid} (${root.stat.comm}) cannot migrate`, error) };
     }
   }
 
-  private whyHeld(root: NodeProcess): string | undefined {
+  private whyHeld(root: NodeProcess): Refusal | undefined {
     const { pid, hostPid, place, stat } = root;
     // It would go on elsewhere, and here nobody could become its deputy.
     if (place === 'native' && !this.frozen.holds(root) && this.agent.cgroups.isFrozen(hostPid))
       return heldSentence(pid, stat.comm);
     const inJob = this.whyInJob(root);
-    return inJob && `${pid} (${stat.comm}) cannot move: ${inJob}`;
+    return inJob && cannotMigrate(pid, stat.comm, inJob);
   }
 
   // Without it a move takes longer, no more.
@@ -126,8 +134,8 @@ export class UnitInspector {
   }
 
   // Who sits at it is not asked.
-  private async whyAtScreen({ members, channels, hasWindow }: UnitFacts): Promise<string | undefined> {
-    if (hasWindow) return 'it has a window on a screen, and moves only when it is told to';
+  private async whyAtScreen({ members, channels, hasWindow }: UnitFacts): Promise<Refusal | undefined> {
+    if (hasWindow) return refusal('has-window');
     const terminal = channels.find(({ kind }) => kind === 'tty');
     const holder = members.find(({ pid }) => pid === terminal?.pid);
     const isInForeground = members.some(({ hostPid }) => {
@@ -136,9 +144,7 @@ export class UnitInspector {
     });
     if (terminal === undefined || holder === undefined || !isInForeground) return undefined;
     const settings = await this.agent.files.terminal(holder.hostPid, terminal.fd).catch(() => undefined);
-    return settings !== undefined && isReadByKeys(settings)
-      ? 'it reads its terminal key by key, as editors do, and moves only when it is told to'
-      : undefined;
+    return settings !== undefined && isReadByKeys(settings) ? refusal('interactive-terminal') : undefined;
   }
 
   // A unit with locks on files will be frozen without its POSIX locks, if it has them for moments only. `lock`: why
@@ -166,8 +172,8 @@ export class UnitInspector {
     const reason =
       environment === undefined
         ? going.reason
-        : `it has an LMDB database open (${environment.fd.link}), whose programs share memory, and ${sharer} has it open, too`;
-    return { facts: { ...going, reason }, lock: facts.reason ?? '' };
+        : refusal('shared-lmdb-database', { path: environment.fd.link, other: sharer ?? 0 });
+    return { facts: { ...going, reason }, lock: facts.reason?.sentence ?? '' };
   }
 
   /** What /proc says of the unit. Where it would go is said by `about`; else it may be anywhere. */
@@ -188,7 +194,7 @@ export class UnitInspector {
       root.place === 'native' || nested
         ? await gatherNative(root, around)
         : await gatherBody(root, around, new Set(channels.map(({ key }) => key)));
-    const follows = facts.reason ?? this.follows(root) ?? this.whyAtFiles(root);
+    const follows = facts.reason ?? this.incompleteMemory(root) ?? this.whyAtFiles(root);
     if (follows !== undefined) return { ...facts, reason: follows };
     if (root.place !== 'guest' || nested) return facts;
     return this.withKnownChannels(root.pid, facts);
@@ -213,15 +219,15 @@ export class UnitInspector {
   }
 
   // A child that was born here could leave, and its parent not before it has ended.
-  private whyWithParent(root: NodeProcess): string | undefined {
+  private whyWithParent(root: NodeProcess): Refusal | undefined {
     const around = isNested(this.agent, root) ? bodyOf(this.agent, root)?.record : undefined;
     return around === undefined || around.incarnation < 0 || foreignRoom(this.agent, root) === null
       ? undefined
-      : `unless it is told to, it leaves only with ${around.pid} (${around.comm}), which started it and could not follow`;
+      : refusal('migrates-with-parent', { parent: around.pid, comm: around.comm });
   }
 
   // If this node died its job would be begun again with it, while it ran on elsewhere. A krgrun has not begun yet.
-  private whyInJob(root: NodeProcess): string | undefined {
+  private whyInJob(root: NodeProcess): Refusal | undefined {
     const around = isNested(this.agent, root) ? bodyOf(this.agent, root)?.record : undefined;
     const job =
       around === undefined || around.incarnation < 0 ? undefined : this.agent.table.byPid(around.pid);
@@ -233,16 +239,14 @@ export class UnitInspector {
       );
     // one that was born here is no job of its own
     return this.agent.table.unitOf(job).some((member) => !isNested(this.agent, member) && survives(member))
-      ? `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that`
+      ? refusal('part-of-job', { root: job.pid, comm: job.stat.comm })
       : undefined;
   }
 
   // Its home cannot give along what it has open there.
-  private whyAtFiles(root: NodeProcess): string | undefined {
+  private whyAtFiles(root: NodeProcess): Refusal | undefined {
     const { room, filesOf } = this.agent.bodies.get(root.pid)?.record ?? {};
-    return filesOf === undefined || room !== undefined
-      ? undefined
-      : 'it was born on another node and has come to where its files are';
+    return filesOf === undefined || room !== undefined ? undefined : refusal('runs-at-file-server');
   }
 
   // A child that was born in a body shares what the body still misses: a dump of it would have holes.
@@ -252,19 +256,23 @@ export class UnitInspector {
       : undefined;
   }
 
+  private incompleteMemory(root: NodeProcess): Refusal | undefined {
+    const status = this.follows(root);
+    return status === undefined ? undefined : refusal('memory-incomplete', { status });
+  }
+
   // A body's channels keep the ids they were given at home, and what was found out there; one that is not the
   // shim's leads to a program of this node.
   private withKnownChannels(pid: number, facts: UnitFacts): UnitFacts {
     const record = this.agent.bodies.get(pid)?.record;
-    if (record === undefined)
-      return { ...facts, reason: 'it is not the root of a unit; move the process it belongs to' };
+    if (record === undefined) return { ...facts, reason: refusal('not-tree-root', { pid }) };
     const ids = new Map(record.channels.map((channel) => [channel.key, channel]));
     const stranger = facts.channels.find((channel) => !ids.has(channel.key));
     const here = this.agent.peers.self.name;
     if (stranger !== undefined)
       return {
         ...facts,
-        reason: `it is connected to another program of ${here} (descriptor ${stranger.fd} of ${stranger.pid})`,
+        reason: refusal('connected-to-local-process', { pid: stranger.pid, fd: stranger.fd, node: here }),
       };
     const channels = facts.channels.map((channel) => ({
       ...channel,

@@ -67,8 +67,8 @@ export class LostHosts {
       if (target === undefined) return;
       tried.add(target.id);
       const begun = await this.coordinator.beginAgain(pid, target, `${peers.name(node)} has lost it`);
-      if (!begun.ok && begun.error.code === 'not-found') this.hopeless.add(unit);
-      if (begun.ok || begun.error.code === 'not-found' || unit.isJoined) return;
+      if (!begun.ok && begun.error.kind === 'not-found') this.hopeless.add(unit);
+      if (begun.ok || begun.error.kind === 'not-found' || unit.isJoined) return;
       why = begun.error.sentence;
     }
   }

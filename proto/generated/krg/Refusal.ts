@@ -2,25 +2,47 @@
 
 
 /**
- * What was refused and why: `code` is one of proto/errors.ts, `sentence` is what the user sees.
+ * An expected failure (proto/errors.ts). `sentence` is the message that the user sees.
  */
 export interface Refusal {
-  'code'?: (string);
+  /**
+   * one of REFUSAL_KINDS
+   */
+  'kind'?: (string);
   'sentence'?: (string);
   /**
    * a target that declined because it is too loaded: how many runnable tasks it has
    */
   'runnable'?: (number | string);
+  /**
+   * a key of REFUSALS (proto/refusals/), or empty
+   */
+  'code'?: (string);
+  /**
+   * the message without its context prefix, or empty
+   */
+  'detail'?: (string);
 }
 
 /**
- * What was refused and why: `code` is one of proto/errors.ts, `sentence` is what the user sees.
+ * An expected failure (proto/errors.ts). `sentence` is the message that the user sees.
  */
 export interface Refusal__Output {
-  'code': (string);
+  /**
+   * one of REFUSAL_KINDS
+   */
+  'kind': (string);
   'sentence': (string);
   /**
    * a target that declined because it is too loaded: how many runnable tasks it has
    */
   'runnable': (number);
+  /**
+   * a key of REFUSALS (proto/refusals/), or empty
+   */
+  'code': (string);
+  /**
+   * the message without its context prefix, or empty
+   */
+  'detail': (string);
 }

@@ -6,7 +6,7 @@ export interface ReserveReply {
   'granted'?: (boolean);
   'runnable'?: (number | string);
   /**
-   * of a refusal: busy, no-room
+   * the kind of the refusal: busy or no-room
    */
   'code'?: (string);
   'reason'?: (string);
@@ -20,7 +20,7 @@ export interface ReserveReply__Output {
   'granted': (boolean);
   'runnable': (number);
   /**
-   * of a refusal: busy, no-room
+   * the kind of the refusal: busy or no-room
    */
   'code': (string);
   'reason': (string);

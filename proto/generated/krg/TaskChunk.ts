@@ -28,9 +28,13 @@ export interface TaskChunk {
   'cpuMs'?: (number | string | Long);
   'rssBytes'?: (number | string | Long);
   /**
-   * of a refusal, one of proto/errors.ts
+   * one of REFUSAL_KINDS (proto/errors.ts)
    */
-  'code'?: (string);
+  'refusalKind'?: (string);
+  /**
+   * a key of REFUSALS (proto/refusals/), or empty
+   */
+  'refusalCode'?: (string);
 }
 
 /**
@@ -58,7 +62,11 @@ export interface TaskChunk__Output {
   'cpuMs': (number);
   'rssBytes': (number);
   /**
-   * of a refusal, one of proto/errors.ts
+   * one of REFUSAL_KINDS (proto/errors.ts)
    */
-  'code': (string);
+  'refusalKind': (string);
+  /**
+   * a key of REFUSALS (proto/refusals/), or empty
+   */
+  'refusalCode': (string);
 }

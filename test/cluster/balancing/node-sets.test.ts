@@ -3,6 +3,7 @@
 import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PLACE } from '../../helpers/migration';
+import { refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
 
 const crash = new CrashLab();
 let started: number[] = [];
@@ -109,19 +110,35 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
   );
   expect(await crash.shell('n1').run(`migrate ${pid} n2`)).toBe('');
   expect([await shown(pid), await shown(child)]).toEqual(['n2 n1,n2 n3', 'n2 n1,n2 n3']);
-  expect(await run('n1', `migrate ${pid} n3`)).toBe(
-    `migrate: ${pid} may not run on n3: its user allows only n1, n2 and denies n3; krgadm deny ${pid} none takes that back\n[1]`,
+  expect(await run('n1', `migrate ${pid} n3`)).toMatch(
+    refusalTranscript(
+      'migrate',
+      'node-not-allowed',
+      pid,
+      'n3',
+      'only n1, n2 and denies n3',
+      `krgadm deny ${pid} none`,
+    ),
   );
   const old = await crash.killAgent('n2');
   await crash.agentIsBack('n2', old);
-  expect(await run('n3', `migrate ${pid} n3`)).toMatch(/may not run on n3: .*\[1\]$/s);
+  expect(await run('n3', `migrate ${pid} n3`)).toMatch(
+    refusalTranscript('migrate', 'node-not-allowed', pid, 'n3'),
+  );
   expect(await crash.shell('n3').run(`krgadm why ${pid}`)).toContain(
     'Its user allows only n1, n2 and denies n3.',
   );
   // of one member only, and it holds for what moves with it
   expect(await run('n3', `krgadm allow ${child} n2`)).toBe('[0]');
-  expect(await run('n1', `migrate ${pid} home`)).toBe(
-    `migrate: its child ${child} (sleep) may not run on n1: its user allows only n2 and denies n3; krgadm allow ${child} all takes that back\n[1]`,
+  expect(await run('n1', `migrate ${pid} home`)).toMatch(
+    refusalTranscript(
+      'migrate',
+      'node-not-allowed',
+      `${child} (sleep)`,
+      'n1',
+      'only n2 and denies n3',
+      `krgadm allow ${child} all`,
+    ),
   );
   expect(
     await run(
@@ -196,8 +213,8 @@ test('a process that is being moved is not touched', async () => {
     () => Promise.resolve(crash.isReached('n1', 'home-restored')),
     (is) => is,
   );
-  expect(await run('n1', `krgadm deny ${pid} n2`)).toBe(
-    `krgadm: ${pid} is being moved; try again when it has arrived\n[1]`,
+  expect(await run('n1', `krgadm deny ${pid} n2`)).toMatch(
+    refusalTranscript('krgadm', 'migration-in-progress', pid),
   );
   crash.disarm('n1', 'home-restored');
   expect(await moving).toBe('[0]');
@@ -210,7 +227,7 @@ test('an agent older than a set is asked nothing it does not know: ids travel, n
   try {
     expect(await agent.capabilities({ pid, changes: [{ set: 'deny', spec: '9' }] })).toMatchObject({
       ok: false,
-      error: { code: 'bad-input', sentence: 'there is no node 9' },
+      error: { kind: 'bad-input', sentence: 'there is no node 9' },
     });
     expect(
       await agent.capabilities({
@@ -225,5 +242,5 @@ test('an agent older than a set is asked nothing it does not know: ids travel, n
     agent.close();
   }
   expect(await shown(pid)).toBe('n1 all n2');
-  expect(await run('n1', `migrate ${pid} n3`)).toMatch(/it is locked by its user/);
+  expect(await run('n1', `migrate ${pid} n3`)).toMatch(refusalText('locked-by-user'));
 });

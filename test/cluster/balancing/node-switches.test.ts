@@ -1,6 +1,7 @@
 // mosctl and krgadm node: who leaves a node and comes to it by itself, and that this lasts.
 import { eventually, where } from '../../helpers/migration';
 import { startLab, type Lab } from '../../helpers/lab';
+import { refusalTranscript } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -69,9 +70,13 @@ test('bring fetches what is away and keeps it; expel sends guests away and lets 
     () => stateOf('n2'),
     (state) => state === 'blocked',
   );
-  const blocked = 'n2 is blocked and takes no guests: krgadm node noblock n2 lets them in\n[1]';
-  expect(await say('n1', `migrate ${pid} n2`)).toBe(`migrate: ${blocked}`);
-  expect(await say('n1', 'krgrun --node n2 true')).toBe(`krgrun: ${blocked}`);
+  const remedy = 'krgadm node noblock n2';
+  expect(await say('n1', `migrate ${pid} n2`)).toMatch(
+    refusalTranscript('migrate', 'target-blocked', 'n2', remedy),
+  );
+  expect(await say('n1', 'krgrun --node n2 true')).toMatch(
+    refusalTranscript('krgrun', 'target-blocked', 'n2', remedy),
+  );
   expect(await say('n1', `mosctl noblock n2 && migrate ${pid} n2; kill -9 ${pid}`)).toBe('[0]');
 });
 

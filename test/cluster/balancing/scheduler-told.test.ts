@@ -63,7 +63,7 @@ test('why a process stays tells who declined it, when and why, and so does the l
   );
   started = loops.split('\n');
   await shell.run('krgadm cluster start');
-  const told = /(n[23]) did not take (\d+): \1 is short of memory itself/;
+  const told = /(n[23]) did not take (\d+): \1 .*\[target-memory-pressure\]/;
   const log = await eventually(
     () => shell.run('krgadm log'),
     (text) => told.test(text),
@@ -72,7 +72,7 @@ test('why a process stays tells who declined it, when and why, and so does the l
   const [, node = '', pid = ''] = told.exec(log) ?? [];
   expect(await crash.shell('n3').run(`krgadm why ${pid}`)).toMatch(
     new RegExp(
-      `${node} was asked [\\d.]+ (ms|s|min) ago and did not take it: ${node} is short of memory itself\\.`,
+      `${node} was asked [\\d.]+ (ms|s|min) ago and did not take it: ${node} .*\\[target-memory-pressure\\]\\.`,
     ),
   );
   for (const name of ['n2', 'n3'])
@@ -233,7 +233,7 @@ sh -c 'echo $$ > secrets.pid; ${login} sh /tmp/kept/secrets' > /dev/null 2>&1 &`
   };
   // once they have computed for a second
   const isJudged = ([keys = '', lines, secrets = '']: string[]): boolean =>
-    keys.startsWith('it reads its terminal key by key') && lines === '' && /keeper\) guards/.test(secrets);
+    keys.endsWith('[interactive-terminal]') && lines === '' && /keeper\) guards/.test(secrets);
   await eventually(reasons, isJudged, 60_000);
   agent.close();
 });

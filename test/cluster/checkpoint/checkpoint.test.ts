@@ -13,6 +13,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileVictim, eventually, readQuietly, scratchDirectory, where } from '../../helpers/migration';
 import type { Running } from '../../helpers/running';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 const USER = 51_000;
 const savedFailpoints = process.env.KRG_FAILPOINTS;
@@ -150,7 +151,7 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
     code: 1,
     stdout: '',
     stderr: expect.stringMatching(
-      new RegExp(`^checkpoint: CRIU could not dump ${pid} \\(counter\\): .*\n$`),
+      refusalStderr('checkpoint', 'criu-dump-failed', `${pid} (counter)`),
     ) as string,
   });
   expect(readdirSync(store)).toEqual([]);

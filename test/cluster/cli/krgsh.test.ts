@@ -2,6 +2,7 @@
 import type { Lab } from '../../helpers/lab';
 import { eventually, PLACE, where } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -102,7 +103,7 @@ test('the old names put programs where they did, and keep them there', async () 
     () => where(lab, pid),
     (node) => node === 'n2',
   );
-  expect((await shell(`migrate ${pid} 3`)).stderr).toMatch(/locked by its user/);
+  expect((await shell(`migrate ${pid} 3`)).stderr).toMatch(refusalText('locked-by-user'));
   expect((await shell('mps')).stdout).toMatch(
     new RegExp(`^ *PID +TTY +NODE +STAT +TIME +COMMAND\n[^]*^ *${pid} +\\? +n2 `, 'm'),
   );

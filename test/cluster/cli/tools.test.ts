@@ -38,10 +38,10 @@ test.each([
 
 test('krgcapset -d in a shell makes its future children migratable, not the shell, and krgrun the command itself', async () => {
   const done = await shell(
-    "krgcapset -d +CAN_MIGRATE; sleep 100 & krgcapset -k $! -s | sed -n 4,5p; krgcapset -s | sed -n 5p; kill $!; krgrun --lock bash -c 'krgcapset -s | sed -n 5p; krgps --no-headers -o cantmove -p $$ | sed s/$$/PID/; true'",
+    "krgcapset -d +CAN_MIGRATE; sleep 100 & krgcapset -k $! -s | sed -n 4,5p; krgcapset -s | sed -n 5p; kill $!; krgrun --lock bash -c 'krgcapset -s | sed -n 5p; krgps --no-headers -o cantmove -p $$ | sed s/$$/PID/g; true'",
   );
-  expect(done.stdout).toBe(
-    'Effective Capabilities: 03\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE\n\tCHANGE_KERRIGHED_CAP\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK\nit is locked by its user; krgcapset --unlock --pid PID lets it move\n',
+  expect(done.stdout).toMatch(
+    /^Effective Capabilities: 03\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE\n\tCHANGE_KERRIGHED_CAP\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK\n.*krgcapset --unlock --pid PID.*\[locked-by-user\]\n$/,
   );
 });
 

@@ -6,6 +6,7 @@ import { eventually, move, where } from '../../helpers/migration';
 import type { Lab } from '../../helpers/lab';
 import { askAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -91,7 +92,7 @@ test('what cannot move stays with its reason, and with --all the rest leaves too
   await lab.exec('n1', ['krgcapset', '--lock', '--pid', String(locked)]);
   const [plain = 0] = await startSleepers('n1', 1, 'sleep 1000');
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'expel', '--all']);
-  expect(done.stdout).toContain(`${locked} (sleep) stays: it is locked by its user`);
+  expect(done.stdout).toMatch(refusalText('locked-by-user', `${locked} (sleep) stays: `));
   expect(done.code).toBe(0);
   expect(await nodeOf([locked])).toEqual(['n1']);
   expect((await nodeOf([plain]))[0]).toMatch(/^n[23]$/);
@@ -108,7 +109,12 @@ test('while a node is emptied it takes nobody and is not emptied twice; an inter
     (is) => is,
   );
   const refused = await lab.exec('n2', ['migrate', String(other), 'n1']);
-  expect(refused).toMatchObject({ code: 1, stderr: 'migrate: n1 is draining and takes no processes\n' });
+  expect(refused).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(
+      refusalStderr('migrate', 'target-not-accepting', 'n1', 'draining'),
+    ) as string,
+  });
   expect(await lab.exec('n2', ['krgadm', 'nodes', 'expel', 'n1'])).toMatchObject({
     code: 1,
     stderr: 'krgadm: n1 is being emptied already\n',

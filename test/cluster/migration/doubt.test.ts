@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { eventually, move, pidOf, PLACE, where } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -198,7 +199,7 @@ test.each([
       stderr:
         code === 0
           ? ''
-          : `migrate: ${pid} (bash) cannot move: somebody has frozen its cgroup, as systemctl freeze does\n`,
+          : (expect.stringMatching(refusalStderr('migrate', 'cgroup-frozen', `${pid} (bash)`)) as string),
     });
     expect(await where(lab, Number(pid))).toBe(node);
     await lab.output('n1', ['bash', '-c', `echo 0 > ${cgroup}/cgroup.freeze`]);

@@ -2,6 +2,7 @@
 import { CrashLab } from '../../helpers/crash-lab';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileVictim, eventually, move, pidOf, scratchDirectory, where } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -38,9 +39,7 @@ test('a file that no other node has: refused with its name, the program goes on,
   );
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused.code).toBe(1);
-  expect(refused.stderr).toMatch(
-    /^migrate: it cannot move: its open file \/run\/only-here is one that no other node sees: each has a \/run of its own\n$/,
-  );
+  expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-node-local', 'open file /run/only-here'));
   expect(await where(lab, pid)).toBe('n1');
   await lab.output('n1', ['touch', '/run/seen']);
   expect((await running).stdout).toBe(
@@ -75,7 +74,7 @@ rm /run/full; mount -o remount,size=1g /run; until migrate $pid n2 2> /dev/null;
     code: 0,
     stdout: '1\n',
     stderr: expect.stringMatching(
-      /^migrate: its home n1 has .* left in \/run\/krg, and this takes up to 1.0 MiB\n$/,
+      refusalStderr('migrate', 'node-out-of-disk', 'home node n1', '/run/krg', '1.0 MiB'),
     ) as string,
   });
 }, 60_000);

@@ -6,6 +6,7 @@ import type { Lab } from '../../helpers/lab';
 import { compileVictim, eventually, move, scratchDirectory } from '../../helpers/migration';
 import type { Running } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const VICTIMS = join(__dirname, '../../victims');
 const scratch = scratchDirectory();
@@ -86,7 +87,7 @@ test('inotify: a move does not lose events that were not read yet', async () => 
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('it has not read all its inotify events') as string,
+    stderr: expect.stringMatching(refusalText('unread-inotify-events')) as string,
   });
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\noutside 1\nok\n` });
@@ -110,9 +111,7 @@ test('System V IPC of the node keeps a program there, and is named', async () =>
   const { running, pid } = await start([compileVictim('sysv', scratch.path)]);
   expect(await lab.exec('n1', ['migrate', String(pid), 'n2'])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      'it uses System V shared memory (/SYSV006b7267), which all programs of the node have in common; start it with krgrun --ipc',
-    ) as string,
+    stderr: expect.stringMatching(refusalText('uses-sysv-ipc', '/SYSV006b7267', 'krgrun --ipc')) as string,
   });
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n` });

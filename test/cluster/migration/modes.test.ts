@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, pidOf } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 const PRECOPY = join(__dirname, '../../../native/build/krg-precopy');
 let lab: Lab;
@@ -53,9 +54,7 @@ test('every node says at its start whether memory can be sent ahead, and it is r
   if (canTrack) expect(moved.code).toBe(0);
   else {
     expect(moved.stderr).toMatch(
-      new RegExp(
-        `^migrate: ${pid} \\(sleep\\) cannot move by precopy: the kernel of the source does not tell which pages a process writes to .* would work\n$`,
-      ),
+      refusalStderr('migrate', 'mode-unavailable', `${pid} (sleep)`, 'precopy', 'the kernel of the source'),
     );
     expect(moved.code).toBe(1);
   }

@@ -11,6 +11,7 @@ import {
   where,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -75,7 +76,7 @@ test('node with a timer loop', async () => {
     const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
     expect(refused).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('cannot move: it uses io_uring') as string,
+      stderr: expect.stringMatching(refusalText('uses-io-uring')) as string,
     });
   } else {
     await backAndForth(pid);

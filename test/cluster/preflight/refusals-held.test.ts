@@ -4,6 +4,7 @@ import type { Lab } from '../../helpers/lab';
 import { eventually, move, scratchDirectory } from '../../helpers/migration';
 import { endVictim, refusalOf, startVictim } from '../../helpers/refused';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -52,7 +53,7 @@ async function refusals(): Promise<Map<string, string>> {
       .map((line) => line.split('|'))
       .map(([index, pid, code, untouched, said]) => {
         expect({ said, code, untouched }).toEqual({
-          said: `migrate: ${pid} (python3) cannot move: ${reasons.get(pid)}`,
+          said: `migrate: ${pid} (python3) cannot migrate: ${reasons.get(pid)}`,
           code: '1',
           untouched: 'untouched',
         });
@@ -90,52 +91,52 @@ const HELD: readonly (readonly [string, string, RegExp])[] = [
   [
     'a raw socket',
     's = socket.socket(socket.AF_INET, socket.SOCK_RAW, 1); ready()',
-    /it has a raw socket open \(descriptor/,
+    refusalText('socket-not-migratable', 'a raw socket', /descriptor \d+/),
   ],
   [
     'a packet socket',
     's = socket.socket(socket.AF_PACKET, socket.SOCK_RAW); ready()',
-    /it has a packet socket open \(descriptor/,
+    refusalText('socket-not-migratable', 'a packet socket', /descriptor \d+/),
   ],
   [
     'a listening Unix socket',
     "s = socket.socket(socket.AF_UNIX); s.bind(D + '/socket'); s.listen(); ready()",
-    /it has a Unix socket listening on .*\/socket open \(descriptor/,
+    refusalText('socket-not-migratable', /listening on .*\/socket/, /descriptor \d+/),
   ],
   [
     'a userfaultfd',
     'assert libc.syscall(323, 0) >= 0; ready()',
-    /it handles page faults through a userfaultfd, which cannot be checkpointed \(descriptor/,
+    refusalText('uses-userfaultfd', /descriptor \d+/),
   ],
   [
     'a perf event',
     "a = ctypes.create_string_buffer(struct.pack('IIQ', 1, 112, 1).ljust(112, b'\\0')); assert libc.syscall(298, a, 0, -1, -1, 0) >= 0; ready()",
-    /it measures with a perf event, which cannot be checkpointed \(descriptor/,
+    refusalText('uses-perf-event', /descriptor \d+/),
   ],
   [
     'a BPF map',
     "a = ctypes.create_string_buffer(struct.pack('IIII', 2, 4, 4, 1).ljust(72, b'\\0')); assert libc.syscall(321, 0, a, 72) >= 0; ready()",
-    /it has a BPF object open, which is of this node's kernel only \(descriptor/,
+    refusalText('uses-bpf', /descriptor \d+/),
   ],
   [
     'fanotify',
     'assert libc.fanotify_init(0, 0) >= 0; ready()',
-    /it watches files through fanotify, which is of this node only \(descriptor/,
+    refusalText('uses-fanotify', /descriptor \d+/),
   ],
   [
     'memory shared with its parent',
     'm = mmap.mmap(-1, 4096); child()',
-    /it shares memory \(\/dev\/zero \(deleted\)\) with \d+ \(python3\), which would stay behind$/,
+    refusalText('shared-memory', '/dev/zero (deleted)', /\d+ \(python3\)/),
   ],
   [
     'a memfd shared with its parent',
     "f = os.memfd_create('common'); child()",
-    /it shares the file \/memfd:common \(deleted\), which has no name to open it by elsewhere, with \d+ \(python3\) \(descriptor \d+ of \d+\)$/,
+    refusalText('shared-unlinked-file', '/memfd:common (deleted)', /descriptor \d+/, /\d+ \(python3\)/),
   ],
   [
     'a deleted file that its parent writes too',
     "f = open(D + '/deleted', 'w'); os.unlink(f.name); child()",
-    /it shares the file .*\/deleted \(deleted\), which has no name/,
+    refusalText('shared-unlinked-file', '/deleted (deleted)'),
   ],
   [
     'an epoll descriptor that its parent has left it',
@@ -145,40 +146,40 @@ pid = os.fork()
 if pid == 0: os.execv('/usr/bin/python3', ['python3', '-c', 'import time; time.sleep(600)'])
 while os.path.exists(f'/proc/{pid}/fd/{r}'): time.sleep(0.01)
 ready(pid)`,
-    /it watches by epoll what it has not open itself; whoever started it has left that descriptor open \(descriptor/,
+    refusalText('inherited-epoll', /descriptor \d+/),
   ],
   [
     'a file that lost one of two names',
     "f = open(D + '/one', 'w'); os.link(f.name, D + '/two'); os.unlink(f.name); ready()",
-    /its open file .*\/one was removed under this name but has another one \(descriptor/,
+    refusalText('deleted-file-has-other-link', '/one', /descriptor \d+/),
   ],
   [
     'a mapped device',
     "f = os.open('/dev/loop0', os.O_RDONLY); libc.mmap.restype = ctypes.c_void_p; assert libc.mmap(None, 4096, 1, 1, f, 0) != ctypes.c_void_p(-1).value; os.close(f); ready()",
-    /it maps the device \/dev\/loop0$/,
+    refusalText('device-mapped', '/dev/loop0'),
   ],
-  ['a changed root', 'os.chroot(D); ready()', /it runs in a changed root directory$/],
+  ['a changed root', 'os.chroot(D); ready()', refusalText('uses-chroot')],
   [
     'a network namespace of its own',
     'libc.unshare(0x40000000); ready()',
-    /it runs in a net namespace of its own$/,
+    refusalText('private-namespace', ' net '),
   ],
   [
     'a user namespace of its own',
     'libc.unshare(0x10000000); ready()',
-    /it runs in a user namespace of its own$/,
+    refusalText('private-namespace', ' user '),
   ],
   [
     'a mount namespace of its own',
     'libc.unshare(0x00020000); ready()',
-    /it runs in a mnt namespace of its own$/,
+    refusalText('private-namespace', ' mnt '),
   ],
   [
     'a child in a PID namespace of its own',
     'libc.unshare(0x20000000); os.fork() or time.sleep(600); ready()',
-    /its child \d+ \(python3\) cannot: it runs in a pid namespace of its own$/,
+    refusalText('private-namespace', /child \d+ \(python3\)/, ' pid '),
   ],
-  ['a seccomp filter', FILTER, /it runs under a seccomp filter of its own$/],
+  ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
 ];
 
 test.each(HELD)('%s', (name, _script, sentence) => {
@@ -187,7 +188,7 @@ test.each(HELD)('%s', (name, _script, sentence) => {
 
 test('the filter of krgrun is no obstacle, a second one is', async () => {
   const victim = await startVictim(lab, ['krgrun', 'python3', '-c', BEGIN + FILTER]);
-  expect(await refusalOf(lab, victim.pid)).toBe('it runs under a seccomp filter of its own');
+  expect(await refusalOf(lab, victim.pid)).toMatch(refusalText('seccomp-filter', victim.pid));
   await endVictim(lab, victim);
 });
 
@@ -201,10 +202,7 @@ test('a program in an overlay upon another one stays, unless the kernel tells it
   const mapped = await root(`until grep -m1 -o '/[^ ]*dozing$' /proc/${victim.pid}/maps; do :; done`);
   // Linux 6.18 gives its name in the lower overlay, 7.3 the one by which it was opened.
   if (mapped === '/mnt/over/dozing') await move(lab, victim.pid, 'n2');
-  else
-    expect(await refusalOf(lab, victim.pid)).toBe(
-      'its file /dozing is in an overlay upon another one, where CRIU does not find it',
-    );
+  else expect(await refusalOf(lab, victim.pid)).toMatch(refusalText('nested-overlay-file', ' /dozing '));
   await endVictim(lab, victim);
   await root('umount -l /mnt/over'); // the server of its files may have it open still
 });
@@ -221,8 +219,10 @@ test('one that traces another: the other is named', async () => {
     '-c',
     `until grep -q 'TracerPid:.*[1-9]' /proc/${traced.pid}/status && grep -qx sleep /proc/${traced.pid}/comm; do :; done`,
   ]);
-  expect(await refusalOf(lab, tracer.pid)).toBe(`it traces ${traced.pid} (sleep); end that first`);
-  expect(await refusalOf(lab, traced.pid)).toBe(`it is being traced by ${tracer.pid} (strace)`);
+  expect(await refusalOf(lab, tracer.pid)).toMatch(
+    refusalText('traces-other-process', `${traced.pid} (sleep)`),
+  );
+  expect(await refusalOf(lab, traced.pid)).toMatch(refusalText('being-traced', `${tracer.pid} (strace)`));
   await endVictim(lab, tracer);
   await endVictim(lab, traced);
 });
@@ -236,8 +236,8 @@ test('one whose child was sent away, also when that is home again: the child and
   const child = Number(await lab.output('n1', ['cat', `${scratch.path}/child`]));
   for (const node of ['n2', 'n1']) {
     await lab.output('n1', ['migrate', String(child), node]);
-    expect(await refusalOf(lab, parent.pid)).toBe(
-      `its child ${child} (sleep) was sent away and runs on ${node} now; its parent stays until it ends`,
+    expect(await refusalOf(lab, parent.pid)).toMatch(
+      refusalText('child-is-remote', `${child} (sleep)`, node),
     );
   }
   await lab.exec('n1', ['kill', String(child)]);

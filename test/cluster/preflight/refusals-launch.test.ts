@@ -5,6 +5,7 @@ import type { Lab } from '../../helpers/lab';
 import { compileVictim, move, scratchDirectory, where } from '../../helpers/migration';
 import { endVictim, refusalOf, startVictim } from '../../helpers/refused';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -62,14 +63,14 @@ agent.close()
 print('ready', os.getpid(), flush=True)
 os.execvp('sleep', ['sleep', '600'])`;
   const liar = await startVictim(lab, [...AS_USER, 'python3', '-c', script]);
-  expect(await refusalOf(lab, liar.pid)).toBe('it runs under a seccomp filter of its own');
+  expect(await refusalOf(lab, liar.pid)).toMatch(refusalText('seccomp-filter', liar.pid));
   await endVictim(lab, liar);
 });
 
 test('with --io-uring it has one, and cannot move', async () => {
   const started = await startVictim(lab, ['krgrun', '--io-uring', victim]);
   expect(await refusalOf(lab, started.pid)).toMatch(
-    /^it uses io_uring, which cannot be checkpointed; started with krgrun --no-io-uring it does without \(descriptor \d+ of \d+\)$/,
+    refusalText('uses-io-uring', /descriptor \d+/, 'krgrun --no-io-uring'),
   );
   await lab.output('n1', ['kill', String(started.pid)]);
   expect((await started.child.result()).stdout).toContain('rings 1 none few other 0\n');
@@ -97,9 +98,11 @@ test('a locked process stays until it is unlocked, and so does what it belongs t
       `until grep -qx sleep /proc/$(cat ${scratch.path}/locked)/comm; do :; done; cat ${scratch.path}/locked`,
     ]),
   );
-  const sentence = `it is locked by its user; krgcapset --unlock --pid ${locked} lets it move`;
-  expect(await refusalOf(lab, locked)).toBe(sentence);
-  expect(await refusalOf(lab, started.pid)).toBe(`its child ${locked} (sleep) cannot: ${sentence}`);
+  const unlock = `krgcapset --unlock --pid ${locked}`;
+  expect(await refusalOf(lab, locked)).toMatch(refusalText('locked-by-user', unlock));
+  expect(await refusalOf(lab, started.pid)).toMatch(
+    refusalText('locked-by-user', `child ${locked} (sleep)`, unlock),
+  );
   await lab.output('n1', ['krgcapset', '--unlock', '--pid', String(locked)]);
   await move(lab, started.pid, 'n2');
   await endVictim(lab, started);
@@ -118,14 +121,14 @@ test('krgrun --node --lock begins there and stays there', async () => {
   const refused = await lab.exec('n1', ['migrate', String(pid), 'home']);
   expect(refused).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      `it is locked by its user; krgcapset --unlock --pid ${pid} lets it move`,
-    ) as string,
+    stderr: expect.stringMatching(refusalText('locked-by-user', `krgcapset --unlock --pid ${pid}`)) as string,
   });
   expect(await where(lab, pid)).toBe('n2');
   await lab.output('n1', ['krgcapset', '-u', '-k', String(pid)]);
   await move(lab, pid, 'home');
   await lab.output('n1', ['krgcapset', '-l', '-k', String(pid)]);
-  expect((await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr).toContain('it is locked by its user');
+  expect((await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr).toMatch(
+    refusalText('locked-by-user'),
+  );
   await endVictim(lab, { pid, child });
 });

@@ -5,6 +5,7 @@ import { buildId } from '../../../agent/preflight/elf';
 import { startLab, type Lab } from '../../helpers/lab';
 import { appeared, eventually, move, scratchDirectory } from '../../helpers/migration';
 import { endVictim, startVictim, targetsRefusalOf, type Victim } from '../../helpers/refused';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -84,8 +85,8 @@ test('an executable of another build, of the same size', async () => {
   writeFileSync(`${home}/prog`, program, { mode: 0o755 });
   writeFileSync(`${home}/other`, other, { mode: 0o755 });
   await mount('n2', 'guests', '--bind', `${home}/other`, `${home}/prog`);
-  expect(await refusedUntilUndone(['bash', '-c', `echo ready $$; exec ${home}/prog 600`])).toBe(
-    `its file ${home}/prog is a different one there`,
+  expect(await refusedUntilUndone(['bash', '-c', `echo ready $$; exec ${home}/prog 600`])).toMatch(
+    refusalText('file-differs', `the file ${home}/prog `),
   );
 });
 
@@ -98,8 +99,8 @@ test('a copy of an executable with other permissions', async () => {
     writeFileSync(`${home}/${name}`, readFileSync('/bin/sleep'), { mode });
   }
   await mount('n2', 'guests', '--bind', `${home}/other`, `${home}/prog`);
-  expect(await refusedUntilUndone(['bash', '-c', `echo ready $$; exec ${home}/prog 600`])).toBe(
-    `its file ${home}/prog has other permissions there (700, not 755)`,
+  expect(await refusedUntilUndone(['bash', '-c', `echo ready $$; exec ${home}/prog 600`])).toMatch(
+    refusalText('file-mode-differs', `${home}/prog `, 700, 755),
   );
 });
 
@@ -107,14 +108,14 @@ test('an open file and a working directory that are not there', async () => {
   const home = directory('open');
   writeFileSync(`${home}/data`, 'text');
   await mount('n2', 'guests', '-t', 'tmpfs', 'none', home);
-  expect(await refusedUntilUndone(['bash', '-c', `exec 5<${home}/data; ${HOLD}`])).toBe(
-    `its open file ${home}/data is not there`,
+  expect(await refusedUntilUndone(['bash', '-c', `exec 5<${home}/data; ${HOLD}`])).toMatch(
+    refusalText('file-missing', `open file ${home}/data `),
   );
   await endVictim(lab, victim as Victim);
   mkdirSync(`${home}/work`);
   await mount('n2', 'guests', '-t', 'tmpfs', 'none', home);
-  expect(await refusedUntilUndone(['bash', '-c', `cd ${home}/work; ${HOLD}`])).toBe(
-    `its working directory ${home}/work is not there`,
+  expect(await refusedUntilUndone(['bash', '-c', `cd ${home}/work; ${HOLD}`])).toMatch(
+    refusalText('file-missing', `working directory ${home}/work `),
   );
 });
 
@@ -122,8 +123,8 @@ test('a file to be written of which the target has only a copy; one to be read m
   const home = directory('copy');
   for (const name of ['data', 'other']) writeFileSync(`${home}/${name}`, 'text');
   await mount('n2', 'guests', '--bind', `${home}/other`, `${home}/data`);
-  expect(await refusedUntilUndone(['bash', '-c', `exec 5<>${home}/data; ${HOLD}`])).toBe(
-    `its open file ${home}/data is a different one there`,
+  expect(await refusedUntilUndone(['bash', '-c', `exec 5<>${home}/data; ${HOLD}`])).toMatch(
+    refusalText('file-differs', `open file ${home}/data `),
   );
   await endVictim(lab, victim as Victim);
   await mount('n2', 'guests', '--bind', `${home}/other`, `${home}/data`);
@@ -141,7 +142,9 @@ test('a CPU without an instruction set', async () => {
   await replaced('cpuinfo', '/proc/cpuinfo', (text) => text.replaceAll(/ (sse4_2|ibrs)\b/g, ''));
   await startAgentAgain();
   victim = await startVictim(lab, ['bash', '-c', HOLD]);
-  expect(await targetsRefusalOf(lab, victim.pid)).toBe('its CPU lacks sse4_2');
+  expect(await targetsRefusalOf(lab, victim.pid)).toMatch(
+    refusalText('cpu-features-missing', 'lacks sse4_2, which'),
+  );
   const script =
     'import os, signal, time\nsignal.signal(signal.SIGUSR1, lambda *_: __import__("sqlite3"))\nprint("ready", os.getpid(), flush=True)\nwhile True: time.sleep(0.1)';
   const older = lab.spawn('n2', ['python3', '-c', script]);
@@ -152,8 +155,8 @@ test('a CPU without an instruction set', async () => {
     () => lab.output('n1', ['bash', '-c', `cat /proc/[0-9]*/maps | grep -c '_sqlite3.*so$' || true`]),
     (count) => count !== '0',
   );
-  expect((await lab.exec('n2', ['migrate', pid, 'n2'])).stderr).toBe(
-    `migrate: n2 cannot take ${pid}: its CPU lacks sse4_2\n`,
+  expect((await lab.exec('n2', ['migrate', pid, 'n2'])).stderr).toMatch(
+    refusalStderr('migrate', 'cpu-features-missing', 'n2', pid, 'lacks sse4_2, which'),
   );
   await lab.output('n2', ['kill', pid]);
   await older.result();
@@ -182,20 +185,18 @@ test('not enough memory', async () => {
       '-c',
       "b = b'x' * (64 << 20); import os, time; print('ready', os.getpid(), flush=True); time.sleep(600)",
     ]),
-  ).toMatch(/^it needs \d{2} MiB of memory and 1 MiB are free there$/);
+  ).toMatch(refusalText('target-out-of-memory', / \d{2} MiB/, '1 MiB'));
 });
 
 test('no CRIU there, one that does not start, an older one', async () => {
   const command = /command = "(.*)"/.exec(await lab.output('n2', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   await mount('n2', 'node', '--bind', '/bin/false', command);
-  expect(await refusedUntilUndone(['bash', '-c', HOLD])).toBe(
-    `CRIU is not installed there or does not run (${command})`,
-  );
+  expect(await refusedUntilUndone(['bash', '-c', HOLD])).toMatch(refusalText('criu-unavailable', command));
   await endVictim(lab, victim as Victim);
   writeFileSync(`${scratch.path}/criu`, '#!/bin/sh\necho Version: 3.17.1\n', { mode: 0o755 });
   await mount('n2', 'node', '--bind', `${scratch.path}/criu`, command);
   expect(await refusedUntilUndone(['bash', '-c', HOLD])).toMatch(
-    /^CRIU there is 3\.17\.1, older than the \d[\d.]+ that would write the images$/,
+    refusalText('criu-too-old', '3.17.1', /\d[\d.]+/),
   );
 });
 
@@ -206,7 +207,9 @@ test('the source without CRIU says so too', async () => {
   const refused = await lab.exec('n1', ['migrate', String(victim.pid), 'n2']);
   expect(refused).toMatchObject({
     code: 1,
-    stderr: `migrate: n1 cannot let ${victim.pid} go: CRIU is not installed there or does not run (${command})\n`,
+    stderr: expect.stringMatching(
+      refusalStderr('migrate', 'criu-unavailable', 'n1', victim.pid, command),
+    ) as string,
   });
 });
 

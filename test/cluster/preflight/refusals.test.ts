@@ -2,6 +2,7 @@
 import type { Lab } from '../../helpers/lab';
 import { compileVictim, eventually, scratchDirectory, where } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -47,28 +48,27 @@ const cases: readonly Case[] = [
   {
     name: 'an io_uring',
     script: '$VICTIM',
-    sentence: /cannot move: it uses io_uring, which cannot be checkpointed/,
+    sentence: refusalText('uses-io-uring'),
   },
   {
     name: 'a device',
     script: 'exec 5</dev/fuse; echo ready; exec sleep 60',
-    sentence: /cannot move: it has the device \/dev\/fuse open/,
+    sentence: refusalText('device-open', '/dev/fuse'),
   },
   {
     name: 'a datagram socket to another process',
     script: packets('DGRAM'),
-    sentence: /cannot move: it has a Unix datagram socket open that leads to another process/,
+    sentence: refusalText('external-packet-socket', 'Unix datagram socket'),
   },
   {
     name: 'a seqpacket socket to another process',
     script: packets('SEQPACKET'),
-    sentence: /cannot move: it has a Unix seqpacket socket open that leads to another process/,
+    sentence: refusalText('external-packet-socket', 'Unix seqpacket socket'),
   },
   {
     name: 'two terminals',
     script: TERMINALS,
-    sentence:
-      /cannot move: it has two terminals open, \/dev\/pts\/\d+ and \/dev\/pts\/\d+, and only one can be carried\n$/,
+    sentence: refusalText('multiple-terminals', /\/dev\/pts\/\d+/, /\/dev\/pts\/\d+/),
   },
 ];
 
@@ -109,14 +109,14 @@ test('a traced process: the tracer is named', async () => {
   );
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused).toMatchObject({ code: 1 });
-  expect(refused.stderr).toMatch(/cannot move: it is being traced by \d+ \(strace\)/);
+  expect(refused.stderr).toMatch(refusalText('being-traced', /\d+ \(strace\)/));
   await lab.exec('n1', ['kill', String(pid)]);
   await child.result();
 });
 
 test.each([
-  [['migrate', '1', 'n2'], 1, /1 cannot move: it was started before krg/],
-  [['migrate', '98300', 'n2'], 1, /there is no process 98300/],
+  [['migrate', '1', 'n2'], 1, refusalText('started-before-krg', 1)],
+  [['migrate', '98300', 'n2'], 1, refusalText('process-not-on-node', 98300)],
   [['migrate', '98300', 'n9'], 1, /there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\)/],
   [['migrate', 'x', 'n2'], 2, /migrate: /],
   [['migrate', '98300'], 2, /migrate: /],

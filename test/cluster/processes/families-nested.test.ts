@@ -14,6 +14,7 @@ import {
   where,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -82,16 +83,12 @@ test('it moves on twice, writes to the pipe of its parent, gets signals, and its
   const refused = await lab.exec('n1', ['migrate', String(parent), 'n3']);
   expect(refused).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      `its child ${child} (bash) was sent away and runs on n3 now; its parent stays until it ends`,
-    ) as string,
+    stderr: expect.stringMatching(refusalText('child-is-remote', `${child} (bash)`, 'n3')) as string,
   });
   const back = await lab.exec('n1', ['migrate', String(child), 'n2']);
   expect(back).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      `${child} was born there as the child of a moved program, and its deputy has its PID there`,
-    ) as string,
+    stderr: expect.stringMatching(refusalText('pid-held-by-deputy', child)) as string,
   });
   await move(lab, child, 'n1');
   expect(await where(lab, child)).toBe('n1');

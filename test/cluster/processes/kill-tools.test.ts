@@ -7,6 +7,7 @@ import type { Lab } from '../../helpers/lab';
 import { appeared, eventually, move, scratchDirectory, where } from '../../helpers/migration';
 import { askAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 const NODES = ['n1', 'n2', 'n3'];
 let lab: Lab;
@@ -336,14 +337,7 @@ test.each([3000, 812_300])(
         new RegExp(`^ *${pid} +1\n$`),
       ],
       [`krgadm why ${pid}`, 0, why],
-      [
-        `migrate ${pid} n1`,
-        1,
-        /^$/,
-        new RegExp(
-          `^migrate: ${pid} cannot move: it was started before krg, so its PID is not unique in the cluster\n$`,
-        ),
-      ],
+      [`migrate ${pid} n1`, 1, /^$/, refusalStderr('migrate', 'started-before-krg', pid)],
     ];
     for (const [command, code, stdout, stderr = /^$/] of table) {
       const done = await shell('n3', command);
@@ -386,7 +380,7 @@ test('a signal to a thread is one to its process, wherever that has gone; nothin
     expect(await shell(node, `krgkill -0 ${tid}`)).toMatchObject({ code: 0, stderr: '' });
   expect(await shell('n1', `migrate ${tid} n1`)).toMatchObject({
     code: 1,
-    stderr: `migrate: there is no process ${tid} on n1\n`,
+    stderr: expect.stringMatching(refusalStderr('migrate', 'process-not-on-node', tid, 'n1')) as string,
   });
   expect(await shell('n3', `krgkill -0 ${pid} 130000 ${tid}`)).toMatchObject({
     code: 1,

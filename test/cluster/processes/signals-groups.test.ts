@@ -181,7 +181,7 @@ shell = subprocess.Popen(["krgrun", "--home", "sh", "-c", "while :; do sleep 0.0
 while open("/proc/%d/comm" % shell.pid).read() != "sh\\n" or "@" not in place(): time.sleep(0.01)
 freeze("1")
 while "frozen 1" not in open(own + "/cgroup.events").read(): time.sleep(0.01)
-print(subprocess.run(["migrate", str(shell.pid), "n2"], capture_output=True, text=True).stderr.split("cannot move: ")[1], end="")
+print(subprocess.run(["migrate", str(shell.pid), "n2"], capture_output=True, text=True).stderr.split()[-1])
 freeze("0")
 moving = subprocess.Popen(["migrate", str(shell.pid), "n2"], stderr=subprocess.DEVNULL)
 while place().startswith("/own/") and moving.poll() is None: time.sleep(0.001)
@@ -191,7 +191,7 @@ print(is_refused != os.readlink("/proc/%d/exe" % shell.pid).endswith("krg-deputy
 shell.kill()
 print(shell.wait())`,
   );
-  expect(shown).toBe('somebody has frozen its cgroup, as systemctl freeze does\nTrue /own\n-9\n');
+  expect(shown).toBe('[cgroup-frozen]\nTrue /own\n-9\n');
 });
 
 test('each process of a moved unit gets what was sent to its own number', async () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { appeared, compileVictim, eventually, move, PLACE, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 const INHERITED = join(__dirname, '../../victims/inherited.py');
@@ -158,8 +159,8 @@ test('what only a restore can carry begins there all the same; --lock and the fi
     `echo $$ > ${scratch.path}/locked; exec sleep 5432`,
   ]);
   const pid = Number(await appeared(`${scratch.path}/locked`));
-  expect((await lab.exec('n1', ['migrate', String(pid), 'n3'])).stderr).toContain(
-    `it is locked by its user; krgcapset --unlock --pid ${pid} lets it move`,
+  expect((await lab.exec('n1', ['migrate', String(pid), 'n3'])).stderr).toMatch(
+    refusalText('locked-by-user', `krgcapset --unlock --pid ${pid}`),
   );
   await lab.exec('n1', ['kill', String(pid)]);
   await locked;
@@ -212,9 +213,7 @@ test('a directory that no other node has is refused, and --best begins at home',
     'mkdir /run/only-here; cd /run/only-here; krgrun --node n2 pwd; echo $?; krgrun --best pwd; cd /; rmdir /run/only-here',
   );
   expect(done.stdout).toBe('1\n/run/only-here\n');
-  expect(done.stderr).toMatch(
-    /^krgrun: it cannot move: its working directory \/run\/only-here is one that no other node sees/,
-  );
+  expect(done.stderr).toMatch(refusalStderr('krgrun', 'file-node-local', 'working directory /run/only-here'));
 });
 
 test('--best leaves a busy node and stays on an idle one; without an option the same where programs are moved automatically', async () => {

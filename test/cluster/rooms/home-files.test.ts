@@ -7,6 +7,8 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, move, tryMove, where } from '../../helpers/migration';
 import type { CommandResult, Running } from '../../helpers/running';
 import { makeSmallRoot } from '../../helpers/small-root';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
+import { formatRefusal } from '../../../proto/errors';
 
 const ALICE = '51000';
 const HOME = '/home/alice';
@@ -177,8 +179,14 @@ test('a remote shell sees the files of its node, unless it is told to see those 
   ];
   const run = await type('shell', script.join('\n')).result(30_000);
   expect(run.stdout).toBe('2\n2\n\n');
-  expect(run.stderr).toBe(
-    `krgrun: hostname cannot begin on n3: cannot change to ${HOME}/shell: No such file or directory\n`,
+  expect(run.stderr).toMatch(
+    refusalStderr(
+      'krgrun',
+      'remote-launch-failed',
+      'hostname',
+      'n3',
+      `cannot change to ${HOME}/shell: No such file or directory`,
+    ),
   );
   expect(await read('shell/node')).toBe("/\nn2\nls: cannot access '/home': No such file or directory");
   expect(await read('shell/home')).toBe(`${HOME}\nn1\nhere`);
@@ -189,7 +197,7 @@ test('what a remote shell has begun moves only where it finds the same files', a
   const run = type('own', `krgsh n2 '>/tmp/mine; exec 5</tmp/mine; echo $$; ${until}'`);
   const [, pid = ''] = await run.printed(/^(\d+)\n/m);
   const refused = await lab.exec('n1', ['migrate', pid, 'home'], { cwd: '/' });
-  expect(refused.stderr).toBe(`migrate: n1 cannot take ${pid}: its open file /tmp/mine is not there\n`);
+  expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-missing', 'n1', pid, 'open file /tmp/mine '));
   await type('own', "cd /; krgrun --node n3 --files node sh -c '>/tmp/mine; >/tmp/go'").result();
   await move(lab, Number(pid), 'n3');
   expect((await run.result()).stdout).toBe(`${pid}\nn3\n`);
@@ -206,9 +214,7 @@ test('keys of a user are served to no node', async () => {
     `cat: link: No such file or directory\ncat: ${HOME}/.ssh/id: No such file or directory\ncat: ${HOME}/.gnupg/id: Permission denied\n`,
   );
   const held = await type('keys', 'krgrun --node n2 cat <~/.ssh/id').result();
-  expect(held.stderr).toContain(
-    `its open file ${HOME}/.ssh/id is one that no other node sees ([rooms] hidden)`,
-  );
+  expect(held.stderr).toMatch(refusalText('file-hidden', `open file ${HOME}/.ssh/id `));
 });
 
 test('what has begun elsewhere moves on with its pipes', async () => {
@@ -240,9 +246,7 @@ test("root's programs have the home's files as well, unless that is forbidden", 
     () => lab.exec('n1', ['krgrun', '--node', 'n2', 'id', '-u'], { cwd: '/root' }),
     ({ code }) => code !== 0,
   );
-  expect(forbidden.stderr).toBe(
-    "krgrun: it cannot move to n2: it is root's, and no other node sees root's files of n1 ([rooms] root is false)\n",
-  );
+  expect(forbidden.stderr).toMatch(refusalStderr('krgrun', 'root-files-not-exported', 'n2', 'n1'));
   await configure('s/^root = false/root = true/');
 });
 
@@ -283,9 +287,9 @@ test('a child that was born elsewhere moves without its parent, and keeps its fi
   );
   const refusal = async (target: string): Promise<string> => {
     const moved = await tryMove(lab, pid, target);
-    return moved.ok ? 'it moved' : moved.error.sentence;
+    return moved.ok ? 'it moved' : formatRefusal(moved.error);
   };
-  expect(await refusal('n1')).toContain(`${pid} holds a lock on ${HOME}/born/lock`);
+  expect(await refusal('n1')).toMatch(refusalText('lock-cannot-migrate', pid, `${HOME}/born/lock`));
   await type('born', 'touch free').result();
   await eventually(
     () => type('born', '[ -e freed ]').result(),
@@ -294,10 +298,10 @@ test('a child that was born elsewhere moves without its parent, and keeps its fi
   // close(2) does not wait until its home has heard of it
   const answer = await eventually(
     () => refusal('n1'),
-    (sentence) => !sentence.includes('holds a lock'),
+    (sentence) => !/\[(lock-cannot-migrate|holds-file-lock)\]/.test(sentence),
   );
   expect(answer).toBe('it moved');
-  expect(await refusal('n3')).toContain('has come to where its files are');
+  expect(await refusal('n3')).toMatch(refusalText('runs-at-file-server'));
   await type('born', 'touch end').result();
   expect(await run.result()).toEqual(done(''));
   expect(await read('born/out')).toBe('n3\nn1\nended');

@@ -4,6 +4,7 @@ import type { Lab } from '../../helpers/lab';
 import { eventually, move, tryMove } from '../../helpers/migration';
 import { withTun } from '../../helpers/tun';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 const NODES = ['n1', 'n2', 'n3'] as const;
 let lab: Lab;
@@ -471,7 +472,7 @@ while True:
     (listening) => listening !== '',
   );
   expect(await tryMove(lab, pid, 'n3')).toMatchObject({
-    error: { sentence: expect.stringMatching(/cannot move: it has .*0\.0\.0\.0:7003 open/) as string },
+    error: refusalLike('socket-not-migratable', '0.0.0.0:7003'),
   });
   expect(await lab.output('n1', ['krgadm', 'why', String(pid)])).toContain(
     'It has the files of n1 and the network of n2',

@@ -103,7 +103,7 @@ for node in n2 n3; do migrate $(cat pid) $node || exit; ${other}; done
 migrate $(cat pid) n1; echo >stop; wait; ${other}; sqlite3 alone 'select count(*) = max(rowid) from t'
 while pgrep -x krg-locks >/dev/null; do sleep 0.1; done`;
   const { stdout, stderr } = await lab.exec('n1', ['bash', '-c', script], { timeoutMs: 50_000 });
-  expect(stderr.match(/database is locked|it can move when it has released it/g)).toHaveLength(3);
+  expect(stderr.match(/database is locked|\[(lock-cannot-migrate|holds-file-lock)\]/g)).toHaveLength(3);
   expect(stdout).toBe('0\n1\n');
 });
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileVictim, eventually, move, scratchDirectory, tryMove } from '../../helpers/migration';
 import type { CommandResult, Running } from '../../helpers/running';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 const ALICE = '51000';
 const HOME = '/home/alice';
@@ -171,7 +172,7 @@ test('a database whose programs share memory is open on one node at a time', asy
   await other.printed(/open/);
   const pid = Number(await lab.output('n1', ['pgrep', '-nf', 'lock.mdb'], { cwd: '/' }));
   expect(await tryMove(lab, pid, 'n2')).toMatchObject({
-    error: { sentence: expect.stringMatching(/LMDB database open .*, and \d+ has it open, too/) as string },
+    error: refusalLike('shared-lmdb-database', /process [1-9]\d*/, 'lock.mdb'),
   });
   other.stdin.end();
   await other.result();

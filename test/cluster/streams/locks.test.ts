@@ -4,6 +4,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { compare } from '../../helpers/compare';
 import { move, scratchDirectory } from '../../helpers/migration';
 import { endVictim, startVictim } from '../../helpers/refused';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 const LOCK = `${scratch.path}/lock`;
@@ -101,9 +102,7 @@ echo > ${GO}; while kill -0 $pid; do sleep 0.01; done 2> ${TRIES}; try; echo $?`
 });
 
 const SENTENCE = (kind: string, pid: number): RegExp =>
-  new RegExp(
-    `it holds a lock \\(${kind}\\) on ${LOCK}, which the other node would not know of; it can move when it has released it \\(descriptor \\d+ of ${pid}\\)\n?$`,
-  );
+  refusalText('holds-file-lock', pid, kind, LOCK, /descriptor \d+/);
 
 test.each([
   [

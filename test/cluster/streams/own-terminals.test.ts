@@ -4,6 +4,7 @@ import type { Lab } from '../../helpers/lab';
 import { compileVictim, eventually, move, scratchDirectory } from '../../helpers/migration';
 import type { Running } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -87,7 +88,7 @@ test('a move that fails in the middle leaves everything as it was, and nothing a
   await lab.output('n2', ['rm', '/run/krg/failpoints/target-held']);
   // the first process is killed when it is made
   await lab.output('n2', ['sh', '-c', 'echo CRIU_FAULT=2 > /run/krg/failpoints/criu-restore']);
-  expect(await migrate()).toMatch(/CRIU could not restore/);
+  expect(await migrate()).toMatch(refusalText('criu-restore-failed'));
   await hasNoTerminals('n2');
   await lab.output('n2', ['rm', '/run/krg/failpoints/criu-restore']);
   expect(await migrate()).toBe('');
@@ -155,13 +156,15 @@ test('a number that is taken on the target is said before anything is frozen', a
   expect(await lab.exec('n1', ['migrate', String(pid), 'n3'])).toMatchObject({
     code: 1,
     stdout: '',
-    stderr: `migrate: n3 cannot take ${pid}: its terminal /dev/pts/0 is in use there\n`,
+    stderr: expect.stringMatching(
+      refusalStderr('migrate', 'shim-start-failed', 'n3', pid, '/dev/pts/0 is in use'),
+    ) as string,
   });
   expect(await lab.output('n1', ['sh', '-c', state])).toBe(before);
   await move(lab, pid, 'n2');
   expect(await lab.exec('n1', ['migrate', String(pid), 'n3'])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('its terminal /dev/pts/0 is in use there') as string,
+    stderr: expect.stringMatching(refusalText('shim-start-failed', '/dev/pts/0 is in use')) as string,
   });
   other.kill('SIGTERM');
   await other.result();

@@ -3,6 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const savedFailpoints = process.env.KRG_FAILPOINTS;
 const AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
@@ -62,7 +63,7 @@ test('two whole saves stay; one that fails or is killed harms neither them nor t
     (names) => /^v(\d+),v(?!1$)\d+$/.test(names),
   );
   await inNode('echo CRIU_FAULT=1 > /run/krg/failpoints/criu-dump');
-  await jobWhen('seq 1000', (found) => /CRIU could not dump/.test(found?.reason ?? ''));
+  await jobWhen('seq 1000', (found) => refusalText('criu-dump-failed').test(found?.reason ?? ''));
   const before = savesOf(pid);
   expect(before).toHaveLength(2);
   await inNode(settings('saved_percent = 10', 'saved_percent = 0'));

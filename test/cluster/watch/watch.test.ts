@@ -2,11 +2,13 @@
 import { join } from 'node:path';
 import type { LocalAgent } from '../../../commands/agent-client';
 import type { ClusterChange__Output, Process__Output, Viewer } from '../../../proto';
+import { formatRefusal } from '../../../proto/errors';
 import type { Lab } from '../../helpers/lab';
 import { eventually, move, pidOf, tryMove } from '../../helpers/migration';
 import { askAgent, connectTo } from '../../helpers/node-client';
 import type { Running } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const LOOP = ['awk', 'BEGIN{for(;;);}'];
 const WATCHES = join(__dirname, '../../helpers/watches.cjs');
@@ -103,7 +105,7 @@ test('where a process can go is what migrate says when it is told to', async () 
   await lab.output('n1', ['krgadm', 'deny', String(pid), 'n3']);
   const can = await askAgent(lab, 'n2', (other) => other.destinations(pid));
   const said = await tryMove(lab, pid, 'n3');
-  const sentence = said.ok ? 'it went' : said.error.sentence;
+  const sentence = said.ok ? 'it went' : formatRefusal(said.error);
   expect(can).toEqual({
     ok: true,
     value: {
@@ -114,7 +116,7 @@ test('where a process can go is what migrate says when it is told to', async () 
       ],
     },
   });
-  expect(sentence).toMatch(/may not run on n3/);
+  expect(sentence).toMatch(refusalText('node-not-allowed', 'n3'));
 });
 
 test("another node's agent begins anew, and what runs there is told again", async () => {

@@ -28,7 +28,7 @@ test('says which socket was tried when no agent is there', async () => {
   expect(await agent.nodes()).toEqual({
     ok: false,
     error: {
-      code: 'unreachable',
+      kind: 'unreachable',
       sentence: 'cannot reach the agent at /nonexistent/krgd.sock: is krgd running?',
     },
   });
@@ -64,7 +64,7 @@ test('tells an agent that went away in the middle from one that was never there'
 test('gives up on an agent that does not answer', async () => {
   const deadlines = { listMs: 200, migrateMs: 5_000, otherMs: 5_000 };
   const reply = await ask({ listProcesses: () => 'silence' }, (agent) => agent.listProcesses({}), deadlines);
-  expect(reply).toMatchObject({ ok: false, error: { code: 'unreachable' } });
+  expect(reply).toMatchObject({ ok: false, error: { kind: 'unreachable' } });
   expect(reply.ok ? '' : reply.error.sentence).toMatch(/did not answer within 0\.2 s$/);
 });
 
@@ -75,15 +75,15 @@ test('waits for what takes long with much memory as long as for a move', async (
 });
 
 test('turns a refusal inside a reply into a refusal', async () => {
-  const refusal = { code: 'cannot-move', sentence: 'it has a socket to the X server' };
+  const refusal = { kind: 'cannot-move', sentence: 'it has a socket to the X server' };
   expect(await ask({ migrate: () => ({ refusal }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual({
     ok: false,
     error: refusal,
   });
-  const foreign = { code: 'from-the-future', sentence: 'no' };
+  const foreign = { kind: 'from-the-future', sentence: 'no' };
   expect(await ask({ migrate: () => ({ refusal: foreign }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual({
     ok: false,
-    error: { code: 'failed', sentence: 'no' },
+    error: { kind: 'failed', sentence: 'no' },
   });
 });
 
@@ -101,5 +101,5 @@ test.each([
   [grpc.status.UNIMPLEMENTED, '', 'failed', expect.stringMatching(/is of another version/)],
 ])('explains status %d', async (code, details, expectedCode, sentence) => {
   const reply = await ask({ balance: () => ({ code, details }) }, (agent) => agent.balance(true));
-  expect(reply).toEqual({ ok: false, error: { code: expectedCode, sentence } });
+  expect(reply).toEqual({ ok: false, error: { kind: expectedCode, sentence } });
 });

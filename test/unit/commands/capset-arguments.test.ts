@@ -76,5 +76,5 @@ test.each([
   [['-sl'], '--show only looks: change the sets first, then show them with a second command'],
   [['-k', '7', '-k', '8'], '-k (or --pid) was specified twice; name one process'],
 ])('refuses %j', (argv, sentence) => {
-  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: { code: 'bad-input', sentence } });
+  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: { kind: 'bad-input', sentence } });
 });

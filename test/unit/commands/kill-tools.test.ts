@@ -37,7 +37,7 @@ test.each([
 test.each(['', 'TERMINATE', '65', '-1', 'RTMIN-1', 'RTMAX+1', 'RTMIN+31', '1e1'])(
   '%p is no signal',
   (text) => {
-    expect(parseSignal(text)).toMatchObject({ ok: false, error: { code: 'bad-input' } });
+    expect(parseSignal(text)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
   },
 );
 
@@ -159,6 +159,6 @@ test("a status of wait(2) is the shell's", () => {
 test('what krg-act says becomes an answer', () => {
   expect(replyOf(7, 'waiting\nended 1280\n')).toEqual({ known: true, status: 1280 });
   expect(replyOf(7, 'waiting\nended\n')).toEqual({ known: false, status: 0 });
-  expect(replyOf(7, '').refusal?.code).toBe('not-found');
-  expect(replyOf(7, 'waiting\n').refusal?.code).toBe('failed');
+  expect(replyOf(7, '').refusal?.kind).toBe('not-found');
+  expect(replyOf(7, 'waiting\n').refusal?.kind).toBe('failed');
 });

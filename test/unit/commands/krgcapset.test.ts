@@ -104,7 +104,7 @@ test('says of what it gives and krg does not act on why that changes nothing, an
 });
 
 test('shows why the agent refused', async () => {
-  reply = { refusal: { code: 'not-permitted', sentence: 'process 65601 is not yours' } };
+  reply = { refusal: { kind: 'not-permitted', sentence: 'process 65601 is not yours' } };
   expect(await runTool(krgcapset, ['-k', '65601', '-d', '2'])).toEqual({
     status: 1,
     out: '',

@@ -96,7 +96,7 @@ test('--trace says how the memory went and why', async () => {
 test('shows why it was refused and exits 1', async () => {
   reply = {
     refusal: {
-      code: 'cannot-move',
+      kind: 'cannot-move',
       sentence: 'process 65601 shares memory with process 65600, which does not move',
     },
   };
@@ -108,7 +108,7 @@ test('shows why it was refused and exits 1', async () => {
 });
 
 test('exits 2 when the agent calls the input bad', async () => {
-  reply = { refusal: { code: 'bad-input', sentence: '99 is not a node id; ids are 1 to 63' } };
+  reply = { refusal: { kind: 'bad-input', sentence: '99 is not a node id; ids are 1 to 63' } };
   expect(await runTool(migrate, ['65601', '99'])).toMatchObject({
     status: 2,
     err: 'migrate: 99 is not a node id; ids are 1 to 63\n',

@@ -101,7 +101,7 @@ test.each([
 });
 
 test('what the agent refuses is told with its exit status', async () => {
-  reply = { refusal: { code: 'bad-input', sentence: 'there is no policy "best"' } };
+  reply = { refusal: { kind: 'bad-input', sentence: 'there is no policy "best"' } };
   expect(await runTool(krgadm, ['scheduler', 'set', 'policy=best'])).toEqual({
     status: 2,
     out: '',
@@ -116,7 +116,7 @@ test('why prints a sentence a line', async () => {
     out: 'It is here.\nIt stays.\n',
     err: '',
   });
-  answer = { refusal: { code: 'not-found', sentence: 'there is no process 65601' } };
+  answer = { refusal: { kind: 'not-found', sentence: 'there is no process 65601' } };
   expect(await runTool(krgadm, ['why', '65601'])).toEqual({
     status: 1,
     out: '',

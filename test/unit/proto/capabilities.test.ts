@@ -34,7 +34,7 @@ const legalSets = fc
 
 const sentence = (sets: CapabilitySets, which: SetName, spec: string): string => {
   const changed = applyChange(sets, which, spec);
-  return changed.ok ? 'accepted' : `${changed.error.code}: ${changed.error.sentence}`;
+  return changed.ok ? 'accepted' : `${changed.error.kind}: ${changed.error.sentence}`;
 };
 
 test('the bits are Kerrighed 3.x, then krg', () => {

@@ -1,25 +1,61 @@
 // The error catalogue: results, codes and exit statuses.
-import { REFUSAL_CODES, exitCodeOf, isRefusalCode, ok, refuse, type Result } from '../../../proto/errors';
+import {
+  decodeRefusal,
+  exitCodeOf,
+  formatRefusal,
+  isRefusalKind,
+  legacyRefuse,
+  ok,
+  refusal,
+  REFUSAL_KINDS,
+  withContext,
+  type Result,
+} from '../../../proto/errors';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 test('a result is either a value or a refusal', () => {
   const half = (count: number): Result<number> =>
-    count % 2 === 0 ? ok(count / 2) : refuse('bad-input', `${count} is odd`, { count });
+    count % 2 === 0 ? ok(count / 2) : legacyRefuse('bad-input', `${count} is odd`, { count });
   expect(half(4)).toEqual({ ok: true, value: 2 });
   expect(half(3)).toEqual({
     ok: false,
-    error: { code: 'bad-input', sentence: '3 is odd', facts: { count: 3 } },
+    error: { kind: 'bad-input', sentence: '3 is odd', facts: { count: 3 } },
   });
 });
 
 test('a refusal without facts has no such key, so that it survives any serialisation unchanged', () => {
-  expect(Object.keys(refuse('busy', 'later').error)).toEqual(['code', 'sentence']);
+  expect(Object.keys(legacyRefuse('busy', 'later').error)).toEqual(['kind', 'sentence']);
 });
 
-test.each(REFUSAL_CODES)('%s exits with 2 for bad input and 1 for everything else', (code) => {
-  expect(exitCodeOf(refuse(code, 'no').error)).toBe(code === 'bad-input' ? 2 : 1);
+test.each(REFUSAL_KINDS)('%s exits with 2 for bad input and 1 for everything else', (code) => {
+  expect(exitCodeOf(legacyRefuse(code, 'no').error)).toBe(code === 'bad-input' ? 2 : 1);
 });
 
 test('codes of another version are recognised as unknown', () => {
-  expect(isRefusalCode('busy')).toBe(true);
-  expect(isRefusalCode('toString')).toBe(false);
+  expect(isRefusalKind('busy')).toBe(true);
+  expect(isRefusalKind('toString')).toBe(false);
+});
+
+test('a refusal takes its kind and message from the table, and users see its code', () => {
+  const locked = refusal('locked-by-user', { pid: 70 });
+  expect(locked).toEqual(refusalLike('locked-by-user', 70, 'krgcapset --unlock --pid 70'));
+  expect(formatRefusal(locked)).toBe(`${locked.sentence} [locked-by-user]`);
+});
+
+test('adding context keeps the code and the original message', () => {
+  const cause = refusal('pid-in-use', { pid: 70 });
+  expect(withContext('n2', cause)).toEqual({
+    ...cause,
+    sentence: `n2: ${cause.sentence}`,
+    detail: cause.sentence,
+  });
+});
+
+test('a received refusal keeps a known code and drops an unknown one', () => {
+  const known = withContext('n2', refusal('pid-in-use', { pid: 70 }));
+  expect(decodeRefusal(known)).toEqual(known);
+  expect(decodeRefusal({ kind: 'new', code: 'toString', sentence: 'no' })).toEqual({
+    kind: 'failed',
+    sentence: 'no',
+  });
 });

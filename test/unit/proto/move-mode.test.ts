@@ -12,7 +12,7 @@ test.each(['Copy', 'live', ' auto'])('%j is refused', (text) => {
   expect(parseWantedMode(text)).toEqual({
     ok: false,
     error: {
-      code: 'bad-input',
+      kind: 'bad-input',
       sentence: `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`,
     },
   });

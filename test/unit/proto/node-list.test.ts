@@ -54,7 +54,7 @@ test.each([
     'there is no node called "-3"; the nodes are 1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)',
   ],
 ])('%j is refused as %s', (text, code, sentence) => {
-  expect(ids(text)).toMatchObject({ code, sentence });
+  expect(ids(text)).toMatchObject({ kind: code, sentence });
 });
 
 test('one node by id or by name, and the object that was passed comes back', () => {
@@ -78,7 +78,7 @@ test('nothing, an unknown node in an empty cluster, and a huge list are refused 
   expect(parseNode('4', [])).toMatchObject({
     error: { sentence: 'there is no node with id 4; no node is known' },
   });
-  expect(parseNodeList('1,'.repeat(3_000), NODES)).toMatchObject({ error: { code: 'bad-input' } });
+  expect(parseNodeList('1,'.repeat(3_000), NODES)).toMatchObject({ error: { kind: 'bad-input' } });
 });
 
 test('a large cluster is not listed whole', () => {

@@ -67,7 +67,7 @@ test.each([
 ] as const)('%s %s is refused where 1 is denied', (which, spec, sentence) => {
   expect(withNodes({ deny: [1] }, which, spec, [1, 2, 3])).toEqual({
     ok: false,
-    error: { code: 'bad-input', sentence },
+    error: { kind: 'bad-input', sentence },
   });
 });
 

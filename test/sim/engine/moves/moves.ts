@@ -2,7 +2,7 @@
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { MigrateDecision } from '../../../../scheduler/state/decisions';
-import type { RefusalCode } from '../../../../proto/errors';
+import type { RefusalKind } from '../../../../proto/errors';
 import type { Agent } from '../agents/agent';
 import type { MoveRecord } from '../api';
 import type { Process } from '../machines/process';
@@ -19,7 +19,7 @@ interface Wish {
   readonly cameFrom: number;
   readonly stayedMs: number;
   readonly frozenBeforeUs: number;
-  refusal: { readonly code: RefusalCode; readonly runnable: number | undefined } | undefined;
+  refusal: { readonly code: RefusalKind; readonly runnable: number | undefined } | undefined;
 }
 
 const MOVED = 12;
@@ -66,12 +66,12 @@ export class Moves {
     target: number,
     pid: number,
     limitRunnable: number | undefined,
-  ): { readonly code: RefusalCode; readonly reason: string } | undefined {
+  ): { readonly code: RefusalKind; readonly reason: string } | undefined {
     const wish = this.wishes.get(pid);
     if (wish?.decision.reservation !== undefined && wish.decision.target === target) return undefined;
     const accepted = acceptArrival(this.agents.agent(target).scheduler, limitRunnable);
     if (accepted.ok) return undefined;
-    const { code, sentence, facts } = accepted.error;
+    const { kind: code, sentence, facts } = accepted.error;
     if (wish !== undefined)
       wish.refusal = { code, runnable: facts === undefined ? undefined : Number(facts['runnable']) };
     return { code, reason: sentence };
@@ -100,7 +100,7 @@ export class Moves {
   }
 
   /** Whoever wished it is told what became of it. */
-  finishMove(source: number, pid: number, target: number, ok: boolean, code: RefusalCode | undefined): void {
+  finishMove(source: number, pid: number, target: number, ok: boolean, code: RefusalKind | undefined): void {
     const wish = this.wishes.get(pid);
     if (wish === undefined || wish.source !== source) return;
     this.forget(pid);

@@ -1,6 +1,6 @@
 // The home in the model of a hand-off: walks each move through its acts (coordination.ts) and commits it
 // (home-record.ts). What keeps the record true between moves is home-watch.ts.
-import type { RefusalCode } from '../../../../proto/errors';
+import type { RefusalKind } from '../../../../proto/errors';
 import { isMade, nextAct, type MoveAct } from './coordination';
 import { endOfSource, locate, mayCommit, planMove } from '../../../../scheduler/handoff/home-record';
 import { joinHost, NEW_UNIT } from './home-watch';
@@ -10,7 +10,7 @@ import type { Attempt, Draft, HomeUnit, Waiting } from './state';
 import type { UnitRef } from '../../../../scheduler/handoff/unit';
 
 interface Why {
-  readonly code: RefusalCode;
+  readonly code: RefusalKind;
   readonly reason: string;
 }
 

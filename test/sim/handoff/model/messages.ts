@@ -1,6 +1,6 @@
 // Messages and effects of a node in the model of a hand-off (step.ts). The agent has gRPC calls for the
 // requests and replies, and functions for the effects.
-import type { RefusalCode } from '../../../../proto/errors';
+import type { RefusalKind } from '../../../../proto/errors';
 import type { HomeAnswer, UnitRef } from '../../../../scheduler/handoff/unit';
 
 /**
@@ -40,7 +40,7 @@ export interface HandoffReply {
   readonly id: number;
   readonly pid: number;
   readonly ok: boolean;
-  readonly code?: RefusalCode;
+  readonly code?: RefusalKind;
   readonly reason: string;
   /** Of `where`. */
   readonly answer?: HomeAnswer;
@@ -61,7 +61,7 @@ export type HandoffEvent =
       readonly kind: 'message';
       readonly from: number;
       readonly message: HandoffMessage;
-      readonly refusal?: { readonly code: RefusalCode; readonly reason: string };
+      readonly refusal?: { readonly code: RefusalKind; readonly reason: string };
     }
   /** Somebody here wants a unit of `home` to move; ends with `moved`. */
   | {
@@ -132,7 +132,7 @@ export type HandoffEffect =
       readonly pid: number;
       readonly target: number;
       readonly ok: boolean;
-      readonly code?: RefusalCode;
+      readonly code?: RefusalKind;
       readonly reason: string;
     };
 

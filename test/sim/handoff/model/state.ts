@@ -1,6 +1,6 @@
 // What one node knows in the model of a hand-off, and the draft in which a step changes it. No rule of the
 // protocol is here.
-import type { RefusalCode } from '../../../../proto/errors';
+import type { RefusalKind } from '../../../../proto/errors';
 import type { Awake } from '../../../../scheduler/handoff/awake';
 import type { MoveAct } from './coordination';
 import type { MovePlan } from '../../../../scheduler/handoff/home-record';
@@ -72,7 +72,7 @@ export interface Attempt extends MovePlan {
   readonly askerId: number;
   readonly limitRunnable: number | undefined;
   /** Why it is not made, as far as is known. */
-  readonly code: RefusalCode | undefined;
+  readonly code: RefusalKind | undefined;
   readonly reason: string;
 }
 

@@ -1,6 +1,6 @@
 // The target in the model of a hand-off, which reserves, restores, holds, lets run or takes back, and the
 // host of a body that runs. What the home's answers mean is target-copy.ts and doubt.ts, as in the agent.
-import type { RefusalCode } from '../../../../proto/errors';
+import type { RefusalKind } from '../../../../proto/errors';
 import { judgeBody, judgeHeld } from '../../../../scheduler/handoff/doubt';
 import type { EndReason, HandoffReply, HandoffRequest } from './messages';
 import type { BodyCopy, Draft, PendingCopy, HandoffState } from './state';
@@ -29,7 +29,7 @@ export function onPrepare(
   draft: Draft,
   home: number,
   request: HandoffRequest,
-  refusal: { readonly code: RefusalCode; readonly reason: string } | undefined,
+  refusal: { readonly code: RefusalKind; readonly reason: string } | undefined,
 ): void {
   const { unit, peer: source = 0 } = request;
   const { state, now } = draft;

@@ -130,10 +130,10 @@ test('a copy that was left is removed with the last save', async () => {
 test('a directory that others could have changed is no checkpoint', async () => {
   const { directory } = await save(65_700);
   chmodSync(directory, 0o777);
-  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { code: 'not-permitted' } });
+  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-permitted' } });
   chmodSync(directory, 0o700);
   writeFileSync(join(directory, 'checkpoint.json'), '{');
-  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { code: 'not-found' } });
+  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-found' } });
 });
 
 test("nothing is written, nor believed, below a directory that is not root's alone", async () => {
@@ -142,14 +142,14 @@ test("nothing is written, nor believed, below a directory that is not root's alo
   mkdirSync(elsewhere);
   const refused = async (at: string, why: string): Promise<void> => {
     const sentence = `${why} is not root's alone: what is in it could have been changed`;
-    const refusal = { ok: false, error: { code: 'not-permitted', sentence } };
+    const refusal = { ok: false, error: { kind: 'not-permitted', sentence } };
     expect(await nextPlace(at, 65_700)).toEqual(refusal);
     expect(readdirSync(elsewhere)).toEqual([]);
   };
   chownSync(base, 4711, 0);
   await refused(base, base);
   await refused(join(base, 'new'), base);
-  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { code: 'not-permitted' } });
+  expect(await checkpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-permitted' } });
   chownSync(base, 0, 0);
   chmodSync(base, 0o1777); // as /tmp is: what root has in it stays root's
   expect((await next(65_701)).version).toBe(1);

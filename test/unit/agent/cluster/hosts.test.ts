@@ -1,5 +1,7 @@
 // Which programs go to a machine where others may be root, and which leave one.
 import { whyNotToHost, withoutHosts } from '../../../../agent/cluster/hosts';
+import type { Refusal } from '../../../../proto/errors';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const node = (id: number, isHost = false): { id: number; name: string; address: string; port: number } => ({
   id,
@@ -30,14 +32,10 @@ test('what runs on a host goes nowhere but home, and its own stays', () => {
 });
 
 test('whoever wants it hears in a sentence why not', () => {
-  const why = (self: typeof own, target: typeof own, isRoots: boolean): string | undefined =>
-    whyNotToHost({ self }, target, isRoots)?.sentence;
-  expect(why(own, host, true)).toBe(
-    "it cannot move to n3: it is root's, and n3 is a host, where others may be root",
-  );
-  expect(why(host, own, false)).toBe(
-    'it cannot move to n1: n3 is a host, which sends nothing of its own to others',
-  );
+  const why = (self: typeof own, target: typeof own, isRoots: boolean): Refusal | undefined =>
+    whyNotToHost({ self }, target, isRoots);
+  expect(why(own, host, true)).toEqual(refusalLike('root-on-untrusted-node', 'n3'));
+  expect(why(host, own, false)).toEqual(refusalLike('source-untrusted', 'n3', 'n1'));
   expect([why(own, host, false), why(own, nodes[1]!, true), why(host, host, true)]).toEqual([
     undefined,
     undefined,

@@ -208,10 +208,10 @@ describe('tokens', () => {
     expect(tokens.list(1).map(({ used }) => used)).toEqual(expect.arrayContaining([2, 1, 0]));
     expect(tokens.keyOf(open, HOUR_MS)).toBeUndefined();
     expect(tokens.revoke(late, HOUR_MS)).toEqual({ ok: true });
-    expect(tokens.revoke(late, HOUR_MS)).toMatchObject({ ok: false, error: { code: 'not-found' } });
+    expect(tokens.revoke(late, HOUR_MS)).toMatchObject({ ok: false, error: { kind: 'not-found' } });
     expect([tokens.isAnyOpen(HOUR_MS), new JoinTokens(at, authority).list(0)]).toEqual([false, []]);
     for (const hours of [0, -1, NaN, 1e9])
-      expect(tokens.create(hours, false, 0)).toMatchObject({ ok: false, error: { code: 'bad-input' } });
+      expect(tokens.create(hours, false, 0)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
   });
 
   test('the secret is not kept', () => {

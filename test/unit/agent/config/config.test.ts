@@ -15,7 +15,7 @@ function parsed(toml: string): Config {
 function sentence(toml: string): string {
   const result = parseConfig(toml, 'krg.toml');
   if (result.ok) throw new Error('it was accepted');
-  expect(result.error.code).toBe('bad-input');
+  expect(result.error.kind).toBe('bad-input');
   return result.error.sentence;
 }
 

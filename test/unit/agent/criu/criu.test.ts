@@ -12,6 +12,7 @@ import {
 } from '../../../../agent/criu/criu';
 import { decodeCriuResponse } from '../../../../agent/criu/rpc';
 import { bytesIn, fieldsOf, numberIn } from '../../../../agent/criu/image-format';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 test('a failure is explained by the first error line, without time stamp and source position', () => {
   const log = [
@@ -157,11 +158,12 @@ test.each([
 });
 
 test('a deleted file travels when it is small and has no other name', () => {
-  expect(deletedFileReason('/f', 4096, 0)).toBeUndefined();
-  expect(deletedFileReason('/f', 300 << 20, 0)).toBe(
-    'its open file /f was deleted and has 300 MiB; without a name it travels only up to 256 MiB',
+  const holder = { pid: 70, fd: 3 };
+  expect(deletedFileReason('/f', 4096, 0, holder)).toBeUndefined();
+  expect(deletedFileReason('/f', 300 << 20, 0, holder)).toEqual(
+    refusalLike('deleted-file-too-large', 70, '/f', 3, '300 MiB', '256 MiB'),
   );
-  expect(deletedFileReason('/f', 4096, 1)).toBe(
-    'its open file /f was removed under this name but has another one',
+  expect(deletedFileReason('/f', 4096, 1, holder)).toEqual(
+    refusalLike('deleted-file-has-other-link', 70, '/f', 3),
   );
 });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { renameGhosts } from '../../../../agent/criu/image-ghosts';
 import { bytesIn, entriesOf, imageOf, numberIn } from '../../../../agent/criu/image-format';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
 const USER = { uid: 1000, gid: 100, groups: [27] };
@@ -98,9 +99,7 @@ test.each([
 ] as const)('contents are given to whom they are readable: %s', async (_what, owner, isGiven) => {
   write(['/x', '/root/secret'], owner);
   const refusal = await renameGhosts(directory, USER);
-  expect(refusal).toBe(
-    isGiven ? undefined : 'its removed file /root/secret is one that its user may not read',
-  );
+  expect(refusal).toEqual(isGiven ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
 });
 
 test('without ghosts nothing is looked at', async () => {

@@ -1,15 +1,15 @@
 // What a kernel is set to forbid is a sentence before anything is frozen.
 import { descriptorReason, noLazyReason, tracingReason } from '../../../../agent/criu/kernel-settings';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 test.each([
   [0, undefined, undefined],
   [1, undefined, undefined],
-  [2, undefined, 'only programs of root can be restored'],
-  [3, 'nothing can be moved until it boots anew', 'nothing can be moved until it boots anew'],
-])('with ptrace_scope %i programs of root: %s, those of users: %s', (scope, ofRoot, ofUsers) => {
-  const sentence = (what: string | undefined): string | undefined =>
-    what && `kernel.yama.ptrace_scope is ${scope} there, with which ${what}`;
-  expect([tracingReason(false, scope), tracingReason(true, scope)]).toEqual([ofRoot, ofUsers].map(sentence));
+  [2, undefined, 'ptrace-root-only'],
+  [3, 'ptrace-disabled', 'ptrace-disabled'],
+] as const)('with ptrace_scope %i programs of root: %s, those of users: %s', (scope, ofRoot, ofUsers) => {
+  const expected = (code: typeof ofUsers): object | undefined => code && refusalLike(code, scope);
+  expect([tracingReason(false, scope), tracingReason(true, scope)]).toEqual([ofRoot, ofUsers].map(expected));
 });
 
 test('memory of a user’s program cannot follow where a userfaultfd is for root alone', () => {
@@ -25,9 +25,7 @@ test.each([
   [19_937, 20_000, false],
   [19_990, 1_048_576, true],
 ])('descriptor %i below a limit of %i: %s', (highest, most, isFine) => {
-  expect(descriptorReason(highest, most)).toBe(
-    isFine
-      ? undefined
-      : `it has descriptor ${highest} open, and CRIU, which needs higher ones, may have ${most} there; begin it with a lower limit (ulimit -n)`,
+  expect(descriptorReason(highest, most)).toEqual(
+    isFine ? undefined : refusalLike('descriptor-number-too-high', highest, most),
   );
 });

@@ -41,7 +41,7 @@ test('moves are counted by what came of them; who was there already did not move
   const figures = new MoveMetrics();
   figures.note({ ok: true, value: notMoved(1) });
   figures.note({ ok: true, value: { ...notMoved(2), frozenMs: 40, totalMs: 300 } });
-  figures.note({ ok: false, error: { code: 'no-room', sentence: 'n2 is full' } });
+  figures.note({ ok: false, error: { kind: 'no-room', sentence: 'n2 is full' } });
   const text = renderMetrics(figures.metrics);
   expect(text).toContain('krg_moves_total{result="moved"} 1\nkrg_moves_total{result="no-room"} 1\n');
   expect(text).toContain('krg_move_seconds_bucket{le="0.2"} 0\nkrg_move_seconds_bucket{le="0.5"} 1\n');

@@ -21,7 +21,7 @@ async function reportsFor(answers: readonly (Refusal | undefined)[]): Promise<Ex
 }
 
 test('a process that is being moved is waited for, however often that is said', async () => {
-  const busy: Refusal = { code: 'busy', sentence: `${PID} is being moved already` };
+  const busy: Refusal = { kind: 'busy', sentence: `${PID} is being moved already` };
   expect(await reportsFor([busy, busy, busy, undefined])).toEqual([
     { units: 1 },
     { pid: PID, comm: 'awk', target: 'n1' },
@@ -29,7 +29,7 @@ test('a process that is being moved is waited for, however often that is said', 
 });
 
 test('what cannot come is told with its reason, after three tries', async () => {
-  const refusal: Refusal = { code: 'cannot-move', sentence: 'no' };
+  const refusal: Refusal = { kind: 'cannot-move', sentence: 'no' };
   expect(await reportsFor([refusal, refusal, refusal, undefined])).toEqual([
     { units: 1 },
     { pid: PID, comm: 'awk', reason: 'no', movable: true },

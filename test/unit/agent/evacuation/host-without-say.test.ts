@@ -45,13 +45,13 @@ test('one that never says that it is empty is not awaited for ever; one that is 
   const empty = emptyingSays({ hold: true }, [{ done: true }]);
   await jest.advanceTimersByTimeAsync(3_600_000);
   expect(silent.at(-1)).toMatchObject({
-    refusal: { code: 'unreachable', sentence: 'n2 has not finished within 10 min' },
+    refusal: { kind: 'unreachable', sentence: 'n2 has not finished within 10 min' },
   });
   expect(empty).toEqual([{ done: true }]);
 });
 
 test('when all processes go home the others go on without its answer', async () => {
-  const refusal = { code: 'busy', sentence: 'no' };
+  const refusal = { kind: 'busy', sentence: 'no' };
   const silent = emptyingSays({ home: true }, []);
   await jest.advanceTimersByTimeAsync(3_600_000);
   const refusing = emptyingSays({ home: true }, [{ refusal }]);
@@ -76,7 +76,7 @@ test.each([
   ];
   const ask = (id: number, _name: string, { onlyAsk }: { readonly onlyAsk: boolean }): unknown => {
     asked.push(`${onlyAsk ? 'ask' : 'end'} ${id}`);
-    return Promise.resolve(ok({ refusal: id === 2 ? { code: 'failed', sentence: 'no' } : null }));
+    return Promise.resolve(ok({ refusal: id === 2 ? { kind: 'failed', sentence: 'no' } : null }));
   };
   const agent = { peers: { self: { id: 1, name: 'n1' }, others, ask }, journal: { add: () => undefined } };
   const expulsions = { isHeld: true, stayEmpty: () => undefined };

@@ -8,5 +8,5 @@ test('one with a disk starts none, and nobody has words of his own run by naming
     'n2 does not run in memory',
   );
   const wrong = [`10.0.0.1:69 --help ${SUM}x`, `$(id):1 1 ${SUM}`, `h:1 1 ${SUM} more`, `h:1 1\n ${SUM}`, ''];
-  for (const image of wrong) expect(whyNoImage(image, 'n2')?.code).toBe('bad-input');
+  for (const image of wrong) expect(whyNoImage(image, 'n2')?.kind).toBe('bad-input');
 });

@@ -1,6 +1,7 @@
 // Whether a number is the same user on two machines.
 import { homeDirectory, otherUserReason } from '../../../../agent/linux/user-names';
 import { parsePasswd } from '../../../../text/name-book';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const names = parsePasswd(
   'root:x:0:0::/root:/bin/sh\nbob:x:1000:1000::/home/bob:\nadmin:x:1000:1000::/:\n\n+::::::\n',
@@ -15,12 +16,12 @@ test('a number is who has it in passwd first', () => {
 
 test.each([
   [1000, 'bob', undefined],
-  [1000, 'alice', 'user 1000 is bob there and alice at its home'],
-  [1000, '-', 'user 1000 is bob there and nobody at its home'],
+  [1000, 'alice', refusalLike('uid-mismatch', 1000, 'bob', 'alice')],
+  [1000, '-', refusalLike('uid-mismatch', 1000, 'bob', 'unassigned')],
   [1001, 'alice', undefined],
   [1000, '', undefined],
-])('%d, who is "%s" at home: %s', (uid, told, reason) => {
-  expect(otherUserReason(uid, told, names)).toBe(reason);
+])('%d, who is "%s" at home', (uid, told, reason) => {
+  expect(otherUserReason(uid, told, names)).toEqual(reason);
 });
 
 test('the home directory of a user is where this machine says, and of nobody nowhere', async () => {

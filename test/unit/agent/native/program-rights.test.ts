@@ -108,7 +108,7 @@ test.each([
 ])('who made the connection does not speak for it when %s', (_what, changes, sentence) => {
   expect(withOwnRights(text('arg=sh', 'leads=none'), kernel(changes), USER)).toMatchObject({
     ok: false,
-    error: { code: 'cannot-move', sentence: expect.stringMatching(sentence) as string },
+    error: { kind: 'cannot-move', sentence: expect.stringMatching(sentence) as string },
   });
 });
 
@@ -122,7 +122,7 @@ test('who sits at a machine has a capability of systemd’s, and begins programs
 test('securebits are believed of nobody who could not set them', () => {
   expect(withOwnRights(text('arg=sh', 'secure=4:0', 'leads=none'), kernel(), USER)).toMatchObject({
     ok: false,
-    error: { code: 'cannot-move' },
+    error: { kind: 'cannot-move' },
   });
   expect(
     strings(

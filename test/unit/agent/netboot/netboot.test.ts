@@ -7,7 +7,7 @@ import type { ClusterAgent } from '../../../../agent/membership/cluster-agent';
 import { IMAGE_FILES } from '../../../../agent/netboot/boot-files';
 import { Netboot } from '../../../../agent/netboot/netboot';
 
-const CLOSED = { code: 'failed', sentence: 'cannot listen on port 7701, where machines join' };
+const CLOSED = { kind: 'failed', sentence: 'cannot listen on port 7701, where machines join' };
 
 test.each<[string, AskingReply, string]>([
   ['they could not ask to join', { refusal: CLOSED }, CLOSED.sentence],

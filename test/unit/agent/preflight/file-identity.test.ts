@@ -17,8 +17,10 @@ import { UserFiles } from '../../../../agent/native/user-files';
 import { compareFiles, identify, type Look } from '../../../../agent/preflight/file-identity';
 import type { FileUser } from '../../../../agent/linux/proc/user-rights';
 import type { FileIdentity__Output } from '../../../../proto';
+import type { Refusal } from '../../../../proto/errors';
 import { unitFiles, type FileUse } from '../../../../agent/preflight/unit-files';
 import type { ProcFd, ProcMap } from '../../../../agent/linux/proc/proc';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 let base: string;
 let here: string;
@@ -42,13 +44,14 @@ async function verdict(
   path = '/f',
   changes: Partial<FileIdentity__Output> = {},
   user: FileUser | null = null,
-): Promise<string | undefined> {
+): Promise<Refusal | string | undefined> {
   const at = join(here, path);
   const look: Look = (names, withBeginning) => files.follow(names, withBeginning);
   const [identity] = await identify(files, look, 'self', [{ path, use, at, inode: statSync(at).ino }]);
   const told = { ...identity, path: join(there, path), ...changes } as FileIdentity__Output;
   const { reason, entrusted } = await compareFiles(files, 'self', user, [told]);
-  return reason?.replace(there, '') ?? entrusted.map((file) => `for root: ${file.use}`)[0];
+  if (reason !== undefined) return { ...reason, sentence: reason.sentence.replace(there, '') };
+  return entrusted.map((file) => `for root: ${file.use}`)[0];
 }
 
 test.each(['mapped', 'read', 'written', 'appended'] as const)(
@@ -63,21 +66,21 @@ test.each(['mapped', 'read', 'written', 'appended'] as const)(
 test.each([
   ['mapped', undefined],
   ['read', undefined],
-  ['written', 'its open file /f is a different one there'],
-  ['appended', 'its open file /f is a different one there'],
-] as const)('a copy of a file that is %s: %s', async (use, sentence) => {
+  ['written', refusalLike('file-differs', 'open file /f ')],
+  ['appended', refusalLike('file-differs', 'open file /f ')],
+] as const)('a copy of a file that is %s', async (use, sentence) => {
   for (const root of [here, there]) writeFileSync(join(root, 'f'), 'text');
-  expect(await verdict(use)).toBe(sentence);
+  expect(await verdict(use)).toEqual(sentence);
 });
 
 test('on a machine that was cloned a file with the same number is another one, and only read as a copy', async () => {
   writeFileSync(join(here, 'f'), 'text');
   linkSync(join(here, 'f'), join(there, 'f'));
   const clone = { fileSystem: 'another-boot 65024' };
-  expect(await verdict('appended', '/f', clone)).toBe('its open file /f is a different one there');
+  expect(await verdict('appended', '/f', clone)).toEqual(refusalLike('file-differs', 'open file /f '));
   expect(await verdict('read', '/f', clone)).toBeUndefined();
-  expect(await verdict('read', '/f', { ...clone, content: 'head 0' })).toBe(
-    'its open file /f is a different one there',
+  expect(await verdict('read', '/f', { ...clone, content: 'head 0' })).toEqual(
+    refusalLike('file-differs', 'open file /f '),
   );
 });
 
@@ -93,8 +96,8 @@ test('a file that is closed between two looks is left out, and compared when the
 test('another content of the same size is noticed, and a change of it too', async () => {
   writeFileSync(join(here, 'f'), 'text');
   writeFileSync(join(there, 'f'), 'tent');
-  expect(await verdict('mapped')).toBe('its file /f is a different one there');
-  expect(await verdict('read')).toBe('its open file /f is a different one there');
+  expect(await verdict('mapped')).toEqual(refusalLike('file-differs', 'the file /f '));
+  expect(await verdict('read')).toEqual(refusalLike('file-differs', 'open file /f '));
   rmSync(join(there, 'f'));
   writeFileSync(join(there, 'f'), 'text');
   expect(await verdict('mapped')).toBeUndefined();
@@ -102,17 +105,17 @@ test('another content of the same size is noticed, and a change of it too', asyn
 
 test('what is missing, of another type, of somebody else or with other permissions is named', async () => {
   writeFileSync(join(here, 'f'), 'text');
-  expect(await verdict('read')).toBe('its open file /f is not there');
+  expect(await verdict('read')).toEqual(refusalLike('file-missing', 'open file /f '));
   execFileSync('mkfifo', [join(there, 'f')]); // nobody waits for its writer
-  expect(await verdict('read')).toBe('its open file /f is something else there');
+  expect(await verdict('read')).toEqual(refusalLike('file-type-differs', 'open file /f '));
   rmSync(join(there, 'f'));
   writeFileSync(join(there, 'f'), 'text');
-  expect(await verdict('read', '/f', { uid: 4711 })).toMatch(
-    /^its open file \/f belongs to somebody else there \(user \d+ and group \d+, not 4711 and \d+\)$/,
+  expect(await verdict('read', '/f', { uid: 4711 })).toEqual(
+    refusalLike('file-owner-differs', 'open file /f ', /\d+:\d+/, /4711:\d+/),
   );
   chmodSync(join(here, 'f'), 0o600);
   chmodSync(join(there, 'f'), 0o644);
-  expect(await verdict('read')).toBe('its open file /f has other permissions there (644, not 600)');
+  expect(await verdict('read')).toEqual(refusalLike('file-mode-differs', 'open file /f ', 644, 600));
 });
 
 const NOTHING_READ = `head ${createHash('sha256').digest('hex')}`; // as its user would say
@@ -126,24 +129,24 @@ test('what its user may not open root has to open for a program, if nobody else 
   expect(await verdict('appended', '/f', {}, SOMEBODY)).toBe('for root: appended');
   chmodSync(there, 0o700);
   expect(await verdict('read', '/f', {}, SOMEBODY)).toBe('for root: read');
-  expect(await verdict('read', '/f', { inode: 4711 }, SOMEBODY)).toBe(
-    'its open file /f is a different one there',
+  expect(await verdict('read', '/f', { inode: 4711 }, SOMEBODY)).toEqual(
+    refusalLike('file-differs', 'open file /f '),
   );
   chmodSync(there, 0o777);
-  const closed = 'its open file /f is one that its user may not open there';
-  expect(await verdict('appended', '/f', {}, SOMEBODY)).toBe(closed);
+  const closed = refusalLike('file-access-denied', 'open file /f');
+  expect(await verdict('appended', '/f', {}, SOMEBODY)).toEqual(closed);
   chmodSync(there, 0o1777); // of root's files in it others exchange none
   expect(await verdict('appended', '/f', {}, SOMEBODY)).toBe('for root: appended');
   chownSync(there, SOMEBODY.uid, SOMEBODY.gid);
-  expect(await verdict('appended', '/f', {}, SOMEBODY)).toBe(closed);
+  expect(await verdict('appended', '/f', {}, SOMEBODY)).toEqual(closed);
 });
 
 test('what its user may execute and not read keeps a program, and not one that begins there', async () => {
   writeFileSync(join(here, 'f'), 'text', { mode: 0o711 });
   linkSync(join(here, 'f'), join(there, 'f'));
   for (const directory of [base, there]) chmodSync(directory, 0o755);
-  expect(await verdict('mapped', '/f', {}, SOMEBODY)).toBe(
-    'its file /f is one that its user may not read there',
+  expect(await verdict('mapped', '/f', {}, SOMEBODY)).toEqual(
+    refusalLike('file-not-readable', 'the file /f'),
   );
   expect(await verdict('executed', '/f', { content: NOTHING_READ }, SOMEBODY)).toBeUndefined();
 });
@@ -151,14 +154,14 @@ test('what its user may execute and not read keeps a program, and not one that b
 test.each(['cwd', 'directory'] as const)(
   'a directory (%s) has to be of the same owner and mode',
   async (use) => {
-    const name = use === 'cwd' ? 'its working directory /d' : 'its open directory /d';
+    const name = use === 'cwd' ? 'working directory /d' : 'open directory /d';
     mkdirSync(join(here, 'd'), { mode: 0o700 });
-    expect(await verdict(use, '/d')).toBe(`${name} is not there`);
+    expect(await verdict(use, '/d')).toEqual(refusalLike('file-missing', name));
     mkdirSync(join(there, 'd'), { mode: 0o700 });
     expect(await verdict(use, '/d')).toBeUndefined();
-    expect(await verdict(use, '/d', { gid: 4711 })).toContain(`${name} belongs to somebody else there`);
+    expect(await verdict(use, '/d', { gid: 4711 })).toEqual(refusalLike('file-owner-differs', name));
     chmodSync(join(there, 'd'), 0o755);
-    expect(await verdict(use, '/d')).toBe(`${name} has other permissions there (755, not 700)`);
+    expect(await verdict(use, '/d')).toEqual(refusalLike('file-mode-differs', name, 755, 700));
   },
 );
 
@@ -168,12 +171,12 @@ test('in a directory that is closed to its user there a program may stand, and f
     [here, there].forEach((root) => {
       chmodSync(join(root, 'd'), mode);
     });
-  const closed = 'its working directory /d is one that its user may not open there';
+  const closed = refusalLike('file-access-denied', 'working directory /d');
   setMode(0o750);
   expect(await verdict('cwd', '/d', {}, SOMEBODY)).toBe('for root: cwd');
-  expect(await verdict('cwd', '/d', {}, { ...SOMEBODY, groups: [0] })).toBe(closed);
+  expect(await verdict('cwd', '/d', {}, { ...SOMEBODY, groups: [0] })).toEqual(closed);
   setMode(0o755); // only the way there is closed
-  expect(await verdict('cwd', '/d', {}, SOMEBODY)).toBe(closed);
+  expect(await verdict('cwd', '/d', {}, SOMEBODY)).toEqual(closed);
 });
 
 test("each file is listed once, with what asks most of it; nameless ones and the kernel's are not", () => {

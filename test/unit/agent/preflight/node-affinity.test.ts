@@ -5,6 +5,7 @@ import { contradiction, readWish, wishedSets } from '../../../../agent/remote-ex
 import { defaultSets } from '../../../../proto/capabilities';
 import { encodeSets } from '../../../../proto/capability-cgroup';
 import type { NodeSets } from '../../../../proto/node-sets';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const nodes = [1, 2, 3].map((id) => ({ id, name: `n${id}`, address: '', port: 1 })) as ClusterNode[];
 const peers = { name: (id: number): string => `n${id}` };
@@ -33,12 +34,11 @@ const n2 = { id: 2, name: 'n2' };
 test('a unit may run where all its members may', () => {
   expect(barred({ members: [member(70, {}), member(71, { deny: [1] })] }, n2, peers.name)).toBeUndefined();
   expect(barred({ members: [{ ...member(70, {}), capabilities: '' }] }, n2, peers.name)).toBeUndefined();
-  expect(barred({ members: [member(70, { allow: [1, 3] })] }, n2, peers.name)).toEqual({
-    code: 'not-permitted',
-    sentence: '70 may not run on n2: its user allows only n1, n3; krgadm allow 70 all takes that back',
-  });
-  expect(barred({ members: [member(70, {}), member(71, { deny: [2] })] }, n2, peers.name)?.sentence).toBe(
-    'its child 71 (awk) may not run on n2: its user denies n2; krgadm deny 71 none takes that back',
+  expect(barred({ members: [member(70, { allow: [1, 3] })] }, n2, peers.name)).toEqual(
+    refusalLike('node-not-allowed', 70, 'n2', 'only n1, n3', 'krgadm allow 70 all'),
+  );
+  expect(barred({ members: [member(70, {}), member(71, { deny: [2] })] }, n2, peers.name)).toEqual(
+    refusalLike('node-not-allowed', 'child 71 (awk)', 'n2', 'denies n2', 'krgadm deny 71 none'),
   );
 });
 
@@ -57,7 +57,7 @@ test('what is typed replaces what is inherited, set by set', () => {
   expect(wishedSets(wish('wish=auto'), { deny: [2] }, nodes)).toEqual({ ok: true, value: { deny: [2] } });
   expect(wishedSets(wish('deny=n9'), {}, nodes)).toMatchObject({
     error: {
-      code: 'bad-input',
+      kind: 'bad-input',
       sentence: '--deny n9: there is no node called "n9"; the nodes are 1 (n1), 2 (n2), 3 (n3)',
     },
   });
@@ -67,11 +67,11 @@ test('a node that is named and may not be: wrong where both were typed, refused 
   const [, second] = nodes;
   if (second === undefined) throw new Error('there are three');
   expect(contradiction(wish('wish=node node=n2 deny=n2'), { deny: [2] }, second, peers)).toMatchObject({
-    error: { code: 'bad-input', sentence: '--node n2: it may not run on n2, its user denies n2' },
+    error: { kind: 'bad-input', sentence: '--node n2: it may not run on n2, its user denies n2' },
   });
   expect(contradiction(wish('wish=home'), { deny: [2] }, second, peers)).toMatchObject({
     error: {
-      code: 'not-permitted',
+      kind: 'not-permitted',
       sentence:
         '--home: it may not run on n2, its user denies n2 (inherited; --allow or --deny would change that)',
     },

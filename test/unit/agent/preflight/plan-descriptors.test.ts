@@ -2,6 +2,8 @@
 import { planDescriptors, type Outside } from '../../../../agent/preflight/plan-descriptors';
 import { type HeldFd } from '../../../../agent/native/channel';
 import type { ProcFd } from '../../../../agent/linux/proc/proc';
+import type { Refusal } from '../../../../proto/errors';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const FIFO = 0o010600;
 const SOCKET = 0o140777;
@@ -56,10 +58,10 @@ function outside(extra: Partial<Outside> = {}): Outside {
 test("a socket to the system's log is left to whoever writes there", () => {
   const socket = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
   const world = { unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) };
-  const plan = (links: string[]): string | undefined =>
+  const plan = (links: string[]): Refusal | undefined =>
     planDescriptors([socket], outside({ ...world, logSockets: new Set([5]), links: new Set(links) })).reason;
   expect(plan([])).toBeUndefined();
-  expect(plan(['socket:[5]'])).toMatch(/leads to another process/);
+  expect(plan(['socket:[5]'])).toEqual(refusalLike('external-packet-socket'));
 });
 
 test('a pipe shared with the outside is a channel in the direction it is open', () => {
@@ -149,8 +151,8 @@ test('two terminals are one too many', () => {
     fd(0, '/dev/pts/3', { mode: CHARACTER, rdev: 0x8803 }),
     fd(1, '/dev/pts/4', { mode: CHARACTER, rdev: 0x8804 }),
   ];
-  expect(planDescriptors(held, outside()).reason).toBe(
-    'it has two terminals open, /dev/pts/3 and /dev/pts/4, and only one can be carried',
+  expect(planDescriptors(held, outside()).reason).toEqual(
+    refusalLike('multiple-terminals', '/dev/pts/3', '/dev/pts/4'),
   );
 });
 
@@ -183,44 +185,64 @@ test.each([
     'a TCP connection',
     fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 }),
     outside({ fixedSockets: new Map([[5, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6']]) }),
-    /a TCP connection from 10\.77\.0\.1:5 to 10\.77\.0\.2:6 open \(descriptor 3 of 65602\)/,
+    refusalLike(
+      'socket-not-migratable',
+      65602,
+      'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6',
+      'descriptor 3',
+    ),
   ],
-  ['io_uring', fd(9, 'anon_inode:[io_uring]', { mode: 0o600 }), outside(), /uses io_uring/],
+  [
+    'io_uring',
+    fd(9, 'anon_inode:[io_uring]', { mode: 0o600 }),
+    outside(),
+    refusalLike('uses-io-uring', 65602, 'descriptor 9'),
+  ],
   [
     'a terminal that nobody is at',
     fd(4, '/dev/pts/3 (deleted)', { mode: CHARACTER }),
     outside(),
-    /^it has the terminal \/dev\/pts\/3 open, whose other side is closed \(/,
+    refusalLike('terminal-hung-up', '/dev/pts/3 '),
   ],
-  ['a device', fd(4, '/dev/kvm', { mode: CHARACTER }), outside(), /the device \/dev\/kvm/],
+  ['a device', fd(4, '/dev/kvm', { mode: CHARACTER }), outside(), refusalLike('device-open', '/dev/kvm')],
   [
     'a pipe without a name open both ways, here and elsewhere',
     fd(4, 'pipe:[4]', { mode: FIFO, flags: 2 }),
     outside({ links: new Set(['pipe:[4]']) }),
-    /the pipe pipe:\[4\] open for reading and writing at once, which a process that would stay has as well/,
+    refusalLike('shared-read-write-pipe', 'pipe:[4]'),
   ],
   [
     'a file of another mount namespace',
     fd(1, '/tmp/out', { mountId: 99 }),
     outside(),
-    /opened in another mount namespace/,
+    refusalLike('file-from-other-mount-namespace', '/tmp/out'),
   ],
-  ['a namespace', fd(3, 'net:[4026]', { mountId: 99 }), outside(), /has the namespace net:\[4026\] open/],
+  [
+    'a namespace',
+    fd(3, 'net:[4026]', { mountId: 99 }),
+    outside(),
+    refusalLike('namespace-open', 'net:[4026]'),
+  ],
   [
     'a datagram socket to the outside',
     fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 }),
     outside({ unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) }),
-    /a Unix datagram socket open that leads to another process/,
+    refusalLike('external-packet-socket', 'a Unix datagram socket'),
   ],
-  ['a perf event', fd(4, 'anon_inode:[perf_event]', { mode: 0o600 }), outside(), /a perf event/],
+  [
+    'a perf event',
+    fd(4, 'anon_inode:[perf_event]', { mode: 0o600 }),
+    outside(),
+    refusalLike('uses-perf-event'),
+  ],
   [
     'an unknown anonymous file',
     fd(4, 'anon_inode:[new]', { mode: 0o600 }),
     outside(),
-    /anon_inode:\[new\] open, which cannot be checkpointed/,
+    refusalLike('unsupported-kernel-object', 'anon_inode:[new]'),
   ],
 ])('%s is a reason not to move', (_name, held, world, sentence) => {
-  expect(planDescriptors([held], world).reason).toMatch(sentence);
+  expect(planDescriptors([held], world).reason).toEqual(sentence);
 });
 
 test('a Unix socket to a process outside is a channel, one to a member is not', () => {
@@ -273,21 +295,21 @@ test.each([
     '/tmp/out',
     { flags: 1, pos: 3, size: 9 },
     {},
-    /writes into the middle of \/tmp\/out/,
+    refusalLike('shared-file-offset', '/tmp/out'),
   ],
 ])('%s is a reason not to move', (_name, link, extra, world, sentence) => {
-  expect(planDescriptors([fd(1, link, extra)], outside({ ...SHARED, ...world })).reason).toMatch(sentence);
+  expect(planDescriptors([fd(1, link, extra)], outside({ ...SHARED, ...world })).reason).toEqual(sentence);
 });
 
 test('a lock stays at home with those who have the same open file, unless it is of another kind', () => {
   const reason = (locks: string[], keptLocks: string[]): unknown =>
     planDescriptors([fd(1, '/tmp/lock', { locks })], outside({ keptLocks: new Set(keptLocks) })).reason;
-  const refused = (kind: string): string =>
-    `it holds a lock (${kind}) on /tmp/lock, which the other node would not know of; it can move when it has released it (descriptor 1 of 65602)`;
+  const refused = (kind: string): object =>
+    refusalLike('holds-file-lock', 65602, kind, '/tmp/lock', 'descriptor 1');
   expect(reason(['FLOCK', 'OFDLCK'], ['65602:1'])).toBeUndefined();
-  expect(reason(['FLOCK'], ['65602:2'])).toBe(refused('FLOCK'));
-  expect(reason(['FLOCK', 'POSIX'], ['65602:1'])).toBe(refused('POSIX'));
-  expect(reason(['LEASE'], ['65602:1'])).toBe(refused('LEASE'));
+  expect(reason(['FLOCK'], ['65602:2'])).toEqual(refused('FLOCK'));
+  expect(reason(['FLOCK', 'POSIX'], ['65602:1'])).toEqual(refused('POSIX'));
+  expect(reason(['LEASE'], ['65602:1'])).toEqual(refused('LEASE'));
 });
 
 test('/dev/null and eventfd are left to CRIU', () => {
@@ -306,20 +328,22 @@ test('a connection that its home keeps goes along, unless somebody who stays has
     homeSockets: new Set([5]),
   };
   expect(planDescriptors([socket], outside(kept))).toEqual({ channels: [], reason: undefined });
-  expect(planDescriptors([socket], outside({ ...kept, links: new Set(['socket:[5]']) })).reason).toBe(
-    'it has a TCP connection from 10.77.0.1:5 to 10.77.0.2:6 open, which a process that would stay has as well (descriptor 3 of 65602)',
+  expect(planDescriptors([socket], outside({ ...kept, links: new Set(['socket:[5]']) })).reason).toEqual(
+    refusalLike('shared-socket', 65602, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6', 'descriptor 3'),
   );
 });
 
 test('a socket that is nothing yet goes along', () => {
   const socket = { mode: SOCKET, inode: 5 };
   expect(planDescriptors([fd(3, 'socket:[5]', { ...socket, size: 1 })], outside()).reason).toBeUndefined();
-  expect(planDescriptors([fd(3, 'socket:[5]', socket)], outside()).reason).toContain('not connected');
+  expect(planDescriptors([fd(3, 'socket:[5]', socket)], outside()).reason).toEqual(
+    refusalLike('unknown-socket'),
+  );
 });
 
 describe('a Unix socket on which the unit listens', () => {
   const listener = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
-  const sentence = 'it has a Unix socket listening on /tmp/own/s open';
+  const sentence = refusalLike('socket-not-migratable', 'a Unix socket listening on /tmp/own/s');
   const world = {
     fixedSockets: new Map([[5, 'a Unix socket listening on /tmp/own/s']]),
     unixPeers: new Map([[5, 0]]),
@@ -328,17 +352,17 @@ describe('a Unix socket on which the unit listens', () => {
 
   test('goes along if it is for its members', () => {
     expect(planDescriptors([listener], outside(own))).toMatchObject({ reason: undefined, channels: [] });
-    expect(planDescriptors([listener], outside(world)).reason).toContain(sentence);
+    expect(planDescriptors([listener], outside(world)).reason).toEqual(sentence);
   });
 
   test('stays when somebody outside has it, or talks with a member otherwise', () => {
     const both = outside({ ...own, links: new Set(['socket:[5]']) });
-    expect(planDescriptors([listener], both).reason).toContain(sentence);
+    expect(planDescriptors([listener], both).reason).toEqual(sentence);
     const pipe = (number: number): HeldFd => fd(number, 'pipe:[1]', { mode: FIFO });
     const told = outside({ ...own, links: new Set(['pipe:[1]']) });
     expect(planDescriptors([listener, pipe(0)], told).reason).toBeUndefined();
-    expect(planDescriptors([listener, pipe(3)], told).reason).toContain(
-      'which a process that it is connected to',
+    expect(planDescriptors([listener, pipe(3)], told).reason).toEqual(
+      refusalLike('listener-used-by-peer', '/tmp/own/s'),
     );
   });
 });
@@ -351,7 +375,7 @@ test('a file that its user may not open is a stream, unless it is read and writt
       { kind: 'pipe', direction: 'out', key: 'file[1f:7]', shared: false },
     ]);
   for (const both of [log(0, 2), log(3, 2)])
-    expect(planDescriptors([both], closed).reason).toContain('is one that its user may not open there');
+    expect(planDescriptors([both], closed).reason).toEqual(refusalLike('restricted-read-write-file'));
 });
 
 test('output into a file without a name is a stream, whatever else it is open for', () => {

@@ -3,6 +3,7 @@ import type { ChannelPlan, HeldFd } from '../../../../agent/native/channel';
 import type { NodeProcess } from '../../../../agent/linux/process-table';
 import { terminalIndex } from '../../../../agent/linux/terminal';
 import { terminalsReason, unitTerminals } from '../../../../agent/preflight/unit-terminals';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const PTS = 136 << 8;
 
@@ -73,15 +74,15 @@ test('a leader whose terminal is a channel takes that', () => {
 
 test('numbers too far apart for CRIU are a reason, in one process', () => {
   expect(terminalsReason([master(10, 4, 2), master(10, 5, 33), master(11, 4, 90)], [])).toBeUndefined();
-  expect(terminalsReason([master(10, 4, 2), master(10, 5, 34)], [])).toBe(
-    '10 has the terminals /dev/pts/2 and /dev/pts/34 of its own, whose numbers are more than 31 apart',
+  expect(terminalsReason([master(10, 4, 2), master(10, 5, 34)], [])).toEqual(
+    refusalLike('pty-numbers-too-far-apart', 10, '/dev/pts/2', '/dev/pts/34', 31),
   );
 });
 
 test('a leader whose terminal only a later process has the other side of is a reason', () => {
   const members = [member(10, 10, PTS + 3), member(11, 10, PTS + 3)];
-  expect(terminalsReason([master(11, 4, 3)], members)).toBe(
-    '10 leads the session at /dev/pts/3, whose other side only 11 has open',
+  expect(terminalsReason([master(11, 4, 3)], members)).toEqual(
+    refusalLike('pty-master-in-later-process', 10, '/dev/pts/3', 11),
   );
   expect(terminalsReason([master(10, 4, 3), master(11, 4, 3)], members)).toBeUndefined();
   expect(terminalsReason([master(10, 4, 3)], [member(10, 9, 0), member(11, 11, PTS + 3)])).toBeUndefined();

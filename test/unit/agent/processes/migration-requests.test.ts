@@ -1,6 +1,7 @@
 // Who is asked before a process is moved: its home alone, unless that does not know whose unit it belongs to.
 import { MigrationRequests } from '../../../../agent/processes/migration-requests';
 import { SYSTEM_ACTOR } from '../../../../agent/native/may-signal';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const AWAY = 65_600; // of n1, with a child, on n2
 const CHILD = 65_601;
@@ -12,7 +13,7 @@ async function migrate(
   pid: number,
   actor = SYSTEM_ACTOR,
   reasons: string[] = [],
-): Promise<{ readonly sentence?: string; readonly asked: string[] }> {
+): Promise<{ readonly refusal?: object; readonly asked: string[] }> {
   const asked: string[] = [];
   const nodes = [1, 2, 3].map((id) => ({ id, name: `n${id}` }));
   const agent = {
@@ -58,7 +59,7 @@ async function migrate(
   });
   return {
     asked,
-    ...(refusal === undefined || refusal === null ? {} : { sentence: refusal.sentence ?? '' }),
+    ...(refusal === undefined || refusal === null ? {} : { refusal }),
   };
 }
 
@@ -79,13 +80,13 @@ test('a process of another home is left to that', async () => {
 test('a child that is away with its parent is refused by what its home knows', async () => {
   expect(await migrate(CHILD)).toEqual({
     asked: [],
-    sentence: `${CHILD} belongs to the unit of ${AWAY} and moves with it; move ${AWAY}`,
+    refusal: refusalLike('part-of-tree', CHILD, AWAY),
   });
 });
 
 test('what was born in a body here and left with it is looked for everywhere', async () => {
   expect(await migrate(BORN_IN_BODY)).toEqual({
     asked: ['everybody'],
-    sentence: expect.stringContaining(`belongs to the unit of ${AWAY}`),
+    refusal: refusalLike('part-of-tree', BORN_IN_BODY, AWAY),
   });
 });

@@ -120,7 +120,7 @@ test.each([
   expect(birthDescriptors([fd(4, link, extra)], [], new Map())).toMatchObject({
     ok: false,
     error: {
-      code: 'cannot-move',
+      kind: 'cannot-move',
       sentence: `it has ${link} open, which cannot be opened by name (descriptor 4)`,
     },
   });

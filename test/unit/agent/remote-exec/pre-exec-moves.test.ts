@@ -10,7 +10,7 @@ test('another program in the place of a krgrun is moved in the name of its user,
   const state = mkdtempSync(join(tmpdir(), 'krg-moves-'));
   const program = spawn('sleep', ['100']);
   const { pid = 0 } = program;
-  const migrateAs = jest.fn(() => Promise.resolve({ code: 'not-permitted', sentence: 'not his' } as const));
+  const migrateAs = jest.fn(() => Promise.resolve({ kind: 'not-permitted', sentence: 'not his' } as const));
   const moves = new PreExecMoves(
     { config: { paths: { state } } } as never,
     { migrateAs },

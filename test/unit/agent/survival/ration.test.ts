@@ -35,7 +35,7 @@ test.each([{ uid: USER }, null])(
     const store = save(user);
     expect(await makeRoom(agent, store, { uid: USER }, 1)).toMatchObject({
       ok: false,
-      error: { code: 'no-room' },
+      error: { kind: 'no-room' },
     });
     expect(await makeRoom(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
       ok: true,

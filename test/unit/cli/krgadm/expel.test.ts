@@ -83,7 +83,7 @@ test('what a program or another node calls itself draws nothing on the terminal'
 });
 
 test('a refusal is said as it stands', async () => {
-  events = [{ refusal: { code: 'busy', sentence: 'alpha is being emptied already' } }];
+  events = [{ refusal: { kind: 'busy', sentence: 'alpha is being emptied already' } }];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 1,
     out: '',

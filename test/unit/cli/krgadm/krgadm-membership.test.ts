@@ -13,9 +13,11 @@ const node = (id: number, state = 'online'): { id: number; name: string; state: 
 });
 const FOUR = [node(1), node(2), node(3), node(4, 'dead')];
 const NOT_HERE: Refusal__Output = {
-  code: 'failed',
+  kind: 'failed',
   sentence: "the cluster's authority is on n1: say it there",
   runnable: 0,
+  code: '',
+  detail: '',
 };
 
 let agent: FakeAgent;
@@ -95,7 +97,7 @@ test('who is waited for may be unknown yet', () => {
   expect(chooseAwaited({ count: '2' }, FOUR)).toEqual({ ok: true, value: { online: 5 } });
   expect(chooseAwaited({ total: '2' }, FOUR)).toEqual({ ok: true, value: { online: 2 } });
   for (const list of ['', '3-2', '0', '256', 'n2', ','.repeat(5000)])
-    expect(chooseAwaited({ nodes: list }, FOUR)).toMatchObject({ ok: false, error: { code: 'bad-input' } });
+    expect(chooseAwaited({ nodes: list }, FOUR)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
 });
 
 test('del empties a node, has it removed, and says so in the old words', async () => {

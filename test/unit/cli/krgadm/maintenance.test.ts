@@ -32,7 +32,7 @@ beforeAll(async () => {
     power: ({ ending }) => (did.push(ending), {}),
     migrate: () => {
       if (interrupted === 'return') process.emit('SIGINT');
-      return { refusal: { code: 'busy', sentence: 'it is on its way' } };
+      return { refusal: { kind: 'busy', sentence: 'it is on its way' } };
     },
     expel: (_request, stream) => {
       stream.on('end', () => stream.end());
@@ -48,7 +48,7 @@ beforeEach(() => {
 afterAll(() => agent.stop());
 
 test('a machine that somebody else looks after is not rebooted, --force or not', async () => {
-  event = { refusal: { code: 'busy', sentence: 'n2 is being emptied already' } };
+  event = { refusal: { kind: 'busy', sentence: 'n2 is being emptied already' } };
   expect(await runTool(krgadm, ['nodes', 'reboot', '--force', 'n2'])).toEqual({
     status: 1,
     out: '',
@@ -89,7 +89,7 @@ test.each<[string, string[], string[], string]>([
     nodes: () => ({ nodes: [2, 3, 4].map(node) }),
     listProcesses: () => ({ processes: [] }),
     power: ({ node: id }) => {
-      if (refusing.includes(id)) return { refusal: { code: 'busy', sentence: 'no' } };
+      if (refusing.includes(id)) return { refusal: { kind: 'busy', sentence: 'no' } };
       booted.add(id);
       return {};
     },

@@ -16,6 +16,6 @@ test.each([
 ])('restart %j says what is wrong', (words, sentence) =>
   expect(requestFor(words, undefined)).toMatchObject({
     ok: false,
-    error: { code: 'bad-input', sentence: expect.stringMatching(sentence) as string },
+    error: { kind: 'bad-input', sentence: expect.stringMatching(sentence) as string },
   }),
 );

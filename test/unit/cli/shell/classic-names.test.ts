@@ -43,7 +43,7 @@ test.each([
   ],
   [['-h'], 'bad-input', 'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'],
 ])('mosrun %j is refused', (argv, code, sentence) => {
-  expect(mosrunArguments(argv, nodes, low)).toMatchObject({ ok: false, error: { code, sentence } });
+  expect(mosrunArguments(argv, nodes, low)).toMatchObject({ ok: false, error: { kind: code, sentence } });
 });
 
 test('runon, nomig and runhome lock a program where it begins', () => {
@@ -81,7 +81,7 @@ test.each([
   [['-k', '1', 'x'], "-k: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing"],
   [['2'], 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...'],
 ])('bpsh %j is refused', (argv, sentence) => {
-  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { code: 'bad-input', sentence } });
+  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { kind: 'bad-input', sentence } });
 });
 
 test('bpstat puts nodes of one state together', () => {

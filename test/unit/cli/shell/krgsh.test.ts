@@ -150,7 +150,7 @@ test.each([
   ]),
   [['--nosuch', 'true'], '--nosuch is no option of krgsh; see krgsh --help'],
 ])('krgsh %j is refused', (argv, sentence) => {
-  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { code: 'bad-input', sentence } });
+  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { kind: 'bad-input', sentence } });
 });
 
 test('a word is one word for a shell whatever is in it', () => {

@@ -93,5 +93,5 @@ test.each([
   ['strict-hysteresis', 'off', 'there is no knob "strict-hysteresis"; krgadm scheduler show lists them'],
   ['moveTries', '3', 'there is no knob "moveTries"; krgadm scheduler show lists them'],
 ])('%s=%s is refused in one sentence', (name, value, sentence) => {
-  expect(withSetting(NONE, name, value)).toEqual({ ok: false, error: { code: 'bad-input', sentence } });
+  expect(withSetting(NONE, name, value)).toEqual({ ok: false, error: { kind: 'bad-input', sentence } });
 });

@@ -7,6 +7,7 @@ import { ALL_OFF, SWITCH_NAMES, type NodeSwitches } from '../../../../scheduler/
 import { createScheduler } from '../../../../scheduler/state/state';
 import { whyHere } from '../../../../scheduler/why';
 import { aNode, aProcess, CONFIG, Driver, kinds, theOne } from '../fixtures';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const [OWN, GUEST] = [nativeRange(1).low + 1, nativeRange(2).low + 1];
 const old = { load: 0.5, cpuMs: 60_000 };
@@ -80,10 +81,7 @@ test('programs are born where they are started, unless somebody asks for the bes
 test('a blocked node takes no guests, not even by hand, and its own come home', () => {
   const { driver } = decided({ block: true });
   expect(acceptArrival(driver.state, undefined, GUEST)).toMatchObject({
-    error: {
-      code: 'busy',
-      sentence: 'n1 is blocked and takes no guests: krgadm node noblock n1 lets them in',
-    },
+    error: refusalLike('target-blocked', 'n1', 'krgadm node noblock n1'),
   });
   expect(acceptArrival(driver.state, undefined, OWN).ok).toBe(true);
   driver.send({ kind: 'configure', policy: 'balance', options: DEFAULT_POLICY, switches: ALL_OFF });
@@ -135,6 +133,6 @@ test('they are set and kept like every other setting', () => {
     value: { options: {}, switches: { lstay: true, block: true, quiet: true } },
   });
   expect(withSetting(none, 'block', 'yes')).toMatchObject({
-    error: { code: 'bad-input', sentence: 'block is "yes"; wanted on, off or default' },
+    error: { kind: 'bad-input', sentence: 'block is "yes"; wanted on, off or default' },
   });
 });

@@ -5,6 +5,7 @@ import { createScheduler } from '../../../../scheduler/state/state';
 import type { ReserveReplyDecision } from '../../../../scheduler/state/decisions';
 import type { NodeSample } from '../../../../scheduler/load/samples';
 import { CONFIG, Driver, GIB, aProcess, theOne } from '../fixtures';
+import { refusalLike, refusalText } from '../../../helpers/refusal-matchers';
 
 const loaded = (count: number): Driver => {
   const driver = new Driver(createScheduler(CONFIG));
@@ -18,8 +19,9 @@ test('a process is taken up to the limit, and declined above it with the load as
   expect(acceptArrival(state, 2.7)).toEqual({
     ok: false,
     error: {
-      code: 'busy',
-      sentence: 'n1 has 3.0 runnable by now, above the 2.7 up to which the move is worth it',
+      kind: 'busy',
+      code: 'target-overloaded',
+      sentence: expect.stringMatching(/^n1 .* 3\.0 .* 2\.7/) as string,
       facts: { runnable: 3 },
     },
   });
@@ -37,7 +39,7 @@ test('what a user wishes is not stopped by load, but by a closed door', () => {
   expect(acceptArrival(driver.state, undefined).ok).toBe(true);
   driver.send({ kind: 'admission', admission: 'draining' });
   expect(acceptArrival(driver.state, undefined)).toMatchObject({
-    error: { code: 'busy', sentence: 'n1 is draining and takes no processes' },
+    error: refusalLike('target-not-accepting', 'n1', 'draining'),
   });
 });
 
@@ -90,7 +92,7 @@ test('room is promised up to the limit, and what is promised counts at once', ()
     granted: false,
     runnable: 2,
     code: 'busy',
-    reason: 'n1 has 2.0 runnable by now, above the 1.5 up to which the move is worth it',
+    reason: expect.stringMatching(refusalText('target-overloaded', 'n1', '2.0', '1.5')) as string,
   });
 });
 
@@ -143,20 +145,30 @@ test('two moves come in at once at most; births are not counted', () => {
   ]).toEqual([true, true, true, true, false, true]);
 });
 
-test.each<[string, Partial<NodeSample>, object, string, string]>([
+test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
   [
     'memory',
     { freeMemoryBytes: GIB, totalMemoryBytes: 16 * GIB },
     { rssBytes: GIB },
     'no-room',
-    'n1 can give 205 MiB of memory, and 1.1 GiB are needed',
+    refusalText('reservation-exceeds-memory', 'n1', '205 MiB', '1.1 GiB'),
   ],
-  ['a shortage of its own', { memoryPressure: 50 }, {}, 'no-room', 'n1 is short of memory itself'],
-  ['guests', { guests: 3, maxGuests: 3 }, {}, 'no-room', 'n1 has 3 guests and 0 coming, and takes 3 at most'],
+  [
+    'a shortage of its own',
+    { memoryPressure: 50 },
+    {},
+    'no-room',
+    refusalText('target-memory-pressure', 'n1'),
+  ],
+  ['guests', { guests: 3, maxGuests: 3 }, {}, 'no-room', refusalText('guest-limit-reached', 'n1', 3, 0, 3)],
 ])('room is refused for want of %s', (_, node, more, code, reason) => {
   const driver = new Driver(createScheduler(CONFIG));
   driver.second([], node);
-  expect(reserve(driver, more)).toMatchObject({ granted: false, code, reason });
+  expect(reserve(driver, more)).toMatchObject({
+    granted: false,
+    code,
+    reason: expect.stringMatching(reason) as string,
+  });
 });
 
 test('a blocked node is closed to reservations, and one without a sample does not promise', () => {
@@ -165,7 +177,7 @@ test('a blocked node is closed to reservations, and one without a sample does no
   expect(reserve(driver)).toMatchObject({
     granted: false,
     code: 'busy',
-    reason: 'n1 is blocked and takes no guests: krgadm node noblock n1 lets them in',
+    reason: expect.stringMatching(refusalText('target-blocked', 'n1', 'krgadm node noblock n1')) as string,
   });
   expect(reserve(new Driver(createScheduler(CONFIG)))).toMatchObject({ granted: false, code: 'busy' });
 });

@@ -1,6 +1,7 @@
 // Which way a unit moves, and what is said about it.
 import fc from 'fast-check';
 import { MOVE_MODES, WANTED_MODES } from '../../../../proto';
+import { formatRefusal } from '../../../../proto/errors';
 import {
   BASE_GAP_MS,
   chooseMode,
@@ -9,6 +10,7 @@ import {
   type ModeChoice,
   type ModeQuestion,
 } from '../../../../scheduler/transfer/move-mode';
+import { refusalText } from '../../../helpers/refusal-matchers';
 
 const MIB = 1 << 20;
 const GIB = 1 << 30;
@@ -34,8 +36,8 @@ function choiceOf(changes: Partial<ModeQuestion>): ModeChoice {
 const sentenceOf = (changes: Partial<ModeQuestion>): string => {
   const choice = chooseMode(aQuestion(changes));
   if (choice.ok) throw new Error(`it moves by ${choice.value.mode}`);
-  expect(choice.error.code).toBe('cannot-move');
-  return choice.error.sentence;
+  expect(choice.error.kind).toBe('cannot-move');
+  return formatRefusal(choice.error);
 };
 
 const HELD = '1.0 GiB would be frozen for 2.0 s at 512 MiB/s';
@@ -120,12 +122,11 @@ test.each<[Partial<ModeQuestion>, string, string]>([
 });
 
 test('what was asked for and is not possible is refused, with what would work', () => {
-  expect(sentenceOf({ wanted: 'precopy' })).toBe(
-    '65601 (awk) cannot move by precopy: the kernel of the source does not tell which pages a process writes to ' +
-      '(Linux 6.7 does); copy or postcopy would work',
+  expect(sentenceOf({ wanted: 'precopy' })).toMatch(
+    refusalText('mode-unavailable', '65601 (awk)', 'precopy', 'Linux 6.7', 'copy or postcopy'),
   );
-  expect(sentenceOf({ wanted: 'postcopy', noPostcopy: 'n2 has no userfaultfd' })).toBe(
-    '65601 (awk) cannot move by postcopy: n2 has no userfaultfd; copy would work',
+  expect(sentenceOf({ wanted: 'postcopy', noPostcopy: 'n2 has no userfaultfd' })).toMatch(
+    refusalText('mode-unavailable', '65601 (awk)', 'postcopy', 'n2 has no userfaultfd', ' copy '),
   );
 });
 
@@ -228,7 +229,7 @@ test('a reason is one line without an end, and says what each way would cost', (
   fc.assert(
     fc.property(questions, (question) => {
       const choice = chooseMode(question);
-      const text = choice.ok ? choice.value.reason : choice.error.sentence;
+      const text = choice.ok ? choice.value.reason : formatRefusal(choice.error);
       return !/[\n]|\.$|undefined|NaN/.test(text) && (!choice.ok || text.includes('expected gap: copy '));
     }),
   );

@@ -1,6 +1,7 @@
 // Whose a unit is, and which units are nobody's alone.
 import { readFileSync } from 'node:fs';
 import { unitUser, unservedReason } from '../../../../../agent/linux/proc/user-rights';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const status = ({
   uid = '1000 1000 1000 1000',
@@ -21,9 +22,9 @@ const status = ({
     '',
   ].join('\n');
 };
-const SEVERAL = { user: null, reason: 'its processes have the rights of several users or groups' };
+const SEVERAL = { user: null, reason: refusalLike('mixed-credentials') };
 const ALL = 0x1ffffffffff;
-const CAPABLE = 'it has capabilities that its user has not';
+const CAPABLE = refusalLike('extra-linux-capabilities');
 
 test("a unit is a user's when all its processes are, with all their groups", () => {
   expect(unitUser([status(), status()])).toEqual({
@@ -57,7 +58,7 @@ test('root is served its files where it is root alone, with all rights of root t
 
 test('capabilities are refused, but for the one that everybody at a machine has', () => {
   expect(unitUser([status({ capabilities: 1n << 35n })]).reason).toBeUndefined(); // CAP_WAKE_ALARM
-  expect(unitUser([status(), status({ capabilities: 1n << 13n })]).reason).toBe(CAPABLE);
+  expect(unitUser([status(), status({ capabilities: 1n << 13n })]).reason).toEqual(CAPABLE);
 });
 
 test('it reads what this kernel writes', () => {

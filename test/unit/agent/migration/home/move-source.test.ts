@@ -1,6 +1,7 @@
 // What a home believes of what the node says on which a program of its runs.
 import { readDescription } from '../../../../../agent/migration/home/move-source';
 import type { UnitDescription__Output } from '../../../../../proto';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const PID = (1 << 16) + 100;
 const ANNA = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
@@ -38,5 +39,7 @@ test('a program that comes from a host has the rights and limits that it has at 
 
 test("what nobody is at home any more, or is root's there, does not come from a host", () => {
   for (const user of [null, undefined])
-    expect(() => read(3, user)).toThrow('nobody knows here whose program that is');
+    expect(() => read(3, user)).toThrow(
+      expect.objectContaining({ refusal: refusalLike('owner-unknown') }) as Error,
+    );
 });

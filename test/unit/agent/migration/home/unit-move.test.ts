@@ -1,6 +1,7 @@
 // The order in which a home moves a unit, and what it undoes when something fails.
 import { tmpdir } from 'node:os';
 import type { DumpReply__Output, Outcome__Output, UnitDescription__Output } from '../../../../../proto';
+import { refusal } from '../../../../../proto/errors';
 import { RunningUnit } from '../../../../../agent/migration/home/move-source';
 import { UnitMove } from '../../../../../agent/migration/home/unit-move';
 import type { Machine } from '../../../../../agent/units/machine';
@@ -87,7 +88,7 @@ async function movesOf(
       isBelieved: () => true,
       ask: (id: number, call: string) => {
         did.push(`${call} ${id}`);
-        const refusal = { code: 'failed', sentence: `no ${call}`, runnable: 0 };
+        const refusal = { kind: 'failed', sentence: `no ${call}`, runnable: 0 };
         return Promise.resolve({
           ok: true,
           value: wrong.refused === call ? { ...DONE, refusal } : (REPLIES[call] ?? DONE),
@@ -174,7 +175,7 @@ test.each<[string, Wrong, string]>([
   ['the dump fails', { refused: 'Dump' }, 'no Dump'],
   ['it cannot be restored', { refused: 'AwaitHeld' }, 'no AwaitHeld'],
   ['the target has lost it', { refused: 'StillHeld', slow: 'home-restored' }, 'no StillHeld'],
-  ['it is killed at home', { isKilled: true }, `${PID} was killed while it was moved`],
+  ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).sentence],
   ['the home fails', { throws: 'home-dumped' }, 'home-dumped'],
 ])('when %s the target gives it up and it goes on where it was', async (_name, wrong, why) => {
   const { did, end } = await movesOf(AWAY, wrong);

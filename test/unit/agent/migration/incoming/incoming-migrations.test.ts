@@ -75,7 +75,10 @@ afterEach(() => jest.useRealTimers());
 const isExpected = (): boolean => incoming.expected(PID) !== undefined;
 
 test('it runs when its home says so; said twice it does no harm, and an abort comes too late', async () => {
-  expect(await incoming.go({ ...REF, incarnation: 2 })).toMatchObject({ code: 'not-found' });
+  expect(await incoming.go({ ...REF, incarnation: 2 })).toMatchObject({
+    kind: 'not-found',
+    code: 'not-paused-on-target',
+  });
   expect([await incoming.go(REF), await incoming.go(REF)]).toEqual([undefined, undefined]);
   await incoming.abort(REF);
   expect([ran, arrived, shim.heard]).toEqual([[PID], [[PID, true]], [FRAME.go]]);
@@ -84,8 +87,8 @@ test('it runs when its home says so; said twice it does no harm, and an abort co
 
 test('it is undone once, however often that is said, and cannot run any more', async () => {
   await Promise.all([incoming.abort(REF), incoming.abort(REF), incoming.go(REF)]);
-  expect(await incoming.go(REF)).toMatchObject({ code: 'not-found' });
-  expect(await incoming.stillHeld(REF)).toMatchObject({ code: 'failed' });
+  expect(await incoming.go(REF)).toMatchObject({ kind: 'not-found', code: 'not-paused-on-target' });
+  expect(await incoming.stillHeld(REF)).toMatchObject({ kind: 'failed', code: 'restored-copy-lost' });
   expect([ran, arrived, isExpected()]).toEqual([[], [[PID, false]], false]);
 });
 

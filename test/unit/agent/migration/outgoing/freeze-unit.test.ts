@@ -4,6 +4,7 @@ import { readStat } from '../../../../../agent/linux/proc/proc';
 import { freezeUnit } from '../../../../../agent/migration/outgoing/freeze-unit';
 import type { FrozenUnit, FrozenUnits } from '../../../../../agent/migration/outgoing/frozen-units';
 import type { Machine } from '../../../../../agent/units/machine';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const OWN = readStat(process.pid)?.startTicks ?? 0;
 
@@ -18,7 +19,7 @@ function freeze(startTicks: number, members: () => readonly NodeProcess[]): Prom
 
 test('a program that was killed meanwhile has ended, and does not fork too fast', async () => {
   const isAnother = freeze(OWN - 1, () => [{ hostPid: process.pid } as NodeProcess]); // by now it has its PID
-  await expect(isAnother).rejects.toThrow('process 65602 has ended');
+  await expect(isAnother).rejects.toMatchObject({ refusal: refusalLike('process-exited', 65602) });
 });
 
 test('a child that waits for a CPU to end on is waited for', async () => {

@@ -1,0 +1,43 @@
+// The kinds of refusals, and the shape of an entry in the table of refusals (table.ts).
+
+/**
+ * The broad categories of refusals. A closed list, because tools turn it into exit codes and peers into RPC status
+ * codes.
+ *
+ * - `bad-input`: the request itself is malformed; trying again unchanged is pointless
+ * - `not-found`: the process, node or checkpoint named does not exist
+ * - `not-permitted`: the caller's uid or the process's capabilities do not allow it
+ * - `cannot-move`: the process uses something that cannot be moved
+ * - `no-room`: the target has not the memory, PIDs or slots for it
+ * - `unreachable`: the other node did not answer in time
+ * - `busy`: something else is going on with this process or node; trying later may succeed
+ * - `failed`: it was tried and did not work
+ */
+export const REFUSAL_KINDS = [
+  'bad-input',
+  'not-found',
+  'not-permitted',
+  'cannot-move',
+  'no-room',
+  'unreachable',
+  'busy',
+  'failed',
+] as const;
+
+export type RefusalKind = (typeof REFUSAL_KINDS)[number];
+
+/** Defines one refusal. Users see the `message`, a period, and then the `advice` or else the `remedy`. */
+export interface RefusalDefinition<Values> {
+  readonly kind: RefusalKind;
+  /** Says what failed and why, with the actual values. Starts in lower case and has no final period. */
+  readonly message: (values: Values) => string;
+  /** Replaces `remedy` in the message when the next step needs values. `message` must declare them too. */
+  readonly advice?: (values: Values) => string;
+  /** The cause in one sentence, for the documentation. */
+  readonly summary: string;
+  /** The next step in one sentence, for the documentation and the end of the message. */
+  readonly remedy: string;
+}
+
+/** Definitions by kebab-case code. */
+export type RefusalDefinitions = Readonly<Record<string, RefusalDefinition<never>>>;

@@ -1,0 +1,573 @@
+// Refusals about the state of a process, which prevents migration or checkpointing. Part of the table in table.ts.
+import type { RefusalDefinitions } from './definition';
+
+/** Names the descriptor of a kernel object. An object that is only mapped has no descriptor. */
+function descriptorSuffix(fd: number | undefined): string {
+  return fd === undefined ? '' : ` (descriptor ${fd})`;
+}
+
+export const PROCESS_STATE_REFUSALS = {
+  'uses-io-uring': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses io_uring${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses io_uring.',
+    remedy: 'Start the program with `krgrun --no-io-uring`.',
+  },
+  'uses-perf-event': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses a perf event${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a perf event.',
+    remedy: 'Retry after the measurement ends.',
+  },
+  'uses-userfaultfd': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses a userfaultfd${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a userfaultfd.',
+    remedy: 'Run the program on this node.',
+  },
+  'uses-fanotify': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses fanotify${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses fanotify.',
+    remedy: 'Run the program on this node.',
+  },
+  'uses-bpf': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses a BPF object${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a BPF object.',
+    remedy: 'Run the program on this node.',
+  },
+  'uses-kvm': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses a KVM virtual machine${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a KVM virtual machine.',
+    remedy: "Use the hypervisor's own live migration.",
+  },
+  'uses-seccomp-notify': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd?: number }) =>
+      `process ${pid} uses a seccomp notification listener${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a seccomp notification listener.',
+    remedy: 'Run the program on this node.',
+  },
+  'unsupported-kernel-object': {
+    kind: 'cannot-move',
+    message: ({ pid, link, fd }: { pid: number; link: string; fd?: number }) =>
+      `process ${pid} uses ${link}${descriptorSuffix(fd)}, which CRIU cannot dump`,
+    summary: 'The process uses a kernel object that CRIU cannot dump.',
+    remedy: 'Run the program on this node.',
+  },
+  'holds-file-lock': {
+    kind: 'cannot-move',
+    message: ({ pid, lock, path, fd }: { pid: number; lock: string; path: string; fd: number }) =>
+      `process ${pid} holds a ${lock} lock on ${path} (descriptor ${fd}) that another node would not see`,
+    summary: 'The process holds a file lock that cannot migrate.',
+    remedy: 'Retry after the program releases the lock.',
+  },
+  'too-many-shared-descriptors': {
+    kind: 'cannot-move',
+    message: ({ count, limit }: { count: number; limit: number }) =>
+      `the process tree shares ${count} descriptors with other processes, and the limit is ${limit}`,
+    summary: 'Too many descriptors are shared with other processes.',
+    remedy: 'Close inherited descriptors that the program does not need.',
+  },
+  'multiple-terminals': {
+    kind: 'cannot-move',
+    message: ({ path, otherPath }: { path: string; otherPath: string }) =>
+      `the process tree has both ${path} and ${otherPath} open, but only one terminal can be forwarded`,
+    summary: 'More than one external terminal is open.',
+    remedy: 'Retry after the program closes one terminal.',
+  },
+  'listener-used-by-peer': {
+    kind: 'cannot-move',
+    message: ({ path, pid, fd }: { path: string; pid: number; fd: number }) =>
+      `the process tree listens on the Unix socket ${path}, which the local peer of process ${pid} (descriptor ${fd}) may need`,
+    summary: 'A connected local process may need a Unix listener of the tree.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'shared-read-write-pipe': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has ${path} open for both reading and writing (descriptor ${fd}) and shares it with a process outside the tree`,
+    summary: 'A read-write pipe is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'socket-not-migratable': {
+    kind: 'cannot-move',
+    message: ({ pid, socket, fd }: { pid: number; socket: string; fd: number }) =>
+      `process ${pid} has ${socket} open (descriptor ${fd}), which cannot migrate`,
+    summary: 'An open socket is bound to this node.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'shared-socket': {
+    kind: 'cannot-move',
+    message: ({ pid, socket, fd }: { pid: number; socket: string; fd: number }) =>
+      `process ${pid} shares ${socket} (descriptor ${fd}) with a process outside the tree`,
+    summary: 'A network socket is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'unknown-socket': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} has a socket open (descriptor ${fd}) that is unconnected or of an unsupported type`,
+    summary: 'A socket is unconnected or of an unsupported type.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'external-packet-socket': {
+    kind: 'cannot-move',
+    message: ({ pid, socket, fd }: { pid: number; socket: string; fd: number }) =>
+      `process ${pid} has ${socket} (descriptor ${fd}) connected to a process outside the tree, and only stream sockets can be forwarded`,
+    summary: 'A Unix datagram or seqpacket socket leads outside the tree.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'terminal-hung-up': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has the terminal ${path} open (descriptor ${fd}), whose master side is closed`,
+    summary: 'An open terminal has been hung up.',
+    remedy: 'Start the program with its standard streams redirected, for example with `nohup`.',
+  },
+  'device-open': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has the device ${path} open (descriptor ${fd}), which belongs to this node`,
+    summary: 'A device is open.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'namespace-open': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has the namespace ${path} open (descriptor ${fd}), which exists only on this node`,
+    summary: 'A namespace descriptor is open.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'file-from-other-mount-namespace': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has ${path} open (descriptor ${fd}) from another mount namespace`,
+    summary: 'A file was opened in another mount namespace.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'restricted-read-write-file': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has ${path} open for both reading and writing (descriptor ${fd}), but its user may not reopen the file`,
+    summary: 'A read-write file cannot be reopened by the user.',
+    remedy: 'Give the user access to the file.',
+  },
+  'shared-file-offset': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} writes to the middle of ${path} (descriptor ${fd}) and shares the file offset with other processes`,
+    summary: 'The offset of a written file is shared with other processes.',
+    remedy: 'Open the file in append mode, or separately in each process.',
+  },
+  'memory-maps-unreadable': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `the memory mappings of the process tree of ${pid} could not be read`,
+    summary: 'Reading the memory mappings timed out or failed.',
+    remedy: 'Check whether a process is blocked on a file system, then retry.',
+  },
+  'device-mapped': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the process tree maps memory of the device ${path}, which belongs to this node`,
+    summary: 'Device memory is mapped.',
+    remedy: 'Run the program on this node.',
+  },
+  'inherited-epoll': {
+    kind: 'cannot-move',
+    message: ({ pid, fd }: { pid: number; fd: number }) =>
+      `process ${pid} inherited an epoll instance (descriptor ${fd}) that watches files the process does not have open`,
+    summary: 'An inherited epoll instance watches files that are not open.',
+    remedy: 'Close the descriptor before starting the program.',
+  },
+  'child-is-remote': {
+    kind: 'cannot-move',
+    message: ({ pid, comm, node }: { pid: number; comm: string; node: string }) =>
+      `child ${pid} (${comm}) has migrated separately and now runs on ${node}`,
+    summary: 'A child has migrated separately.',
+    remedy: 'Retry after the child exits.',
+  },
+  'kernel-thread': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} is a kernel thread`,
+    summary: 'The process is a kernel thread.',
+    remedy: 'Choose a user-space process.',
+  },
+  'started-before-krg': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} was started before krg, so its PID is not unique in the cluster`,
+    summary: 'The PID is not unique in the cluster.',
+    remedy: 'Restart the program while krgd is running.',
+  },
+  'process-is-agent': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} is the krg agent`,
+    summary: 'The process is krgd.',
+    remedy: 'Choose another process.',
+  },
+  'zombie-process': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} has exited, and its parent has not reaped it`,
+    summary: 'The process is a zombie.',
+    remedy: 'Retry after the parent reaps the process.',
+  },
+  'locked-by-user': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} is locked to its node by its user`,
+    advice: ({ pid }: { pid: number }) => `Run \`krgcapset --unlock --pid ${pid}\`.`,
+    summary: 'The user locked the process to its node.',
+    remedy: 'Run `krgcapset --unlock --pid PID`.',
+  },
+  'exited-during-preflight': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} exited while it was being inspected`,
+    summary: 'The process exited during the preflight check.',
+    remedy: 'Check the PID with `krgps`.',
+  },
+  'being-traced': {
+    kind: 'cannot-move',
+    message: ({ pid, tracer, comm }: { pid: number; tracer: number; comm: string }) =>
+      `process ${pid} is being traced by ${tracer} (${comm})`,
+    summary: 'A debugger or tracer is attached.',
+    remedy: 'Detach the tracer.',
+  },
+  'seccomp-strict': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} runs in seccomp strict mode, which would kill its deputy`,
+    summary: 'The process runs in seccomp strict mode.',
+    remedy: 'Run the program on this node.',
+  },
+  'seccomp-filter': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has its own seccomp filter, which could kill its deputy`,
+    summary: 'The process has its own seccomp filter.',
+    remedy: 'Start the program without the filter.',
+  },
+  'uses-chroot': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} runs in a chroot`,
+    summary: 'The process has a different root directory.',
+    remedy: 'Start the program outside the chroot.',
+  },
+  'private-namespace': {
+    kind: 'cannot-move',
+    message: ({ pid, namespace }: { pid: number; namespace: string }) =>
+      `process ${pid} runs in its own ${namespace} namespace`,
+    summary: 'The process has its own namespace.',
+    remedy: 'Start the program outside the container or sandbox.',
+  },
+  'mixed-ipc-namespaces': {
+    kind: 'cannot-move',
+    message: () => 'the processes of the tree are in different IPC namespaces',
+    summary: 'The tree spans several IPC namespaces.',
+    remedy: 'Start the whole tree with one `krgrun --ipc`.',
+  },
+  'ipc-namespace-needs-root': {
+    kind: 'cannot-move',
+    message: () =>
+      'the process tree has its own IPC namespace, which migrates only with programs run by root',
+    summary: 'A non-root tree has its own IPC namespace.',
+    remedy: 'Run the program as root, or without its own IPC namespace.',
+  },
+  'uses-sysv-ipc': {
+    kind: 'cannot-move',
+    message: ({ object }: { object: string }) =>
+      `the process tree uses ${object} in the IPC namespace that the whole node shares`,
+    summary: "The tree uses the node's System V IPC.",
+    remedy: 'Start the program with `krgrun --ipc`.',
+  },
+  'shared-ipc-namespace': {
+    kind: 'cannot-move',
+    message: ({ other, comm }: { other: number; comm: string }) =>
+      `the process tree shares its IPC namespace with ${other} (${comm}), which is outside the tree`,
+    summary: 'The IPC namespace is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'traces-other-process': {
+    kind: 'cannot-move',
+    message: ({ other, comm }: { other: number; comm: string }) =>
+      `the process tree traces ${other} (${comm}), which is outside the tree`,
+    summary: 'The tree traces another process.',
+    remedy: 'Stop tracing first.',
+  },
+  'shared-memory': {
+    kind: 'cannot-move',
+    message: ({ path, other, comm }: { path: string; other: number; comm: string }) =>
+      `the process tree shares writable memory (${path}) with ${other} (${comm}), which is outside the tree`,
+    summary: 'Writable memory is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'shared-unlinked-file': {
+    kind: 'cannot-move',
+    message: ({
+      pid,
+      path,
+      fd,
+      other,
+      comm,
+    }: {
+      pid: number;
+      path: string;
+      fd: number;
+      other: number;
+      comm: string;
+    }) =>
+      `process ${pid} shares the unlinked file ${path} (descriptor ${fd}) with ${other} (${comm}), which is outside the tree`,
+    summary: 'An unlinked file is shared with another process.',
+    remedy: 'Migrate a common ancestor of both processes.',
+  },
+  'pty-master-in-later-process': {
+    kind: 'cannot-move',
+    message: ({ pid, index, holder }: { pid: number; index: number; holder: number }) =>
+      `process ${pid} leads the session on /dev/pts/${index}, but only process ${holder} has the master open, and CRIU cannot restore that order`,
+    summary: 'A session leader precedes the holder of its pty master.',
+    remedy: 'Run the program on this node.',
+  },
+  'pty-numbers-too-far-apart': {
+    kind: 'cannot-move',
+    message: ({
+      pid,
+      index,
+      otherIndex,
+      limit,
+    }: {
+      pid: number;
+      index: number;
+      otherIndex: number;
+      limit: number;
+    }) =>
+      `process ${pid} owns /dev/pts/${index} and /dev/pts/${otherIndex}, and CRIU cannot restore terminals whose numbers are more than ${limit} apart`,
+    summary: 'The numbers of two owned terminals are too far apart.',
+    remedy: 'Retry after the program closes one terminal.',
+  },
+  'nested-overlay-file': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the mapped file ${path} is on a nested overlay file system, where CRIU cannot find it`,
+    summary: 'A mapped file is on a nested overlay file system.',
+    remedy: 'Copy the file to another file system and restart the program.',
+  },
+  'deleted-file-unreadable': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) =>
+      `the deleted file ${path} is still in use, but the program's user may not read it`,
+    summary: 'A deleted file is not readable by the user.',
+    remedy: 'Retry after the program closes the file.',
+  },
+  'deleted-file-has-other-link': {
+    kind: 'cannot-move',
+    message: ({ pid, path, fd }: { pid: number; path: string; fd: number }) =>
+      `process ${pid} has ${path} open (descriptor ${fd}), which was unlinked but still has another hard link`,
+    summary: 'An open file was unlinked but has another hard link.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'deleted-file-too-large': {
+    kind: 'cannot-move',
+    message: ({
+      pid,
+      path,
+      fd,
+      sizeMiB,
+      limitMiB,
+    }: {
+      pid: number;
+      path: string;
+      fd: number;
+      sizeMiB: number;
+      limitMiB: number;
+    }) =>
+      `process ${pid} has the deleted file ${path} open (descriptor ${fd}), which takes ${sizeMiB} MiB, and the limit for deleted files is ${limitMiB} MiB`,
+    summary: 'An open deleted file is too large to copy.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'unread-inotify-events': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `process ${pid} has unread inotify events, which a dump would lose`,
+    summary: 'Unread inotify events would be lost.',
+    remedy: 'Retry after the program reads the events.',
+  },
+  'mixed-credentials': {
+    kind: 'cannot-move',
+    message: () => 'the process tree runs with the credentials of several users or groups',
+    summary: 'The tree has mixed credentials, as setuid programs do.',
+    remedy: 'Retry after the processes with other credentials exit.',
+  },
+  'extra-linux-capabilities': {
+    kind: 'cannot-move',
+    message: () => 'the process tree has Linux capabilities that its user does not have',
+    summary: 'A process has extra Linux capabilities.',
+    remedy: 'Start the program without the capabilities.',
+  },
+  'inspection-failed': {
+    kind: 'cannot-move',
+    message: ({ error }: { error: string }) =>
+      `the files of the process tree could not be inspected: ${error}`,
+    summary: 'Inspecting the files of the tree failed.',
+    remedy: 'Check that the file systems respond, then retry.',
+  },
+  'too-many-descriptors': {
+    kind: 'cannot-move',
+    message: ({ limit }: { limit: number }) => `the process tree has more than ${limit} descriptors open`,
+    summary: 'Too many descriptors are open.',
+    remedy: 'Retry when the program has fewer files open.',
+  },
+  'file-system-timeout': {
+    kind: 'cannot-move',
+    message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,
+    summary: 'A file system does not respond.',
+    remedy: 'Check the mount and its server, then retry.',
+  },
+  'file-stat-failed': {
+    kind: 'cannot-move',
+    message: ({ path, error }: { path: string; error: string }) =>
+      `the open file ${path} could not be inspected (${error})`,
+    summary: 'An open file could not be inspected.',
+    remedy: 'Check the mount and the permissions of the file.',
+  },
+  'shared-sqlite-database': {
+    kind: 'cannot-move',
+    message: ({ other }: { other: number }) =>
+      `process ${other} has just opened the same SQLite database in WAL mode, which requires shared memory`,
+    summary: 'Another process uses the same SQLite WAL database.',
+    remedy: 'Retry after the other process closes the database.',
+  },
+  'shared-lmdb-database': {
+    kind: 'cannot-move',
+    message: ({ other, path }: { other: number; path: string }) =>
+      `process ${other} also has the LMDB database ${path} open, which requires shared memory`,
+    summary: 'Another process uses the same LMDB database.',
+    remedy: 'Retry after the other process closes the database.',
+  },
+  'cgroup-frozen': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) =>
+      `the cgroup of process ${pid} was frozen by another tool, such as \`systemctl freeze\``,
+    summary: 'Another tool froze the cgroup.',
+    remedy: 'Thaw the cgroup first.',
+  },
+  'process-not-on-node': {
+    kind: 'not-found',
+    message: ({ pid, node }: { pid: number; node: string }) => `there is no process ${pid} on ${node}`,
+    summary: 'The process does not exist on the node.',
+    remedy: 'Check the PID with `krgps`.',
+  },
+  'post-copy-in-progress': {
+    kind: 'busy',
+    message: ({ status }: { status: string }) => `the previous migration is not complete: ${status}`,
+    summary: 'Post-copy of the previous migration is still running.',
+    remedy: 'Retry after the memory has arrived.',
+  },
+  'has-window': {
+    kind: 'cannot-move',
+    message: () => 'the process tree has a window on a display, so it does not migrate automatically',
+    summary: 'Graphical programs do not migrate automatically.',
+    remedy: 'Use `migrate` to migrate the process manually.',
+  },
+  'interactive-terminal': {
+    kind: 'cannot-move',
+    message: () =>
+      'the process tree reads its terminal in raw mode, as editors do, so it does not migrate automatically',
+    summary: 'Interactive programs do not migrate automatically.',
+    remedy: 'Use `migrate` to migrate the process manually.',
+  },
+  'memory-incomplete': {
+    kind: 'cannot-move',
+    message: ({ status }: { status: string }) => `a dump would lack memory pages: ${status}`,
+    summary: 'Some memory has not arrived from the previous node.',
+    remedy: 'Retry after the memory has arrived.',
+  },
+  'migrates-with-parent': {
+    kind: 'cannot-move',
+    message: ({ parent, comm }: { parent: number; comm: string }) =>
+      `the process migrates automatically only together with its ancestor ${parent} (${comm}), which could not follow it`,
+    summary: 'The process was started by a guest and stays with it.',
+    remedy: 'Use `migrate` to migrate the process manually.',
+  },
+  'part-of-job': {
+    kind: 'cannot-move',
+    message: ({ root, comm }: { root: number; comm: string }) =>
+      `the process is checkpointed as part of the job ${root} (${comm}) and migrates only with that job`,
+    advice: ({ root }: { root: number }) => `Migrate ${root} instead.`,
+    summary: 'The process is part of a fault-tolerant job.',
+    remedy: 'Migrate the root process of the job.',
+  },
+  'runs-at-file-server': {
+    kind: 'cannot-move',
+    message: () =>
+      'the process was started on another node and has migrated to the node that holds its files',
+    summary: "The home node cannot serve the process's open files.",
+    remedy: 'Leave the process on this node.',
+  },
+  'not-tree-root': {
+    kind: 'cannot-move',
+    message: ({ pid }: { pid: number }) => `process ${pid} is not the root of its process tree`,
+    summary: 'The process is not the root of a migrated tree.',
+    remedy: 'Migrate the root process instead.',
+  },
+  'connected-to-local-process': {
+    kind: 'cannot-move',
+    message: ({ pid, node, fd }: { pid: number; node: string; fd: number }) =>
+      `process ${pid} is connected to another program on ${node} (descriptor ${fd})`,
+    summary: 'A guest is connected to another program on its node.',
+    remedy: 'Retry after the program closes the descriptor.',
+  },
+  'process-exited': {
+    kind: 'not-found',
+    message: ({ pid }: { pid: number }) => `process ${pid} has exited`,
+    summary: 'The process has exited.',
+    remedy: 'Check the PID with `krgps`.',
+  },
+  'lock-cannot-migrate': {
+    kind: 'cannot-move',
+    message: ({ pid, path }: { pid: number; path: string }) =>
+      `process ${pid} holds a lock on ${path} that cannot be transferred`,
+    summary: 'A file lock cannot be transferred to the target.',
+    remedy: 'Retry after the program releases the lock.',
+  },
+  'too-many-locked-files': {
+    kind: 'cannot-move',
+    message: ({ limit }: { limit: number }) =>
+      `the process tree holds locks on more than ${limit} open files`,
+    summary: 'Too many open files are locked.',
+    remedy: 'Retry when the program holds fewer locks.',
+  },
+  'lock-transfer-in-progress': {
+    kind: 'busy',
+    message: () => 'the file locks of the previous migration are still being transferred',
+    summary: 'File locks are still being transferred.',
+    remedy: 'Retry in a moment.',
+  },
+  'lmdb-lock-failed': {
+    kind: 'cannot-move',
+    message: ({ path, error }: { path: string; error: string }) =>
+      `exclusive access to the LMDB database ${path} could not be obtained: ${error}`,
+    summary: 'An LMDB database could not be locked for the migration.',
+    remedy: 'Retry when no other process uses the database.',
+  },
+  'socket-transfer-failed': {
+    kind: 'cannot-move',
+    message: ({ error }: { error: string }) => `the sockets could not be transferred: ${error}`,
+    summary: 'Transferring the sockets failed.',
+    remedy: 'Retry, and check `krgadm log` if the failure persists.',
+  },
+  'too-many-pending-signals': {
+    kind: 'cannot-move',
+    message: ({ pid, comm, count, limit }: { pid: number; comm: string; count: number; limit: number }) =>
+      `process ${pid} (${comm}) has ${count} pending signals, and at most ${limit} can be transferred`,
+    summary: 'Too many signals are pending.',
+    remedy: 'Retry after the program handles the signals.',
+  },
+} satisfies RefusalDefinitions;

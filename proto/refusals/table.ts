@@ -1,0 +1,43 @@
+// The table of all refusals, assembled from one file per subject. proto/errors.ts builds refusals from the
+// table, and `npm run docs:refusals` generates docs/reference/refusal-codes.md from it.
+import { AUTHORIZATION_REFUSALS } from './authorization';
+import { CHECKPOINT_REFUSALS } from './checkpoint';
+import { CLUSTER_REFUSALS } from './cluster';
+import { MIGRATION_REFUSALS } from './migration';
+import { PROCESS_STATE_REFUSALS } from './process-state';
+import { REMOTE_EXEC_REFUSALS } from './remote-exec';
+import { TASKS_REFUSALS } from './tasks';
+import { USAGE_REFUSALS } from './usage';
+import { WEB_LAB_REFUSALS } from './web-lab';
+import type { RefusalDefinitions } from './definition';
+
+/** The parts of the table, by their heading in the documentation. */
+export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> = {
+  'Process state': PROCESS_STATE_REFUSALS,
+  'Target node and migration': MIGRATION_REFUSALS,
+  'Remote exec': REMOTE_EXEC_REFUSALS,
+  'Checkpoints and jobs': CHECKPOINT_REFUSALS,
+  Tasks: TASKS_REFUSALS,
+  'Membership, cluster and network boot': CLUSTER_REFUSALS,
+  Authorization: AUTHORIZATION_REFUSALS,
+  'Usage and configuration': USAGE_REFUSALS,
+  'Web interface and lab': WEB_LAB_REFUSALS,
+};
+
+/** Every refusal by its code. Codes are a public interface: never rename or reuse one. */
+export const REFUSALS = {
+  ...PROCESS_STATE_REFUSALS,
+  ...MIGRATION_REFUSALS,
+  ...REMOTE_EXEC_REFUSALS,
+  ...CHECKPOINT_REFUSALS,
+  ...TASKS_REFUSALS,
+  ...CLUSTER_REFUSALS,
+  ...AUTHORIZATION_REFUSALS,
+  ...USAGE_REFUSALS,
+  ...WEB_LAB_REFUSALS,
+};
+
+export type RefusalCode = keyof typeof REFUSALS;
+
+/** The argument list of a code's message: one object of values, or nothing. */
+export type RefusalParameters<Code extends RefusalCode> = Parameters<(typeof REFUSALS)[Code]['message']>;
