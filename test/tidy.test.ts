@@ -120,17 +120,6 @@ const withoutOpeningComment: Rule = (files) =>
       !/^(#![^\n]*\n)?\/[/*]/.test(file.text),
   );
 
-/** What takes longer to say belongs to a function or type, as its doc comment. */
-const longLineComments: Rule = (files) =>
-  pathsWhere(
-    files,
-    (file) =>
-      /\.(tsx?|c|h|cjs|mjs)$/.test(file.path) &&
-      !isGenerated(file.path) &&
-      !file.path.startsWith('test/victims/') &&
-      /(^[ \t]*\/\/.*\n){3}/m.test(file.text),
-  );
-
 const readIfPresent = (path: string): string => {
   try {
     return readFileSync(path, 'utf8');
@@ -178,7 +167,6 @@ const rules: Readonly<Record<string, Rule>> = {
   'no test is switched off or singled out': switchedOffTests,
   'every command has a manual page': commandsWithoutManual,
   'every source file opens with a comment saying what it is for': withoutOpeningComment,
-  'comments of // have two lines at most': longLineComments,
 };
 
 describe('the tree', () => {
@@ -244,12 +232,6 @@ const broken: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
     withoutOpeningComment,
     file('test/unit/a.test.ts', 'test();'),
     file('test/a.test.ts'),
-  ],
-  [
-    'longLineComments',
-    longLineComments,
-    file('agent/a.ts', 'a();\n  // One,\n  // two,\n  // three.\n'),
-    file('agent/a.ts', '// One,\n// two.\na();\n// One.\n'),
   ],
 ];
 
