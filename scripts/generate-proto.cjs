@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Writes proto/generated/ from proto/*.proto: TypeScript types, and krg.json with every definition, which
-// programs load. With --check it writes nothing and fails when proto/generated/ is not up to date.
+// programs load. The build runs this script, and Git ignores the output.
 'use strict';
 
 const { execFileSync } = require('node:child_process');
@@ -64,15 +64,6 @@ const differences = (fresh) =>
     .sort()
     .filter((name) => !same(path.join(fresh, name), path.join(generatedFolder, name)));
 
-const check = (fresh, names) => {
-  const [stale] = differences(fresh);
-  if (stale === undefined) return console.log(`proto/generated is what ${names.length} .proto files say`);
-  console.error(
-    `proto/generated is stale (${stale} differs): run "npm run proto" and commit what it writes.`,
-  );
-  process.exitCode = 1;
-};
-
 // File by file, so that a compiler running meanwhile never finds the folder empty.
 const replace = (fresh, names) => {
   const stale = differences(fresh);
@@ -90,17 +81,12 @@ const replace = (fresh, names) => {
 };
 
 const main = () => {
-  const extra = process.argv.slice(2).filter((argument) => argument !== '--check');
-  if (extra.length > 0) {
-    console.error(`generate-proto does not know "${extra[0]}"; it takes --check or nothing.`);
-    process.exit(2);
-  }
   const fresh = fs.mkdtempSync(path.join(os.tmpdir(), 'krg-proto-'));
   try {
     const names = protoFiles();
     if (names.length > 0) writeTypes(names, fresh);
     writeDefinitions(names, fresh);
-    (process.argv.includes('--check') ? check : replace)(fresh, names);
+    replace(fresh, names);
   } finally {
     fs.rmSync(fresh, { recursive: true, force: true });
   }

@@ -74,12 +74,6 @@ const notExecutable: Rule = (files) =>
       !file.executable,
   );
 
-const protoWithoutTypes: Rule = (files) => {
-  const present = new Set(files.map((file) => file.path));
-  const typesOf = (path: string): string => `proto/generated/${basename(path, '.proto')}.ts`;
-  return pathsWhere(files, ({ path }) => /^proto\/[^/]+\.proto$/.test(path) && !present.has(typesOf(path)));
-};
-
 /** Files that name one of `hosts`, which are where this machine gets its packages from, in an address. */
 const registryAddresses = (files: readonly SourceFile[], hosts: readonly string[]): string[] =>
   pathsWhere(files, ({ text }) =>
@@ -162,7 +156,6 @@ const rules: Readonly<Record<string, Rule>> = {
   'no file is a drawer for everything': namelessDrawers,
   'nothing is exported by default': defaultExports,
   'what is meant to be run is executable': notExecutable,
-  'every .proto file has generated types': protoWithoutTypes,
   'CHANGELOG.md has a heading for what is unreleased or for a version': changelogMissing,
   'no test is switched off or singled out': switchedOffTests,
   'every command has a manual page': commandsWithoutManual,
@@ -207,7 +200,6 @@ const broken: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
     file('cli/a.ts', 'export { a };'),
   ],
   ['notExecutable', notExecutable, file('bin/krgps'), file('bin/krgps', '#!/bin/sh\n', true)],
-  ['protoWithoutTypes', protoWithoutTypes, file('proto/peer.proto'), file('proto/generated/peer.ts')],
   [
     'changelogMissing',
     changelogMissing,
@@ -242,8 +234,7 @@ describe('the rules themselves', () => {
     expect(rule([right])).toEqual([]);
   });
 
-  test('a proto file with types and a command with a manual are in order', () => {
-    expect(protoWithoutTypes([file('proto/peer.proto'), file('proto/generated/peer.ts')])).toEqual([]);
+  test('accepts a command whose manual page is in section 1 or 8', () => {
     expect(commandsWithoutManual([file('bin/krgps'), file('docs/man/krgps.1')])).toEqual([]);
     expect(commandsWithoutManual([file('bin/krgd'), file('docs/man/krgd.8')])).toEqual([]);
   });

@@ -51,6 +51,7 @@ remove_stale_output() {
 build_typescript() {
   begin build 'compiling TypeScript into dist/'
   mkdir -p dist
+  quietly 'Cannot generate proto/generated/ from the .proto files: see above.' node scripts/generate-proto.cjs
   touch "$work/looked"
   quietly 'The TypeScript sources do not compile: see above.' node_modules/.bin/tsc -p tsconfig.build.json
   remove_stale_output

@@ -1,8 +1,0 @@
-// Original file: proto/joining.proto
-
-
-export interface ProveReply {
-}
-
-export interface ProveReply__Output {
-}
