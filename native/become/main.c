@@ -14,24 +14,25 @@
 #include <unistd.h>
 
 /* That of its user has gone if he has logged out meanwhile. */
-static void enter_cgroup(const struct program *words) {
-    const char *at = next_value(words, "cgroup", NULL);
-    if (at == NULL) return;
-    while (at != NULL && join_cgroup(at) != 0) at = next_value(words, "cgroup", at);
-    if (at == NULL) die(EXIT_REFUSED, "cannot join the cgroup: %m");
+static void enter_cgroup(const struct launch_spec *spec) {
+    const char *cgroup_path = next_value(spec, "cgroup", NULL);
+    if (cgroup_path == NULL) return;
+    while (cgroup_path != NULL && join_cgroup(cgroup_path) != 0)
+        cgroup_path = next_value(spec, "cgroup", cgroup_path);
+    if (cgroup_path == NULL) die(EXIT_REFUSED, "cannot join the cgroup: %m");
 }
 
 int main(int argc, char **argv) {
-    int end = 1;
+    int separator_index = 1;
     program_name = "krg-become";
-    while (end < argc && strcmp(argv[end], "--") != 0) end++;
-    if (end == 1 || end + 1 >= argc) die(EXIT_USAGE, "the agent starts this program");
+    while (separator_index < argc && strcmp(argv[separator_index], "--") != 0) separator_index++;
+    if (separator_index == 1 || separator_index + 1 >= argc) die(EXIT_USAGE, "the agent starts this program");
     /* The kernel lays arguments one behind the other. */
-    const struct program words = {.text = argv[1], .size = (size_t)(argv[end] - argv[1])};
-    enter_cgroup(&words);
-    if (getuid() == 0 && !take_state(&words)) die(EXIT_REFUSED, "%s", failure());
-    const char *directory = next_value(&words, "directory", NULL);
+    const struct launch_spec spec = {.text = argv[1], .size = (size_t)(argv[separator_index] - argv[1])};
+    enter_cgroup(&spec);
+    if (getuid() == 0 && !apply_process_state(&spec)) die(EXIT_REFUSED, "%s", failure());
+    const char *directory = next_value(&spec, "directory", NULL);
     if ((directory == NULL || chdir(directory) != 0) && chdir("/") != 0)
         die(EXIT_REFUSED, "cannot enter /: %m");
-    become_command(argv + end + 1);
+    exec_or_die(argv + separator_index + 1);
 }

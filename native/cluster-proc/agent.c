@@ -7,16 +7,16 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
-static const int ANSWER_SECONDS = 3; /* the agent answers for silent nodes after one */
-static const size_t MOST_BYTES = 1U << 30;
+static const int RESPONSE_TIMEOUT_S = 3; /* the agent answers for silent nodes after one */
+static const size_t MAX_RESPONSE_BYTES = 1U << 30;
 
 int view_connect(void) {
-    return connect_to_agent("view.sock", ANSWER_SECONDS);
+    return connect_to_agent("view.sock", RESPONSE_TIMEOUT_S);
 }
 
-char *view_ask(int connection, const char *question, size_t *size) {
+char *view_request(int connection, const char *request, size_t *size) {
     char line[512];
-    int count = snprintf(line, sizeof line, "%s\n", question);
+    int count = snprintf(line, sizeof line, "%s\n", request);
     if (send(connection, line, (size_t)count, MSG_NOSIGNAL) != count) return NULL;
-    return receive_message(connection, MOST_BYTES, size);
+    return receive_message(connection, MAX_RESPONSE_BYTES, size);
 }

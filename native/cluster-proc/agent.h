@@ -7,4 +7,4 @@ int view_connect(void);
 
 /* Asks a question, a line without its end. Returns the answer, to be freed, or NULL with errno when it did
  * not come within the limit. */
-char *view_ask(int connection, const char *question, size_t *size);
+char *view_request(int connection, const char *request, size_t *size);

@@ -22,27 +22,27 @@ int mount_fuse_view(const char *directory) {
     if (mount("krg", directory, "fuse.krg-procfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_RDONLY | MS_NOATIME,
               options) == 0)
         return device;
-    int reason = errno;
+    int saved_errno = errno;
     close(device);
-    errno = reason;
+    errno = saved_errno;
     return -1;
 }
 
 /* Apart from the terminal: what is typed for the tool does not end or stop it. */
 _Noreturn static void serve_view(const char *program, int device, pid_t parent) {
-    char number[16];
-    int nowhere = open("/dev/null", O_RDWR);
-    for (int fd = 0; fd <= 2; fd++) dup2(nowhere, fd);
+    char fd_text[16];
+    int null_fd = open("/dev/null", O_RDWR);
+    for (int fd = 0; fd <= 2; fd++) dup2(null_fd, fd);
     setsid();
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) _exit(0);
     fcntl(device, F_SETFD, 0);
-    snprintf(number, sizeof number, "%d", device);
-    execl(program, "krg-procfs", "--serve", number, (char *)NULL);
+    snprintf(fd_text, sizeof fd_text, "%d", device);
+    execl(program, "krg-procfs", "--serve", fd_text, (char *)NULL);
     _exit(127);
 }
 
-void show_own_view(const char *directory) {
+void mount_private_view(const char *directory) {
     char self[4096], program[4200];
     pid_t parent = getpid();
     /* Before it is mounted: nobody answers yet. */

@@ -6,4 +6,4 @@ int mount_fuse_view(const char *directory);
 
 /* Mounts it, served by a krg-procfs of this process's own, which ends with it. Exits with a sentence where
  * that cannot be. */
-void show_own_view(const char *directory);
+void mount_private_view(const char *directory);

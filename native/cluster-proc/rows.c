@@ -28,18 +28,18 @@ static struct slice read_slice(struct reader *reader, uint32_t length) {
 }
 
 static bool read_parts(struct view_row *row, struct reader *reader) {
-    while (reader->good && bytes_left(reader) > 0) {
+    while (reader->ok && bytes_left(reader) > 0) {
         uint8_t part = read_u8(reader);
         struct slice slice = read_slice(reader, read_u32(reader));
         if (part > 0 && part < PART_COUNT) row->parts[part] = slice;
     }
-    return reader->good;
+    return reader->ok;
 }
 
-static struct view_row *add_row(struct view *view, size_t *room) {
-    if (view->row_count == *room) {
-        *room = *room == 0 ? 1024 : 2 * *room;
-        struct view_row *rows = realloc(view->rows, *room * sizeof *rows);
+static struct view_row *add_row(struct view *view, size_t *capacity) {
+    if (view->row_count == *capacity) {
+        *capacity = *capacity == 0 ? 1024 : 2 * *capacity;
+        struct view_row *rows = realloc(view->rows, *capacity * sizeof *rows);
         if (rows == NULL) return NULL;
         view->rows = rows;
     }
@@ -48,53 +48,54 @@ static struct view_row *add_row(struct view *view, size_t *room) {
     return row;
 }
 
-static bool read_rows(struct view *view, const struct view_node *node, struct reader *reader, size_t *room) {
-    while (reader->good && bytes_left(reader) > 0) {
+static bool read_rows(struct view *view, const struct view_node *node, struct reader *reader,
+                      size_t *capacity) {
+    while (reader->ok && bytes_left(reader) > 0) {
         /* The length counts itself. */
         struct reader fields = read_block(reader, read_u32(reader) - sizeof(uint32_t));
-        struct view_row *row = fields.good ? add_row(view, room) : NULL;
+        struct view_row *row = fields.ok ? add_row(view, capacity) : NULL;
         if (row == NULL) return false;
         row->pid = read_u32(&fields);
         row->tgid = read_u32(&fields);
         row->uid = read_u32(&fields);
         row->gid = read_u32(&fields);
-        row->start = read_double(&fields) + node->shift;
+        row->start = read_double(&fields) + node->start_time_offset;
         row->processor = read_u32(&fields) + node->cpu_base;
         row->node = node;
         if (!read_parts(row, &fields)) return false;
     }
-    return reader->good;
+    return reader->ok;
 }
 
-static bool read_node(struct view *view, struct reader *reader, size_t *room) {
-    if (view->node_count == MOST_NODES) return false;
+static bool read_node(struct view *view, struct reader *reader, size_t *capacity) {
+    if (view->node_count == MAX_NODES) return false;
     struct view_node *node = &view->nodes[view->node_count++];
     node->id = read_u8(reader);
-    node->silent = read_u8(reader) != 0;
-    node->shift = read_double(reader);
+    node->unresponsive = read_u8(reader) != 0;
+    node->start_time_offset = read_double(reader);
     node->cpu_base = read_u32(reader);
     read_field(reader, node->name, read_u8(reader));
-    return read_rows(view, node, reader, room);
+    return read_rows(view, node, reader, capacity);
 }
 
 static bool read_text_section(struct view *view, struct reader *reader) {
     struct slice path = read_slice(reader, read_u8(reader));
     struct slice text = read_slice(reader, (uint32_t)bytes_left(reader));
-    if (reader->good && view->text_count < MOST_TEXTS)
+    if (reader->ok && view->text_count < MAX_TEXTS)
         view->texts[view->text_count++] = (struct view_text){path, text};
-    return reader->good;
+    return reader->ok;
 }
 
 static bool read_sections(struct view *view, size_t size) {
     struct reader reader = make_reader((const unsigned char *)view->bytes, size);
-    size_t room = 0;
-    while (reader.good && bytes_left(&reader) > 0) {
+    size_t capacity = 0;
+    while (reader.ok && bytes_left(&reader) > 0) {
         uint8_t kind = read_u8(&reader);
         struct reader section = read_block(&reader, read_u32(&reader));
-        if (kind == SECTION_NODE && !read_node(view, &section, &room)) return false;
+        if (kind == SECTION_NODE && !read_node(view, &section, &capacity)) return false;
         if (kind == SECTION_TEXT && !read_text_section(view, &section)) return false;
     }
-    return reader.good;
+    return reader.ok;
 }
 
 /* By process, the first thread of each before the others; of two with one PID first the one whose node has
@@ -105,18 +106,18 @@ static int compare_rows(const void *left_row, const void *right_row) {
     bool left_thread = left->pid != left->tgid, right_thread = right->pid != right->tgid;
     if (left_thread != right_thread) return left_thread ? 1 : -1;
     if (left->pid != right->pid) return left->pid < right->pid ? -1 : 1;
-    return (int)left->node->silent - (int)right->node->silent;
+    return (int)left->node->unresponsive - (int)right->node->unresponsive;
 }
 
 /* One that is on its way can be seen by two nodes, which were not asked at one moment. */
-static void drop_doubles(struct view *view) {
-    size_t kept = 0;
+static void drop_duplicates(struct view *view) {
+    size_t unique_count = 0;
     for (size_t i = 0; i < view->row_count; i++) {
-        struct view_row *last = kept == 0 ? NULL : &view->rows[kept - 1];
+        struct view_row *last = unique_count == 0 ? NULL : &view->rows[unique_count - 1];
         if (last != NULL && last->pid == view->rows[i].pid && last->tgid == view->rows[i].tgid) continue;
-        view->rows[kept++] = view->rows[i];
+        view->rows[unique_count++] = view->rows[i];
     }
-    view->row_count = kept;
+    view->row_count = unique_count;
 }
 
 bool view_parse(struct view *view, char *bytes, size_t size) {
@@ -127,7 +128,7 @@ bool view_parse(struct view *view, char *bytes, size_t size) {
         return false;
     }
     if (view->row_count > 0) qsort(view->rows, view->row_count, sizeof *view->rows, compare_rows);
-    drop_doubles(view);
+    drop_duplicates(view);
     return true;
 }
 
@@ -137,7 +138,7 @@ void view_free(struct view *view) {
     memset(view, 0, sizeof *view);
 }
 
-size_t view_position(const struct view *view, uint32_t pid) {
+size_t view_lower_bound(const struct view *view, uint32_t pid) {
     size_t low = 0, high = view->row_count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -148,7 +149,7 @@ size_t view_position(const struct view *view, uint32_t pid) {
 }
 
 const struct view_row *view_find(const struct view *view, uint32_t pid, uint32_t tid) {
-    for (size_t i = view_position(view, pid); i < view->row_count && view->rows[i].tgid == pid; i++)
+    for (size_t i = view_lower_bound(view, pid); i < view->row_count && view->rows[i].tgid == pid; i++)
         if (view->rows[i].pid == tid) return &view->rows[i];
     return NULL;
 }
@@ -163,21 +164,21 @@ const struct slice *view_text_at(const struct view *view, const char *path) {
 
 /* The texts of a process's files put together from its row. */
 
-static const char SILENT_STATE = '?'; /* no letter of the kernel's */
+static const char UNRESPONSIVE_STATE = '?'; /* no letter of the kernel's */
 static const unsigned long PAGE_KIB = 4;
 
-static size_t limited(int count, size_t size) {
+static size_t clamp_length(int count, size_t size) {
     if (count < 0) return 0;
     return (size_t)count < size ? (size_t)count : size - 1;
 }
 
-static const char *last_of(const struct slice *slice, char wanted) {
-    return memrchr(slice->text, wanted, slice->length);
+static const char *find_last(const struct slice *slice, char character) {
+    return memrchr(slice->text, character, slice->length);
 }
 
 struct slice view_name(const struct view_row *row) {
     const struct slice *head = &row->parts[PART_HEAD];
-    const char *open = memchr(head->text, '(', head->length), *close = last_of(head, ')');
+    const char *open = memchr(head->text, '(', head->length), *close = find_last(head, ')');
     if (open == NULL || close == NULL || close < open) return (struct slice){"", 0};
     return (struct slice){open + 1, (uint32_t)(close - open - 1)};
 }
@@ -186,20 +187,20 @@ size_t view_stat(const struct view_row *row, char *text, size_t size) {
     const struct slice *head = &row->parts[PART_HEAD], *middle = &row->parts[PART_MIDDLE],
                        *tail = &row->parts[PART_TAIL];
     size_t count =
-        limited(snprintf(text, size, "%.*s %.0f %.*s %u%s%.*s\n", (int)head->length, head->text,
-                         row->start < 0 ? 0 : row->start, (int)middle->length, middle->text, row->processor,
-                         tail->length > 0 ? " " : "", (int)tail->length, tail->text),
-                size);
-    if (row->node->silent) {
-        const char *close = last_of(head, ')');
+        clamp_length(snprintf(text, size, "%.*s %.0f %.*s %u%s%.*s\n", (int)head->length, head->text,
+                              row->start < 0 ? 0 : row->start, (int)middle->length, middle->text,
+                              row->processor, tail->length > 0 ? " " : "", (int)tail->length, tail->text),
+                     size);
+    if (row->node->unresponsive) {
+        const char *close = find_last(head, ')');
         if (close != NULL && close + 2 < head->text + head->length)
-            text[close + 2 - head->text] = SILENT_STATE;
+            text[close + 2 - head->text] = UNRESPONSIVE_STATE;
     }
     return count;
 }
 
 /* A figure of the status file, in pages; 0 where there is none. */
-static unsigned long pages_of(const struct view_row *row, const char *name) {
+static unsigned long status_pages(const struct view_row *row, const char *name) {
     const struct slice *status = &row->parts[PART_STATUS];
     const char *found =
         status->text == NULL ? NULL : memmem(status->text, status->length, name, strlen(name));
@@ -207,23 +208,24 @@ static unsigned long pages_of(const struct view_row *row, const char *name) {
 }
 
 size_t view_statm(const struct view_row *row, char *text, size_t size) {
-    return limited(
-        snprintf(text, size, "%lu %lu %lu %lu 0 %lu 0\n", pages_of(row, "\nVmSize:"),
-                 pages_of(row, "\nVmRSS:"), pages_of(row, "\nRssFile:") + pages_of(row, "\nRssShmem:"),
-                 pages_of(row, "\nVmExe:"), pages_of(row, "\nVmData:") + pages_of(row, "\nVmStk:")),
-        size);
+    return clamp_length(snprintf(text, size, "%lu %lu %lu %lu 0 %lu 0\n", status_pages(row, "\nVmSize:"),
+                                 status_pages(row, "\nVmRSS:"),
+                                 status_pages(row, "\nRssFile:") + status_pages(row, "\nRssShmem:"),
+                                 status_pages(row, "\nVmExe:"),
+                                 status_pages(row, "\nVmData:") + status_pages(row, "\nVmStk:")),
+                        size);
 }
 
 size_t view_comm(const struct view_row *row, char *text, size_t size) {
     struct slice name = view_name(row);
-    return limited(snprintf(text, size, "%.*s\n", (int)name.length, name.text), size);
+    return clamp_length(snprintf(text, size, "%.*s\n", (int)name.length, name.text), size);
 }
 
 size_t view_status(const struct view_row *row, char state, char *text, size_t size) {
     const struct slice *status = &row->parts[PART_STATUS];
     size_t length = status->length < size ? status->length : size;
     memcpy(text, status->text, length);
-    if (state == 0 && row->node->silent) state = SILENT_STATE;
+    if (state == 0 && row->node->unresponsive) state = UNRESPONSIVE_STATE;
     char *found = memmem(text, length, "\nState:\t", 8);
     if (state != 0 && found != NULL && found + 8 < text + length) found[8] = state;
     return length;
@@ -232,8 +234,9 @@ size_t view_status(const struct view_row *row, char state, char *text, size_t si
 size_t view_cmdline(const struct view_row *row, char *text, size_t size) {
     const struct slice *arguments = &row->parts[PART_CMDLINE];
     if (arguments->length == 0) return 0;
-    size_t mark = row->node->silent ? limited(snprintf(text, size, "[%s?]", row->node->name), size) + 1 : 0;
-    size_t count = arguments->length < size - mark ? arguments->length : size - mark;
-    memcpy(text + mark, arguments->text, count);
-    return mark + count;
+    size_t prefix_length =
+        row->node->unresponsive ? clamp_length(snprintf(text, size, "[%s?]", row->node->name), size) + 1 : 0;
+    size_t count = arguments->length < size - prefix_length ? arguments->length : size - prefix_length;
+    memcpy(text + prefix_length, arguments->text, count);
+    return prefix_length + count;
 }

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MOST_NODES = 64, MOST_TEXTS = 1024 };
+enum { MAX_NODES = 64, MAX_TEXTS = 1024 };
 
 enum view_part {
     PART_HEAD = 1,
@@ -31,9 +31,9 @@ struct slice {
 
 struct view_node {
     unsigned id;
-    bool silent;       /* did not answer: its rows are what it said last */
-    double shift;      /* ticks to add to its start times */
-    uint32_t cpu_base; /* number of its first CPU */
+    bool unresponsive;        /* did not answer: its rows are what it said last */
+    double start_time_offset; /* ticks to add to its start times */
+    uint32_t cpu_base;        /* number of its first CPU */
     char name[256];
 };
 
@@ -51,9 +51,9 @@ struct view_text {
 
 struct view {
     char *bytes;
-    struct view_node nodes[MOST_NODES];
+    struct view_node nodes[MAX_NODES];
     struct view_row *rows; /* processes by PID, each before its other threads */
-    struct view_text texts[MOST_TEXTS];
+    struct view_text texts[MAX_TEXTS];
     size_t node_count, row_count, text_count;
 };
 
@@ -66,7 +66,7 @@ void view_free(struct view *view);
 const struct view_row *view_find(const struct view *view, uint32_t pid, uint32_t tid);
 
 /* Index of the first row of the process, or of the next one if there is none. */
-size_t view_position(const struct view *view, uint32_t pid);
+size_t view_lower_bound(const struct view *view, uint32_t pid);
 
 /* A text about the machines by its path; NULL: none. */
 const struct slice *view_text_at(const struct view *view, const char *path);

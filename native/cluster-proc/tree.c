@@ -45,18 +45,19 @@ static int write_file(int directory, const char *path, const char *text, size_t 
     return count == (ssize_t)length ? 0 : -1;
 }
 
-static size_t join_words(char **words, char *text, size_t size) {
+static size_t join_arguments(char **args, char *text, size_t size) {
     size_t length = 0;
-    for (; *words != NULL && length + strlen(*words) + 1 < size; words++) {
-        strcpy(text + length, *words);
-        length += strlen(*words) + 1;
+    for (; *args != NULL && length + strlen(*args) + 1 < size; args++) {
+        strcpy(text + length, *args);
+        length += strlen(*args) + 1;
     }
     return length;
 }
 
 /* This very process: by the time it is looked at it is the command, and runs. */
-static size_t own_stat(const struct view_row *row, const struct view_self *self, char *text, size_t size) {
-    struct view_row changed = *row;
+static size_t format_self_stat(const struct view_row *row, const struct view_self *self, char *text,
+                               size_t size) {
+    struct view_row patched = *row;
     char head[1024];
     const struct slice *old = &row->parts[PART_HEAD];
     const char *close = memrchr(old->text, ')', old->length);
@@ -64,61 +65,61 @@ static size_t own_stat(const struct view_row *row, const struct view_self *self,
     const char *rest = close + 3;
     int length = snprintf(head, sizeof head, "%u (%.15s) R%.*s", row->pid, self->name,
                           (int)(old->text + old->length - rest), rest);
-    changed.parts[PART_HEAD] = (struct slice){head, (uint32_t)length};
-    return view_stat(&changed, text, size);
+    patched.parts[PART_HEAD] = (struct slice){head, (uint32_t)length};
+    return view_stat(&patched, text, size);
 }
 
 /* A directory being filled with the files of one process or thread: `path` is its way with a slash behind
  * it, of `length` characters. */
-struct place {
+struct process_dir {
     int directory;
     char path[96];
     size_t length;
 };
 
-static int write_there(struct place *place, const char *name, unsigned mode, const char *text,
+static int write_entry(struct process_dir *dir, const char *name, unsigned mode, const char *text,
                        size_t length) {
-    strcpy(place->path + place->length, name);
+    strcpy(dir->path + dir->length, name);
     if ((mode & 0111) != 0) {
         char target[4096];
         snprintf(target, sizeof target, "%.*s", (int)length, text);
-        return symlinkat(target, place->directory, place->path);
+        return symlinkat(target, dir->directory, dir->path);
     }
-    if (write_file(place->directory, place->path, text, length) != 0) return -1;
-    return mode == 0444 ? 0 : fchmodat(place->directory, place->path, mode, 0);
+    if (write_file(dir->directory, dir->path, text, length) != 0) return -1;
+    return mode == 0444 ? 0 : fchmodat(dir->directory, dir->path, mode, 0);
 }
 
-static int make_place(struct place *place, const struct view_row *row) {
-    place->path[place->length - 1] = '\0';
-    if (mkdirat(place->directory, place->path, 0555) != 0) return -1;
-    if ((row->uid != 0 || row->gid != 0) &&
-        fchownat(place->directory, place->path, row->uid, row->gid, 0) != 0)
+static int make_process_dir(struct process_dir *dir, const struct view_row *row) {
+    dir->path[dir->length - 1] = '\0';
+    if (mkdirat(dir->directory, dir->path, 0555) != 0) return -1;
+    if ((row->uid != 0 || row->gid != 0) && fchownat(dir->directory, dir->path, row->uid, row->gid, 0) != 0)
         return -1;
-    place->path[place->length - 1] = '/';
+    dir->path[dir->length - 1] = '/';
     return 0;
 }
 
-static int write_files(struct place *place, const struct view_row *row, const struct view_self *self,
+static int write_files(struct process_dir *dir, const struct view_row *row, const struct view_self *self,
                        struct tree_options options) {
     static char text[131072];
-    bool own = row->pid == self->pid;
-    if (make_place(place, row) != 0) return -1;
-    if (write_there(place, "stat", 0444, text,
-                    own ? own_stat(row, self, text, sizeof text) : view_stat(row, text, sizeof text)) != 0)
+    bool is_self = row->pid == self->pid;
+    if (make_process_dir(dir, row) != 0) return -1;
+    if (write_entry(dir, "stat", 0444, text,
+                    is_self ? format_self_stat(row, self, text, sizeof text)
+                            : view_stat(row, text, sizeof text)) != 0)
         return -1;
-    if (write_there(place, "status", 0444, text, view_status(row, own ? 'R' : 0, text, sizeof text)) != 0)
+    if (write_entry(dir, "status", 0444, text, view_status(row, is_self ? 'R' : 0, text, sizeof text)) != 0)
         return -1;
-    if (write_there(place, "cmdline", 0444, text,
-                    own ? join_words(self->command, text, sizeof text)
-                        : view_cmdline(row, text, sizeof text)) != 0)
+    if (write_entry(dir, "cmdline", 0444, text,
+                    is_self ? join_arguments(self->command, text, sizeof text)
+                            : view_cmdline(row, text, sizeof text)) != 0)
         return -1;
-    if (options.memory && write_there(place, "statm", 0444, text, view_statm(row, text, sizeof text)) != 0)
+    if (options.memory && write_entry(dir, "statm", 0444, text, view_statm(row, text, sizeof text)) != 0)
         return -1;
-    if (options.memory && write_there(place, "comm", 0444, text, view_comm(row, text, sizeof text)) != 0)
+    if (options.memory && write_entry(dir, "comm", 0444, text, view_comm(row, text, sizeof text)) != 0)
         return -1;
     for (unsigned i = PART_FILES; i < PART_COUNT; i++)
         if (row->parts[i].text != NULL &&
-            write_there(place, view_files[i - PART_FILES].name, view_files[i - PART_FILES].mode,
+            write_entry(dir, view_files[i - PART_FILES].name, view_files[i - PART_FILES].mode,
                         row->parts[i].text, row->parts[i].length) != 0)
             return -1;
     return 0;
@@ -126,25 +127,24 @@ static int write_files(struct place *place, const struct view_row *row, const st
 
 static int write_process(int directory, const struct view_row *row, const struct view_self *self,
                          struct tree_options options) {
-    struct place place = {.directory = directory};
-    place.length = (size_t)snprintf(place.path, sizeof place.path, "%u/", row->pid);
-    return write_files(&place, row, self, options);
+    struct process_dir dir = {.directory = directory};
+    dir.length = (size_t)snprintf(dir.path, sizeof dir.path, "%u/", row->pid);
+    return write_files(&dir, row, self, options);
 }
 
 /* The threads of the process that begins at row `first`, itself among them. */
 static int write_threads(int directory, const struct view *view, size_t first, const struct view_self *self) {
-    struct place place = {.directory = directory};
+    struct process_dir dir = {.directory = directory};
     uint32_t pid = view->rows[first].pid;
-    snprintf(place.path, sizeof place.path, "%u/task", pid);
-    if (mkdirat(directory, place.path, 0555) != 0) return -1;
+    snprintf(dir.path, sizeof dir.path, "%u/task", pid);
+    if (mkdirat(directory, dir.path, 0555) != 0) return -1;
     size_t end = first;
     while (end < view->row_count && view->rows[end].tgid == pid) end++;
     while (end-- > first) {
-        place.length =
-            (size_t)snprintf(place.path, sizeof place.path, "%u/task/%u/", pid, view->rows[end].pid);
+        dir.length = (size_t)snprintf(dir.path, sizeof dir.path, "%u/task/%u/", pid, view->rows[end].pid);
         struct view_row row = view->rows[end];
         memset(row.parts + PART_FILES, 0, (PART_COUNT - PART_FILES) * sizeof *row.parts);
-        if (write_files(&place, &row, self, (struct tree_options){.memory = false}) != 0) return -1;
+        if (write_files(&dir, &row, self, (struct tree_options){.memory = false}) != 0) return -1;
     }
     return 0;
 }
@@ -161,11 +161,11 @@ static int write_processes(int directory, const struct view *view, const struct 
 }
 
 /* Makes the directories on the way to a file. */
-static void make_way(int directory, const char *path) {
-    char way[512];
+static void make_parent_dirs(int directory, const char *path) {
+    char parent_path[512];
     for (const char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
-        snprintf(way, sizeof way, "%.*s", (int)(slash - path), path);
-        mkdirat(directory, way, 0555);
+        snprintf(parent_path, sizeof parent_path, "%.*s", (int)(slash - path), path);
+        mkdirat(directory, parent_path, 0555);
     }
 }
 
@@ -174,11 +174,11 @@ static int write_texts(int directory, const struct view *view, bool local) {
         char path[300];
         const struct view_text *entry = &view->texts[i];
         snprintf(path, sizeof path, "%.*s", (int)entry->path.length, entry->path.text);
-        bool of_this_node = strncmp(path, "local/", 6) == 0;
-        if (of_this_node && !local) continue;
-        const char *place = of_this_node ? path + 6 : path;
-        make_way(directory, place);
-        if (write_file(directory, place, entry->text.text, entry->text.length) != 0) return -1;
+        bool is_local = strncmp(path, "local/", 6) == 0;
+        if (is_local && !local) continue;
+        const char *relative_path = is_local ? path + 6 : path;
+        make_parent_dirs(directory, relative_path);
+        if (write_file(directory, relative_path, entry->text.text, entry->text.length) != 0) return -1;
     }
     return 0;
 }
@@ -187,7 +187,7 @@ int write_tree(int directory, const struct view *view, const struct view_self *s
                struct tree_options options) {
     if (write_texts(directory, view, options.local) != 0) return -1;
     for (const struct view_link *link = view_links; link->path != NULL; link++) {
-        make_way(directory, link->path);
+        make_parent_dirs(directory, link->path);
         if (symlinkat(link->target, directory, link->path) != 0) return -1;
     }
     if (write_file(directory, "sys/kernel/pid_max", VIEW_PID_MAX, strlen(VIEW_PID_MAX)) != 0) return -1;

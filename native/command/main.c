@@ -7,5 +7,5 @@
 int main(int argc, char **argv) {
     if (argc < 1) die(EXIT_USAGE, "this program has to be called by its name");
     program_name = basename(argv[0]);
-    run_command_of_agent(program_name, argv + 1);
+    run_command_in_agent(program_name, argv + 1);
 }

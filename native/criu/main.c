@@ -26,18 +26,18 @@
 #include <unistd.h>
 
 enum { EXIT_NOT_FOUND = 127, EXIT_BY_SIGNAL = 128, INPUT = 0, OUTPUT = 1 };
-enum { WAIT_INPUT, WAIT_SOCKET, WAIT_END, WAIT_COUNT };
+enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_COUNT };
 
 struct worker {
     pid_t pid;
     int pidfd, socket;
-    bool asked;
+    bool request_sent;
 };
 
 /* CRIU takes a process with clocks of its own for a container, which a user's CRIU cannot make again; who
  * sees the same clocks sees none. A process that has ended, or a kernel without such clocks: CRIU says what
  * is wrong, if anything is. */
-static void share_clocks(const char *pid) {
+static void join_time_namespace(const char *pid) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%s/ns/time", pid);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -47,7 +47,7 @@ static void share_clocks(const char *pid) {
 }
 
 /* In a room /sys is read-only: there CRIU finds the unit's cgroup as /proc/self/fd/FREEZER. */
-static void hand_freezer(const char *cgroup) {
+static void open_freezer_fd(const char *cgroup) {
     enum { FREEZER = 3000 }; /* as agent/criu/worker.ts has it */
     int fd = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || dup2(fd, FREEZER) != FREEZER) die(EXIT_REFUSED, "cannot open %s: %m", cgroup);
@@ -55,8 +55,8 @@ static void hand_freezer(const char *cgroup) {
 }
 
 /* Reads argv; a mistake is one sentence and exit 2. Returns the command line that is CRIU. */
-static char **read_options(int argc, char **argv, struct user_criu *criu) {
-    static const struct option known[] = {
+static char **read_options(int argc, char **argv, struct criu_context *criu) {
+    static const struct option long_options[] = {
         {"env", required_argument, NULL, 'e'},
         {"clocks-of", required_argument, NULL, 'c'},
         {"user", required_argument, NULL, 'u'},
@@ -65,16 +65,16 @@ static char **read_options(int argc, char **argv, struct user_criu *criu) {
         {"freezer", required_argument, NULL, 'f'},
         {0},
     };
-    for (int option; (option = getopt_long(argc, argv, "+", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'e':
             if (strchr(optarg, '=') == NULL || putenv(optarg) != 0) die(EXIT_USAGE, "--env wants NAME=VALUE");
             break;
-        case 'c': share_clocks(optarg); break;
+        case 'c': join_time_namespace(optarg); break;
         case 'u': criu->user = optarg; break;
-        case 'd': criu->place = optarg; break;
-        case 'r': criu->room = optarg; break;
-        case 'f': hand_freezer(optarg); break;
+        case 'd': criu->images_dir = optarg; break;
+        case 'r': criu->sandbox_pid = optarg; break;
+        case 'f': open_freezer_fd(optarg); break;
         default: exit(EXIT_USAGE);
         }
     }
@@ -82,9 +82,9 @@ static char **read_options(int argc, char **argv, struct user_criu *criu) {
     return argv + optind;
 }
 
-static void start_worker(struct worker *worker, const struct user_criu *criu, char **command) {
-    int theirs;
-    if (!swrk_pair(&worker->socket, &theirs)) die(EXIT_REFUSED, "cannot make a socket: %m");
+static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
+    int child_end;
+    if (!swrk_pair(&worker->socket, &child_end)) die(EXIT_REFUSED, "cannot make a socket: %m");
     worker->pid = fork();
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
@@ -92,57 +92,57 @@ static void start_worker(struct worker *worker, const struct user_criu *criu, ch
         fcntl(3000, F_SETFD, 0); /* if it is there */
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
         dup2(2, OUTPUT); /* what CRIU says besides its answers is no answer */
-        const char *trouble = criu->place == NULL ? NULL : become_user_criu(criu);
-        if (trouble != NULL) die(EXIT_REFUSED, "%s: %m", trouble);
-        swrk_become(command, theirs);
+        const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
+        if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);
+        swrk_exec(command, child_end);
         die(EXIT_NOT_FOUND, "%s: %m", command[0]);
     }
-    close(theirs);
+    close(child_end);
     worker->pidfd = pidfd_open(worker->pid);
 }
 
 /* False when there will be no more input. */
-static bool pass_request(struct worker *worker) {
+static bool forward_request(struct worker *worker) {
     size_t size;
-    char *request = receive_message(INPUT, CRIU_MOST_BYTES, &size);
+    char *request = receive_message(INPUT, CRIU_MAX_BYTES, &size);
     if (request != NULL && size > 0) {
-        worker->asked = true;
+        worker->request_sent = true;
         swrk_send(worker->socket, request, size); /* a worker that is gone is seen by its end */
-    } else if (request != NULL || !worker->asked) {
+    } else if (request != NULL || !worker->request_sent) {
         kill(worker->pid, SIGKILL);
     }
     free(request);
     return request != NULL;
 }
 
-static bool pass_answer(const struct worker *worker) {
-    static unsigned char answer[sizeof(uint32_t) + CRIU_MOST_BYTES];
-    long size = swrk_receive(worker->socket, answer + sizeof(uint32_t), CRIU_MOST_BYTES);
+static bool forward_response(const struct worker *worker) {
+    static unsigned char response[sizeof(uint32_t) + CRIU_MAX_BYTES];
+    long size = swrk_receive(worker->socket, response + sizeof(uint32_t), CRIU_MAX_BYTES);
     if (size < 0 && errno == EAGAIN) return true;
     if (size <= 0) return false;
     uint32_t length = (uint32_t)size;
-    memcpy(answer, &length, sizeof length);
+    memcpy(response, &length, sizeof length);
     /* An agent that is gone hears nothing; CRIU still ends as it would. */
-    return write(OUTPUT, answer, sizeof length + length) >= 0 || errno == EPIPE;
+    return write(OUTPUT, response, sizeof length + length) >= 0 || errno == EPIPE;
 }
 
 /* Until the worker has ended: its socket may live on in a process that it left behind. */
 static void relay(struct worker *worker) {
-    struct pollfd waiting[WAIT_COUNT] = {[WAIT_INPUT] = {.fd = INPUT, .events = POLLIN},
+    struct pollfd pollfds[WAIT_COUNT] = {[WAIT_INPUT] = {.fd = INPUT, .events = POLLIN},
                                          [WAIT_SOCKET] = {.fd = worker->socket, .events = POLLIN},
-                                         [WAIT_END] = {.fd = worker->pidfd, .events = POLLIN}};
-    while (waiting[WAIT_SOCKET].fd >= 0) {
-        if (poll(waiting, WAIT_COUNT, -1) < 0) continue;
-        if (waiting[WAIT_SOCKET].revents != 0 && !pass_answer(worker)) waiting[WAIT_SOCKET].fd = -1;
-        else if (waiting[WAIT_END].revents != 0 && waiting[WAIT_SOCKET].revents == 0)
-            waiting[WAIT_SOCKET].fd = -1;
-        if (waiting[WAIT_INPUT].revents != 0 && !pass_request(worker)) waiting[WAIT_INPUT].fd = -1;
+                                         [WAIT_EXIT] = {.fd = worker->pidfd, .events = POLLIN}};
+    while (pollfds[WAIT_SOCKET].fd >= 0) {
+        if (poll(pollfds, WAIT_COUNT, -1) < 0) continue;
+        if (pollfds[WAIT_SOCKET].revents != 0 && !forward_response(worker)) pollfds[WAIT_SOCKET].fd = -1;
+        else if (pollfds[WAIT_EXIT].revents != 0 && pollfds[WAIT_SOCKET].revents == 0)
+            pollfds[WAIT_SOCKET].fd = -1;
+        if (pollfds[WAIT_INPUT].revents != 0 && !forward_request(worker)) pollfds[WAIT_INPUT].fd = -1;
     }
 }
 
 int main(int argc, char **argv) {
-    struct worker worker = {.asked = false};
-    struct user_criu criu = {.user = NULL};
+    struct worker worker = {.request_sent = false};
+    struct criu_context criu = {.user = NULL};
     int status;
     program_name = "krg-criu";
     signal(SIGPIPE, SIG_IGN);

@@ -21,157 +21,159 @@
 #include <sys/wait.h>
 #include <time.h>
 
-enum { MOST_FILES = 256, TRIES = 100 };
-static const struct timespec PAUSE = {.tv_nsec = 100000000};
+enum { MAX_FILES = 256, CONNECT_ATTEMPTS = 100 };
+static const struct timespec RETRY_DELAY = {.tv_nsec = 100000000};
 
 /* The program's descriptors of locked files. */
-static struct held {
+static struct locked_file {
     int fd;
-    int room; /* where krg-room asks about the file, at the first of each; else -1 */
+    int homefs_fd; /* where krg-room asks about the file, at the first of each; else -1 */
     dev_t dev;
     ino_t ino;
-} all[MOST_FILES];
-static int count;
+} files[MAX_FILES];
+static int file_count;
 
-static bool is_same_file(const struct held *one, const struct held *other) {
-    return one->dev == other->dev && one->ino == other->ino;
+static bool is_same_file(const struct locked_file *a, const struct locked_file *b) {
+    return a->dev == b->dev && a->ino == b->ino;
 }
 
 /* By one that is open for it: for reading, or for writing. */
-static int call_lock(const struct held *held, int command, struct flock *range) {
+static int apply_lock(const struct locked_file *file, int command, struct flock *range) {
     errno = EBADF;
-    for (const struct held *at = all; at < all + count && errno == EBADF; at++)
-        if (is_same_file(at, held) && fcntl(at->fd, command, range) == 0) return 0;
+    for (const struct locked_file *at = files; at < files + file_count && errno == EBADF; at++)
+        if (is_same_file(at, file) && fcntl(at->fd, command, range) == 0) return 0;
     return errno;
 }
 
 /* The kernel tells of each lock by the descriptor that it was taken through. */
-static void tell_locks(const struct held *held, const struct lock_call *call) {
+static void send_lock_list(const struct locked_file *file, const struct lock_request *call) {
     static struct lock_list list;
     char path[32];
     size_t size = 0;
     list.call = *call;
-    for (const struct held *at = all; at < all + count; at++) {
-        if (!is_same_file(at, held)) continue;
+    for (const struct locked_file *at = files; at < files + file_count; at++) {
+        if (!is_same_file(at, file)) continue;
         snprintf(path, sizeof path, "/proc/self/fdinfo/%d", at->fd);
-        long more = read_text(path, list.text + size, sizeof list.text - size);
-        if (more > 0) size += (size_t)more;
+        long length = read_text(path, list.text + size, sizeof list.text - size);
+        if (length > 0) size += (size_t)length;
     }
-    send(held->room, &list, sizeof list.call + size, MSG_NOSIGNAL | MSG_DONTWAIT);
+    send(file->homefs_fd, &list, sizeof list.call + size, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-static void let_go(struct held *held) {
-    struct flock whole = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-    call_lock(held, F_SETLK, &whole);
-    close(held->room);
-    held->room = -1;
+static void release_locks(struct locked_file *file) {
+    struct flock whole_file = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+    apply_lock(file, F_SETLK, &whole_file);
+    close(file->homefs_fd);
+    file->homefs_fd = -1;
 }
 
-static void answer(struct held *held) {
-    struct lock_call call;
-    ssize_t size = recv(held->room, &call, sizeof call, MSG_DONTWAIT);
+static void handle_lock_request(struct locked_file *file) {
+    struct lock_request call;
+    ssize_t size = recv(file->homefs_fd, &call, sizeof call, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (size != (ssize_t)sizeof call) {
-        let_go(held); /* nobody can ask any more */
+        release_locks(file); /* nobody can ask any more */
     } else if (call.command == 0) {
-        tell_locks(held, &call);
+        send_lock_list(file, &call);
     } else {
-        call.error = call_lock(held, call.command, &call.range);
-        send(held->room, &call, sizeof call, MSG_NOSIGNAL | MSG_DONTWAIT);
+        call.error = apply_lock(file, call.command, &call.range);
+        send(file->homefs_fd, &call, sizeof call, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 }
 
-_Noreturn static void keep_locks(void) {
-    struct pollfd waiting[MOST_FILES];
-    for (int left = 1; left > 0;) {
-        left = 0;
-        for (int i = 0; i < count; i++) {
-            waiting[i] = (struct pollfd){.fd = all[i].room, .events = POLLIN};
-            left += all[i].room >= 0;
+_Noreturn static void serve_locks(void) {
+    struct pollfd pollfds[MAX_FILES];
+    for (int open_count = 1; open_count > 0;) {
+        open_count = 0;
+        for (int i = 0; i < file_count; i++) {
+            pollfds[i] = (struct pollfd){.fd = files[i].homefs_fd, .events = POLLIN};
+            open_count += files[i].homefs_fd >= 0;
         }
-        if (left == 0 || poll(waiting, (nfds_t)count, -1) < 0) continue;
-        for (int i = 0; i < count; i++)
-            if (waiting[i].revents != 0) answer(&all[i]);
+        if (open_count == 0 || poll(pollfds, (nfds_t)file_count, -1) < 0) continue;
+        for (int i = 0; i < file_count; i++)
+            if (pollfds[i].revents != 0) handle_lock_request(&files[i]);
     }
     _exit(0);
 }
 
-static int connect_room(const char *place) {
-    int room;
-    for (int tries = 0; (room = connect_to_root(place)) < 0 && tries < TRIES; tries++)
-        nanosleep(&PAUSE, NULL);
-    return room;
+static int connect_to_homefs(const char *address) {
+    int homefs_fd;
+    for (int attempts = 0; (homefs_fd = connect_to_root(address)) < 0 && attempts < CONNECT_ATTEMPTS;
+         attempts++)
+        nanosleep(&RETRY_DELAY, NULL);
+    return homefs_fd;
 }
 
 /* Tells krg-room where it can ask about this file. One that is not there for so long has ended, with its
  * programs. */
-static void offer(struct held *held, const char *place, uint32_t pid) {
-    struct lock_copy lock = {.pid = pid, .kind = LOCK_OF_PROCESS, .dev = held->dev, .ino = held->ino};
-    int pair[2], none, room = connect_room(place);
-    if (room < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return;
-    held->room = pair[0];
-    if (send_lock_copy(room, &lock, pair[1]) == 0) receive_lock_copy(room, &lock, &none);
-    close(room);
+static void register_with_homefs(struct locked_file *file, const char *address, uint32_t pid) {
+    struct lock_copy lock = {.pid = pid, .kind = LOCK_KIND_PROCESS, .dev = file->dev, .ino = file->ino};
+    int pair[2], unused_fd, homefs_fd = connect_to_homefs(address);
+    if (homefs_fd < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return;
+    file->homefs_fd = pair[0];
+    if (send_lock_copy(homefs_fd, &lock, pair[1]) == 0) receive_lock_copy(homefs_fd, &lock, &unused_fd);
+    close(homefs_fd);
     close(pair[1]); /* if the room has no copy this is the end */
 }
 
-static void read_files(void) {
+static void load_locked_files(void) {
     struct stat file;
     int fd;
-    for (const char *at = getenv("KRG_LOCKED"); at != NULL && *at != '\0' && count < MOST_FILES;
+    for (const char *at = getenv("KRG_LOCKED"); at != NULL && *at != '\0' && file_count < MAX_FILES;
          at = strchr(at, ',')) {
         if (*at == ',') at++;
         if (sscanf(at, "%d", &fd) == 1 && fstat(fd, &file) == 0)
-            all[count++] = (struct held){fd, -1, file.st_dev, file.st_ino};
+            files[file_count++] = (struct locked_file){fd, -1, file.st_dev, file.st_ino};
     }
 }
 
-static void close_others(void) {
+static void close_other_fds(void) {
     int last = -1;
-    for (int i = 0; i < count; i++)
-        if (all[i].fd > last) last = all[i].fd;
+    for (int i = 0; i < file_count; i++)
+        if (files[i].fd > last) last = files[i].fd;
     for (int fd = 0; fd < last; fd++) {
         int at = 0;
-        while (at < count && all[at].fd != fd) at++;
-        if (at == count) close(fd);
+        while (at < file_count && files[at].fd != fd) at++;
+        if (at == file_count) close(fd);
     }
     close_from((unsigned)last + 1);
 }
 
-_Noreturn static void be_holder(int gate, char **arguments, const char *place, uint32_t pid) {
+_Noreturn static void run_lock_holder(int gate, char **arguments, const char *address, uint32_t pid) {
     char byte;
-    take_name(arguments, "krg-locks");
+    set_process_title(arguments, "krg-locks");
     setsid();
-    read_files();
+    load_locked_files();
     while (read(gate, &byte, 1) < 0 && errno == EINTR) continue; /* the deputy has its own table by now */
-    close_others();
+    close_other_fds();
     if (chdir("/") != 0) _exit(1);
-    for (int i = 0; i < count; i++) {
+    for (int i = 0; i < file_count; i++) {
         int first = 0;
-        while (!is_same_file(&all[first], &all[i])) first++;
-        if (first == i) offer(&all[i], place, pid);
+        while (!is_same_file(&files[first], &files[i])) first++;
+        if (first == i) register_with_homefs(&files[i], address, pid);
     }
-    keep_locks();
+    serve_locks();
 }
 
 /* As fork(2), with the same table of descriptors and without a word at its end. */
-static pid_t fork_beside(void) {
+static pid_t fork_sharing_fds(void) {
     struct clone_args args = {.flags = CLONE_FILES};
     pid_t child;
-    while ((child = clone3(&args)) < 0) nanosleep(&PAUSE, NULL); /* its user may have no more processes now */
+    while ((child = clone3(&args)) < 0)
+        nanosleep(&RETRY_DELAY, NULL); /* its user may have no more processes now */
     return child;
 }
 
-void leave_locks(char **arguments, uint32_t pid) {
-    const char *place = getenv("KRG_LOCKS");
+void start_lock_holder(char **arguments, uint32_t pid) {
+    const char *address = getenv("KRG_LOCKS");
     int gate[2];
-    if (place == NULL || *place == '\0') return;
-    while (pipe(gate) != 0) nanosleep(&PAUSE, NULL);
-    pid_t child = fork_beside(); /* by way of one that ends at once, as the witness is made */
-    if (child == 0 && fork_beside() == 0) be_holder(gate[0], arguments, place, pid);
+    if (address == NULL || *address == '\0') return;
+    while (pipe(gate) != 0) nanosleep(&RETRY_DELAY, NULL);
+    pid_t child = fork_sharing_fds(); /* by way of one that ends at once, as the witness is made */
+    if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate[0], arguments, address, pid);
     if (child == 0) _exit(0);
     while (waitpid(child, NULL, __WALL) < 0 && errno == EINTR) continue;
-    while (unshare(CLONE_FILES) != 0) nanosleep(&PAUSE, NULL);
+    while (unshare(CLONE_FILES) != 0) nanosleep(&RETRY_DELAY, NULL);
     while (write(gate[1], "", 1) < 0 && errno == EINTR) continue;
     close(gate[0]);
     close(gate[1]);

@@ -4,4 +4,4 @@
 
 /* Leaves those on the files of KRG_LOCKED to a process of their own, which tells the krg-room at KRG_LOCKS;
  * without that there are none. `arguments`: the deputy's. */
-void leave_locks(char **arguments, uint32_t pid);
+void start_lock_holder(char **arguments, uint32_t pid);

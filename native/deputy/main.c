@@ -27,42 +27,44 @@
 #include <unistd.h>
 
 /* Nothing tells of a change of the foreground group: it is looked at this often. */
-static const int FOREGROUND_MS = 200;
-static const long BIND_PAUSE_NS = 100000000;
+static const int FOREGROUND_POLL_INTERVAL_MS = 200;
+static const long BIND_RETRY_NS = 100000000;
 
-static int watch(struct relay *relay, struct pollfd *waiting) {
+static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct deputy *deputy = deputy_of(relay);
-    bool wanted = signals_have_room(&deputy->signals);
-    waiting[0] = (struct pollfd){.fd = wanted ? deputy->signals.fd : -1, .events = POLLIN};
-    waiting[1] = (struct pollfd){.fd = wanted ? deputy->witness.fd : -1, .events = POLLIN};
+    bool can_queue = signals_have_capacity(&deputy->signals);
+    pollfds[0] = (struct pollfd){.fd = can_queue ? deputy->signals.fd : -1, .events = POLLIN};
+    pollfds[1] = (struct pollfd){.fd = can_queue ? deputy->sentinel.fd : -1, .events = POLLIN};
     return 2;
 }
 
 static long long timeout_us(struct relay *relay) {
     const struct deputy *deputy = deputy_of(relay);
-    int timeout = end_timeout_ms(deputy), witness = witness_timeout_ms(&deputy->witness, &deputy->signals);
-    if (timeout < 0 || (witness >= 0 && witness < timeout)) timeout = witness;
-    bool watched = deputy->tty.channel != NULL && deputy->tty.channel->io.fd >= 0;
-    if (watched && (timeout < 0 || timeout > FOREGROUND_MS)) timeout = FOREGROUND_MS;
+    int timeout = exit_timeout_ms(deputy),
+        sentinel_timeout = sentinel_timeout_ms(&deputy->sentinel, &deputy->signals);
+    if (timeout < 0 || (sentinel_timeout >= 0 && sentinel_timeout < timeout)) timeout = sentinel_timeout;
+    bool has_terminal = deputy->tty.channel != NULL && deputy->tty.channel->io.fd >= 0;
+    if (has_terminal && (timeout < 0 || timeout > FOREGROUND_POLL_INTERVAL_MS))
+        timeout = FOREGROUND_POLL_INTERVAL_MS;
     return timeout < 0 ? -1 : timeout * 1000LL;
 }
 
-static void take_signals(struct deputy *deputy) {
-    if (signals_take(&deputy->signals, deputy->tty.channel != NULL)) deputy->tty.news_due = true;
+static void read_signals(struct deputy *deputy) {
+    if (signals_read(&deputy->signals, deputy->tty.channel != NULL)) deputy->tty.update_due = true;
 }
 
-static void work(struct relay *relay, const struct pollfd *waiting, int count) {
+static void handle_events(struct relay *relay, const struct pollfd *pollfds, int count) {
     struct deputy *deputy = deputy_of(relay);
     (void)count;
-    if (waiting[0].revents != 0 || waiting[1].revents != 0) take_signals(deputy);
-    witness_work(&deputy->witness, &deputy->signals, relay->listener);
+    if (pollfds[0].revents != 0 || pollfds[1].revents != 0) read_signals(deputy);
+    sentinel_work(&deputy->sentinel, &deputy->signals, relay->listener);
     home_tty_work(&deputy->tty);
-    end_if_done(deputy);
+    exit_if_done(deputy);
 }
 
-static void handle_acknowledgement(struct deputy *deputy, struct reader *reader) {
+static void handle_signal_ack(struct deputy *deputy, struct reader *reader) {
     uint32_t pid = read_u32(reader), seq = read_u32(reader);
-    if (reader->good && pid == deputy->relay.own_pid) signals_acknowledged(&deputy->signals, seq);
+    if (reader->ok && pid == deputy->relay.own_pid) signals_acknowledged(&deputy->signals, seq);
 }
 
 /* Asked when everything read here had arrived there: what was read since answers it, or the next look
@@ -71,99 +73,101 @@ static void handle_demand(struct deputy *deputy, struct reader *reader) {
     struct channel *channel = find_channel(&deputy->relay.streams, read_u16(reader));
     uint64_t offset = read_u64(reader);
     uint32_t bytes = read_u32(reader);
-    if (!reader->good || channel == NULL || offset != sender_end(&channel->sender)) return;
-    channel->sender.limit = offset + bytes;
+    if (!reader->ok || channel == NULL || offset != sender_end(&channel->sender)) return;
+    channel->sender.demand_limit = offset + bytes;
     channel->sender.by_line = bytes_left(reader) > 0 && read_u8(reader) != 0;
 }
 
 static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     uint32_t pid = read_u32(reader), signal_number = read_u32(reader);
-    if (!reader->good || pid != deputy->relay.own_pid || deputy->keeper) return;
+    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder) return;
     if (signal_number != SIGSTOP && signal_number != SIGTSTP && signal_number != SIGTTIN &&
         signal_number != SIGTTOU)
         return;
     /* The body stopped because this process had been stopped, which is over: the SIGCONT is on its way. */
-    take_signals(deputy);
-    if (signals_continue(&deputy->signals)) return;
-    bool of_terminal = signal_number == SIGTTIN || signal_number == SIGTTOU;
+    read_signals(deputy);
+    if (signals_has_pending_continue(&deputy->signals)) return;
+    bool is_tty_stop = signal_number == SIGTTIN || signal_number == SIGTTOU;
     home_tty_work(&deputy->tty);
     /* It read in the background and has the terminal by now. */
-    bool too_late = of_terminal && deputy->tty.channel != NULL && deputy->tty.foreground;
-    if (!too_late && suffer_stop((int)signal_number)) return;
+    bool already_foreground = is_tty_stop && deputy->tty.channel != NULL && deputy->tty.foreground;
+    if (!already_foreground && stop_self((int)signal_number)) return;
     signals_add(&deputy->signals, SIGCONT);
     /* Home's process group is orphaned and nothing stops in it; the body's is not, but must behave as if. */
-    deputy->tty.orphaned |= of_terminal && !too_late;
-    deputy->tty.news_due = true;
+    deputy->tty.orphaned |= is_tty_stop && !already_foreground;
+    deputy->tty.update_due = true;
 }
 
-static void handle_appended(struct deputy *deputy, struct reader *reader) {
+static void handle_keep_append(struct deputy *deputy, struct reader *reader) {
     uint16_t id = read_u16(reader);
-    if (reader->good && id < MOST_CHANNELS) deputy->appended |= UINT64_C(1) << id;
+    if (reader->ok && id < MAX_CHANNELS) deputy->keep_append_mask |= UINT64_C(1) << id;
 }
 
 static void handle_exit(struct deputy *deputy, struct reader *reader) {
     uint32_t pid = read_u32(reader), status = read_u32(reader);
-    if (!reader->good || pid != deputy->relay.own_pid || deputy->keeper) return;
-    deputy->ended = true;
-    deputy->end_status = status;
-    hold_output(&deputy->relay.streams, false);
+    if (!reader->ok || pid != deputy->relay.own_pid || deputy->is_stream_holder) return;
+    deputy->guest_exited = true;
+    deputy->exit_status = status;
+    set_output_hold(&deputy->relay.streams, false);
 }
 
-static void handle(struct relay *relay, const struct frame *frame) {
+static void handle_deputy_frame(struct relay *relay, const struct frame *frame) {
     struct deputy *deputy = deputy_of(relay);
     struct reader reader = make_reader(frame->payload, frame->size);
     switch (frame->type) {
-    case FRAME_SIGACK: handle_acknowledgement(deputy, &reader); break;
+    case FRAME_SIGNAL_ACK: handle_signal_ack(deputy, &reader); break;
     case FRAME_TTY: home_tty_handle(&deputy->tty, frame); break;
     case FRAME_STOPPED: handle_stopped(deputy, &reader); break;
-    case FRAME_APPENDED: handle_appended(deputy, &reader); break;
+    case FRAME_KEEP_APPEND: handle_keep_append(deputy, &reader); break;
     case FRAME_EXIT: handle_exit(deputy, &reader); break;
     case FRAME_DEMAND: handle_demand(deputy, &reader); break;
-    case FRAME_WATCH: deputy->signals.speaks = !deputy->ended && !deputy->keeper; break;
-    case FRAME_SAVED: handle_saved(deputy, &reader); break;
-    case FRAME_OFFSET: home_files_handle(&relay->streams, frame); break;
+    case FRAME_WATCH_GROUP:
+        deputy->signals.represents_group = !deputy->guest_exited && !deputy->is_stream_holder;
+        break;
+    case FRAME_CHECKPOINT: handle_checkpoint(deputy, &reader); break;
+    case FRAME_OFFSET: home_files_handle_offset(&relay->streams, frame); break;
     default: break;
     }
 }
 
-static void hello(struct relay *relay, uint32_t last_signal_seq) {
+static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
     struct deputy *deputy = deputy_of(relay);
-    signals_join(&deputy->signals, last_signal_seq);
-    deputy->tty.news_due = true;
+    signals_relink(&deputy->signals, last_signal_seq);
+    deputy->tty.update_due = true;
 }
 
-static void send_before(struct relay *relay) {
+static void send_before_data(struct relay *relay) {
     struct deputy *deputy = deputy_of(relay);
     unsigned char payload[8];
-    if (deputy->ended && !deputy->end_told) {
-        write_u32(write_u32(payload, relay->own_pid), deputy->end_status);
+    if (deputy->guest_exited && !deputy->status_sent) {
+        write_u32(write_u32(payload, relay->own_pid), deputy->exit_status);
         queue_frame(&relay->connection, FRAME_STATUS, payload, sizeof payload, NULL, 0);
-        deputy->end_told = true;
+        deputy->status_sent = true;
     }
-    ask_for_save(deputy);
+    request_checkpoint_if_full(deputy);
     /* The terminal first: a SIGCONT must find the body in the foreground. */
     home_tty_send(&deputy->tty, relay);
     signals_send(&deputy->signals, relay);
 }
 
-static void send_after(struct relay *relay) {
+static void send_after_data(struct relay *relay) {
     (void)relay;
 }
 
-static void connected(struct relay *relay, bool now) {
-    (void)now;
-    deputy_of(relay)->end_told = deputy_of(relay)->save_asked = false;
+static void handle_connection_change(struct relay *relay, bool is_up) {
+    (void)is_up;
+    deputy_of(relay)->status_sent = deputy_of(relay)->checkpoint_requested = false;
 }
 
 static const struct relay_role ROLE = {
-    .watch = watch,
-    .work = work,
+    .watch = fill_pollfds,
+    .work = handle_events,
     .timeout_us = timeout_us,
-    .frame = handle,
-    .hello = hello,
-    .send_before = send_before,
-    .send_after = send_after,
-    .connected = connected,
+    .frame = handle_deputy_frame,
+    .hello = handle_peer_hello,
+    .send_before = send_before_data,
+    .send_after = send_after_data,
+    .connected = handle_connection_change,
 };
 
 /* The lowest descriptor of a channel, or with a lock, from `first` on; -1 if there is none. */
@@ -177,19 +181,19 @@ static int next_needed_descriptor(const struct streams *streams, int first) {
 }
 
 /* The program's other descriptors are open where it runs now; here they would only keep pipes alive. */
-static void close_others(const struct streams *streams) {
+static void close_unneeded_fds(const struct streams *streams) {
     for (int next = 0;;) {
-        int kept = next_needed_descriptor(streams, next);
-        if (kept < 0) {
+        int needed_fd = next_needed_descriptor(streams, next);
+        if (needed_fd < 0) {
             close_from((unsigned)next);
             return;
         }
-        if (kept > next) close_range((unsigned)next, (unsigned)kept - 1);
-        next = kept + 1;
+        if (needed_fd > next) close_range((unsigned)next, (unsigned)needed_fd - 1);
+        next = needed_fd + 1;
     }
 }
 
-static int mode_of(const struct channel *channel) {
+static int channel_fdio_mode(const struct channel *channel) {
     return ((channel->directions & DIRECTION_IN) != 0 ? FDIO_READ : 0) |
            ((channel->directions & DIRECTION_OUT) != 0 ? FDIO_WRITE : 0);
 }
@@ -197,32 +201,32 @@ static int mode_of(const struct channel *channel) {
 static void open_channels(struct streams *streams) {
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
-        if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, mode_of(channel));
-        channel->sender.limited = channel->shared;
+        if (channel->kind != KIND_FILE) fdio_open(&channel->io, channel->io.fd, channel_fdio_mode(channel));
+        channel->sender.demand_driven = channel->shared;
         if (keeps_lines(channel)) channel->operations = &line_operations;
     }
 }
 
 /* The program runs on meanwhile, and the agent tries for as long as this process is there. */
-static int listen_at_last(void) {
-    struct timespec pause = {0, BIND_PAUSE_NS};
+static int listen_with_retry(void) {
+    struct timespec delay = {0, BIND_RETRY_NS};
     int fd;
-    while ((fd = listen_as_told()) < 0) nanosleep(&pause, NULL);
+    while ((fd = listen_at_env_address()) < 0) nanosleep(&delay, NULL);
     return fd;
 }
 
 int main(int argc, char **argv) {
     static struct deputy deputy;
     struct streams *streams = &deputy.relay.streams;
-    uint32_t pid = deputy_pid();
+    uint32_t pid = read_deputy_pid();
     const char *name = getenv("KRG_COMM");
     (void)argc;
-    deputy.witness = (struct witness){.fd = -1, .arguments = argv};
-    if (pid == 0 || getenv("KRG_ADDRESS") == NULL || !deputy_channels(streams)) give_up();
-    leave_locks(argv, pid);
-    close_others(streams);
+    deputy.sentinel = (struct sentinel){.fd = -1, .arguments = argv};
+    if (pid == 0 || getenv("KRG_ADDRESS") == NULL || !read_deputy_channels(streams)) kill_self();
+    start_lock_holder(argv, pid);
+    close_unneeded_fds(streams);
     signals_prepare(&deputy.signals, getenv("KRG_SEEN"));
-    deputy.signals.speaks = getenv("KRG_OWN_GROUP") != NULL;
+    deputy.signals.represents_group = getenv("KRG_OWN_GROUP") != NULL;
     if (name != NULL) prctl(PR_SET_NAME, name);
     /* The last to leave the unit's own IPC namespace frees the shared memory in it; the body has a copy. */
     if (getenv("KRG_OWN_IPC") != NULL) unshare(CLONE_NEWIPC);
@@ -231,129 +235,129 @@ int main(int argc, char **argv) {
     home_files_prepare(streams);
     home_tty_prepare(&deputy.tty, streams);
     streams->ready = true;
-    relay_prepare(&deputy.relay, &ROLE, listen_at_last(), pid);
+    relay_prepare(&deputy.relay, &ROLE, listen_with_retry(), pid);
     relay_run(&deputy.relay);
 }
 
 /* How a deputy ends: as the body did, and not before all it wrote is out. */
 
 /* A keeper that no agent talks to keeps nothing. */
-static const long long KEEPER_ALONE_MS = 10000;
-static const int FORK_TRIES = 100;
-static const long FORK_PAUSE_NS = 20000000;
+static const long long STREAM_HOLDER_IDLE_TIMEOUT_MS = 10000;
+static const int FORK_ATTEMPTS = 100;
+static const long FORK_RETRY_NS = 20000000;
 
 /* Everything received is on its descriptor, or nobody reads it. */
-static bool is_all_written(const struct streams *streams) {
+static bool is_output_flushed(const struct streams *streams) {
     for (int i = 0; i < streams->count; i++)
         if (streams->channels[i].receiver.ring.length > 0) return false;
     return true;
 }
 
 /* Whether the body still holds its end of a stream: else its end was told before the root's. */
-static bool is_in_use(const struct streams *streams) {
+static bool has_open_streams(const struct streams *streams) {
     for (int i = 0; i < streams->count; i++) {
         const struct sender *sender = &streams->channels[i].sender;
         const struct receiver *receiver = &streams->channels[i].receiver;
-        if (receiver->exists ? !receiver->ended && !receiver->unwanted
-                             : sender->exists && !sender->ended && !sender->unwanted)
+        if (receiver->exists ? !receiver->eof && !receiver->reader_closed
+                             : sender->exists && !sender->eof && !sender->reader_closed)
             return true;
     }
     return false;
 }
 
 /* A core file would be the deputy's own, and the deputy's memory says nothing about the program. */
-_Noreturn static void end_by_signal(int signal_number) {
-    struct rlimit none = {0, 0};
-    setrlimit(RLIMIT_CORE, &none);
+_Noreturn static void exit_by_signal(int signal_number) {
+    struct rlimit no_core = {0, 0};
+    setrlimit(RLIMIT_CORE, &no_core);
     prctl(PR_SET_DUMPABLE, 0);
-    suffer_signal(signal_number);
-    give_up(); /* not reached: a signal that ended the body ends the deputy */
+    raise_default(signal_number);
+    kill_self(); /* not reached: a signal that ended the body ends the deputy */
 }
 
 /* Returns in the child, and without one where its user may have no more processes for so long. */
-static void leave_keeper(struct deputy *deputy) {
-    struct timespec pause = {0, FORK_PAUSE_NS};
+static void fork_stream_holder(struct deputy *deputy) {
+    struct timespec delay = {0, FORK_RETRY_NS};
     pid_t child = fork();
-    for (int tries = 1; child < 0 && tries < FORK_TRIES; tries++) {
-        nanosleep(&pause, NULL);
+    for (int attempts = 1; child < 0 && attempts < FORK_ATTEMPTS; attempts++) {
+        nanosleep(&delay, NULL);
         child = fork();
     }
     if (child != 0) {
-        deputy->appended = UINT64_MAX; /* its children may write on */
+        deputy->keep_append_mask = UINT64_MAX; /* its children may write on */
         return;
     }
     prctl(PR_SET_NAME, "krg-deputy");
-    deputy->keeper = true;
-    deputy->ended = false;
-    deputy->signals.for_group = true;
+    deputy->is_stream_holder = true;
+    deputy->guest_exited = false;
+    deputy->signals.group_only = true;
 }
 
-static void end_keeper_if_done(struct deputy *deputy) {
+static void exit_stream_holder_if_done(struct deputy *deputy) {
     long long now = now_ms();
-    if (!is_in_use(&deputy->relay.streams) && is_all_written(&deputy->relay.streams)) _exit(0);
+    if (!has_open_streams(&deputy->relay.streams) && is_output_flushed(&deputy->relay.streams)) _exit(0);
     if (is_connected(&deputy->relay.connection)) deputy->deadline_ms = 0;
-    else if (deputy->deadline_ms == 0) deputy->deadline_ms = now + KEEPER_ALONE_MS;
+    else if (deputy->deadline_ms == 0) deputy->deadline_ms = now + STREAM_HOLDER_IDLE_TIMEOUT_MS;
     else if (now >= deputy->deadline_ms) _exit(0);
 }
 
-int end_timeout_ms(const struct deputy *deputy) {
+int exit_timeout_ms(const struct deputy *deputy) {
     if (deputy->deadline_ms == 0) return -1;
-    long long left = deputy->deadline_ms - now_ms();
-    return left < 0 ? 0 : (int)left;
+    long long remaining_ms = deputy->deadline_ms - now_ms();
+    return remaining_ms < 0 ? 0 : (int)remaining_ms;
 }
 
-void end_if_done(struct deputy *deputy) {
-    if (deputy->keeper) end_keeper_if_done(deputy);
-    if (!deputy->ended || !is_all_written(&deputy->relay.streams)) return;
+void exit_if_done(struct deputy *deputy) {
+    if (deputy->is_stream_holder) exit_stream_holder_if_done(deputy);
+    if (!deputy->guest_exited || !is_output_flushed(&deputy->relay.streams)) return;
     home_tty_work(&deputy->tty);
-    witness_end(&deputy->witness, &deputy->signals);
+    sentinel_stop(&deputy->sentinel, &deputy->signals);
     relay_send(&deputy->relay);
-    if (is_in_use(&deputy->relay.streams)) leave_keeper(deputy);
-    if (deputy->keeper) return;
-    home_files_end(deputy);
-    int status = (int)deputy->end_status;
-    if (WIFSIGNALED(status)) end_by_signal(WTERMSIG(status));
+    if (has_open_streams(&deputy->relay.streams)) fork_stream_holder(deputy);
+    if (deputy->is_stream_holder) return;
+    home_files_finish(deputy);
+    int status = (int)deputy->exit_status;
+    if (WIFSIGNALED(status)) exit_by_signal(WTERMSIG(status));
     _exit(WEXITSTATUS(status));
 }
 
 /* Regular files that the program shares with others at home: where they stand when it ends. */
 
-static bool is_appended(const struct channel *channel) {
+static bool is_shared_file(const struct channel *channel) {
     return channel->kind == KIND_FILE && channel->shared && channel->io.fd >= 0;
 }
 
 void home_files_prepare(struct streams *streams) {
     for (int i = 0; i < streams->count; i++)
-        if (is_appended(&streams->channels[i])) set_append(streams->channels[i].io.fd, true);
+        if (is_shared_file(&streams->channels[i])) set_append(streams->channels[i].io.fd, true);
 }
 
-void home_files_handle(struct streams *streams, const struct frame *frame) {
+void home_files_handle_offset(struct streams *streams, const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     struct channel *channel = find_channel(streams, read_u16(&reader));
     uint64_t offset = read_u64(&reader);
-    if (!reader.good || channel == NULL || channel->kind != KIND_FILE || channel->shared) return;
+    if (!reader.ok || channel == NULL || channel->kind != KIND_FILE || channel->shared) return;
     lseek(channel->io.fd, (off_t)offset, SEEK_SET);
 }
 
-void home_files_end(struct deputy *deputy) {
+void home_files_finish(struct deputy *deputy) {
     const struct streams *streams = &deputy->relay.streams;
     for (int i = 0; i < streams->count; i++) {
         const struct channel *channel = &streams->channels[i];
-        if (!is_appended(channel)) continue;
+        if (!is_shared_file(channel)) continue;
         lseek(channel->io.fd, 0, SEEK_END);
-        if ((deputy->appended >> channel->id & 1) == 0) set_append(channel->io.fd, false);
+        if ((deputy->keep_append_mask >> channel->id & 1) == 0) set_append(channel->io.fd, false);
     }
 }
 
 /* What the environment tells the deputy. */
 
-uint32_t deputy_pid(void) {
+uint32_t read_deputy_pid(void) {
     const char *text = getenv("KRG_DEPUTY");
     long pid;
     return text != NULL && parse_number(text, 1, UINT32_MAX, &pid) ? (uint32_t)pid : 0;
 }
 
-static bool add_one(struct streams *streams, const char *text) {
+static bool parse_channel(struct streams *streams, const char *text) {
     unsigned id;
     int fd, directions, used = 0;
     char kind_name[8], direction_name[4];
@@ -362,24 +366,24 @@ static bool add_one(struct streams *streams, const char *text) {
     if (sscanf(text, "%u:%7[a-z]:%3[a-z]:%d%n", &id, kind_name, direction_name, &fd, &used) != 4 ||
         !parse_shared(text + used, &shared))
         return false;
-    if (id >= MOST_CHANNELS || fd < 0 || !parse_kind(kind_name, &kind) ||
+    if (id >= MAX_CHANNELS || fd < 0 || !parse_kind(kind_name, &kind) ||
         !parse_directions(direction_name, &directions))
         return false;
     struct channel *channel = add_channel(streams, id, kind, directions, DIRECTION_IN);
     if (channel == NULL) return false;
     channel->io.fd = fd;
-    channel->borrowed = true;
+    channel->shares_description = true;
     channel->shared = shared;
     return true;
 }
 
-bool deputy_channels(struct streams *streams) {
+bool read_deputy_channels(struct streams *streams) {
     const char *text = getenv("KRG_CHANNELS");
     char *copy = strdup(text == NULL ? "" : text), *rest = copy;
-    bool good = copy != NULL;
-    while (good && rest != NULL && *rest != '\0') good = add_one(streams, strsep(&rest, ","));
+    bool ok = copy != NULL;
+    while (ok && rest != NULL && *rest != '\0') ok = parse_channel(streams, strsep(&rest, ","));
     free(copy);
-    return good;
+    return ok;
 }
 
 int next_kept_descriptor(int first) {

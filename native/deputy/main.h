@@ -13,16 +13,18 @@
 struct deputy {
     struct relay relay; /* first */
     struct signal_queue signals;
-    struct witness witness;
+    struct sentinel sentinel;
     struct home_tty tty;
-    bool ended;    /* the body has; end_status is what waitpid(2) said there */
-    bool end_told; /* STATUS was sent over this connection */
-    uint32_t end_status;
-    bool keeper; /* the deputy itself is gone, this goes on with the streams its children still use */
+    bool guest_exited; /* the body has; end_status is what waitpid(2) said there */
+    bool status_sent;  /* STATUS was sent over this connection */
+    uint32_t exit_status;
+    bool is_stream_holder; /* the deputy itself is gone, this goes on with the streams its children still use
+                            */
     long long deadline_ms; /* of a keeper without a connection; 0: none */
-    uint32_t again; /* the incarnation for which the streams went back to where they were when it was saved */
-    bool save_asked;
-    uint64_t appended; /* by number of the channel: files that others who are away write to, too */
+    uint32_t replayed_generation; /* the incarnation for which the streams went back to where they were when
+                                     it was saved */
+    bool checkpoint_requested;
+    uint64_t keep_append_mask; /* by number of the channel: files that others who are away write to, too */
 };
 
 static inline struct deputy *deputy_of(struct relay *relay) {
@@ -32,10 +34,10 @@ static inline struct deputy *deputy_of(struct relay *relay) {
 /* Once a round: ends this process as the body ended, when all the body's output is out. If processes of
  * the body outlive the root and still use its streams, a child goes on with them, as those processes
  * themselves would have held them at home. */
-void end_if_done(struct deputy *deputy);
+void exit_if_done(struct deputy *deputy);
 
 /* Milliseconds until end_if_done wants to be called; -1: never. */
-int end_timeout_ms(const struct deputy *deputy);
+int exit_timeout_ms(const struct deputy *deputy);
 
 /* Regular files that the program shares with others at home: where they stand when it ends. */
 
@@ -43,19 +45,19 @@ int end_timeout_ms(const struct deputy *deputy);
 void home_files_prepare(struct streams *streams);
 
 /* OFFSET: how far the body has come. */
-void home_files_handle(struct streams *streams, const struct frame *frame);
+void home_files_handle_offset(struct streams *streams, const struct frame *frame);
 
 /* The body has ended: where it wrote last is where the next one writes. */
-void home_files_end(struct deputy *deputy);
+void home_files_finish(struct deputy *deputy);
 
 /* What the environment tells the deputy. */
 
 /* Reads KRG_DEPUTY=<pid>; 0 if it is missing or wrong. */
-uint32_t deputy_pid(void);
+uint32_t read_deputy_pid(void);
 
 /* Reads KRG_CHANNELS=<id>:<kind>:<dir>:<fd>[,...] into channels whose descriptors are as given. False if
  * it is not in that form. */
-bool deputy_channels(struct streams *streams);
+bool read_deputy_channels(struct streams *streams);
 
 /* The lowest descriptor of KRG_KEPT=<fd>[,...] from `first` on; -1 if there is none. */
 int next_kept_descriptor(int first);

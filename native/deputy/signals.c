@@ -18,13 +18,13 @@ enum { KERNEL_MASK_BYTES = 8 };
 static const uint64_t ALL_SIGNALS = ~0ULL;
 
 /* The other side of the controlling terminal is a member's, not the home's. */
-static bool own_terminal;
+static bool tree_owns_terminal;
 
 static void change_mask(int how, uint64_t mask) {
     syscall(SYS_rt_sigprocmask, how, &mask, NULL, KERNEL_MASK_BYTES);
 }
 
-static uint64_t mask_of(int signal_number) {
+static uint64_t signal_bit(int signal_number) {
     return 1ULL << (signal_number - 1);
 }
 
@@ -35,47 +35,47 @@ struct kernel_action {
     uint64_t mask;
 };
 
-static void set_default(int signal_number, unsigned long flags) {
+static void set_default_action(int signal_number, unsigned long flags) {
     struct kernel_action action = {.handler = SIG_DFL, .flags = flags};
     syscall(SYS_rt_sigaction, signal_number, &action, NULL, KERNEL_MASK_BYTES);
 }
 
 static void stop_timers(void) {
-    struct itimerval never = {0};
-    setitimer(ITIMER_REAL, &never, NULL);
-    setitimer(ITIMER_VIRTUAL, &never, NULL);
-    setitimer(ITIMER_PROF, &never, NULL);
+    struct itimerval disarmed = {0};
+    setitimer(ITIMER_REAL, &disarmed, NULL);
+    setitimer(ITIMER_VIRTUAL, &disarmed, NULL);
+    setitimer(ITIMER_PROF, &disarmed, NULL);
 }
 
-static void forget(int signal_number) {
-    struct timespec now = {0, 0};
-    uint64_t mask = mask_of(signal_number);
-    syscall(SYS_rt_sigtimedwait, &mask, NULL, &now, KERNEL_MASK_BYTES);
+static void discard_pending(int signal_number) {
+    struct timespec no_wait = {0, 0};
+    uint64_t mask = signal_bit(signal_number);
+    syscall(SYS_rt_sigtimedwait, &mask, NULL, &no_wait, KERNEL_MASK_BYTES);
 }
 
-static void forget_seen(const char *seen) {
-    while (seen != NULL && *seen != '\0') {
+static void discard_dumped_signals(const char *dumped) {
+    while (dumped != NULL && *dumped != '\0') {
         char *end;
-        long signal_number = strtol(seen, &end, 10);
-        if (end == seen || signal_number < 1 || signal_number > 64) return;
-        forget((int)signal_number);
-        seen = *end == ',' ? end + 1 : end;
+        long signal_number = strtol(dumped, &end, 10);
+        if (end == dumped || signal_number < 1 || signal_number > 64) return;
+        discard_pending((int)signal_number);
+        dumped = *end == ',' ? end + 1 : end;
     }
 }
 
-void signals_let_through(void) {
+void signals_unblock_all(void) {
     change_mask(SIG_SETMASK, 0);
 }
 
-void signals_prepare(struct signal_queue *queue, const char *seen) {
-    own_terminal = getenv("KRG_OWN_TTY") != NULL;
+void signals_prepare(struct signal_queue *queue, const char *dumped) {
+    tree_owns_terminal = getenv("KRG_OWN_TTY") != NULL;
     change_mask(SIG_SETMASK, ALL_SIGNALS);
     stop_timers();
-    set_default(SIGCHLD, SA_NOCLDWAIT);
+    set_default_action(SIGCHLD, SA_NOCLDWAIT);
     /* Children that ended before: the body has copies of them to wait for. */
     while (waitpid(-1, NULL, WNOHANG) > 0) continue;
-    forget_seen(seen);
-    if (getenv("KRG_WOKEN") != NULL) forget(SIGCONT); /* krg-inject's */
+    discard_dumped_signals(dumped);
+    if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT); /* krg-inject's */
     queue->next_seq = 1;
     queue->fd = (int)syscall(SYS_signalfd4, -1, &ALL_SIGNALS, KERNEL_MASK_BYTES, SFD_CLOEXEC | SFD_NONBLOCK);
 }
@@ -85,91 +85,92 @@ void signals_prepare(struct signal_queue *queue, const char *seen) {
  * the execve, and the body has them too. And of the end of a terminal: where a deputy let go of its other
  * side, the body's terminal goes on. */
 static bool is_relayed(const struct signalfd_siginfo *info) {
-    bool of_timer = info->ssi_signo == SIGALRM || info->ssi_signo == SIGVTALRM || info->ssi_signo == SIGPROF;
-    bool of_terminal = own_terminal && (info->ssi_signo == SIGHUP || info->ssi_signo == SIGCONT);
+    bool from_timer =
+        info->ssi_signo == SIGALRM || info->ssi_signo == SIGVTALRM || info->ssi_signo == SIGPROF;
+    bool from_terminal = tree_owns_terminal && (info->ssi_signo == SIGHUP || info->ssi_signo == SIGCONT);
     /* The agent has this process go on, for its body does. */
-    bool of_agent =
+    bool from_agent =
         info->ssi_signo == SIGCONT && info->ssi_code == SI_QUEUE && info->ssi_pid == (uint32_t)getpid();
-    if (info->ssi_code <= 0) return !of_agent;
-    return info->ssi_signo != SIGCHLD && !of_timer && !of_terminal;
+    if (info->ssi_code <= 0) return !from_agent;
+    return info->ssi_signo != SIGCHLD && !from_timer && !from_terminal;
 }
 
 /* The machine is switched off: systemd has become this program, which ends who is left and waits for 90 s.
  * The agent, which would pass it on, is gone. */
-bool is_of_shutdown(const struct signalfd_siginfo *info) {
+bool is_shutdown_signal(const struct signalfd_siginfo *info) {
     char name[32];
     return info->ssi_signo == SIGTERM && info->ssi_pid == 1 &&
            read_text("/proc/1/comm", name, sizeof name) > 0 && strcmp(name, "systemd-shutdow\n") == 0;
 }
 
 /* The kernel sends what a key of the terminal means with this code, and always to the whole group. */
-static bool is_key(const struct signalfd_siginfo *info) {
+static bool is_keyboard_signal(const struct signalfd_siginfo *info) {
     return info->ssi_code == SI_KERNEL &&
            (info->ssi_signo == SIGINT || info->ssi_signo == SIGQUIT || info->ssi_signo == SIGTSTP);
 }
 
-static void drop(struct signal_queue *queue, uint32_t seq) {
-    int done = 0;
-    while (done < queue->count && queue->waiting[done].seq <= seq) done++;
-    queue->count -= done;
-    memmove(queue->waiting, queue->waiting + done, (size_t)queue->count * sizeof *queue->waiting);
+static void drop_through(struct signal_queue *queue, uint32_t seq) {
+    int dropped = 0;
+    while (dropped < queue->count && queue->entries[dropped].seq <= seq) dropped++;
+    queue->count -= dropped;
+    memmove(queue->entries, queue->entries + dropped, (size_t)queue->count * sizeof *queue->entries);
 }
 
-static void add(struct signal_queue *queue, const struct signalfd_siginfo *info, bool to_group) {
-    if (!signals_have_room(queue)) return;
-    if (queue->count == MOST_WAITING) drop(queue, queue->waiting[0].seq);
-    queue->waiting[queue->count++] =
+static void enqueue(struct signal_queue *queue, const struct signalfd_siginfo *info, bool to_group) {
+    if (!signals_have_capacity(queue)) return;
+    if (queue->count == MAX_QUEUED_SIGNALS) drop_through(queue, queue->entries[0].seq);
+    queue->entries[queue->count++] =
         (struct relayed_signal){.seq = queue->next_seq++, .info = *info, .to_group = to_group};
 }
 
-bool signals_take(struct signal_queue *queue, bool has_terminal) {
+bool signals_read(struct signal_queue *queue, bool has_terminal) {
     struct signalfd_siginfo info;
     bool resized = false;
-    while (signals_have_room(queue) && read(queue->fd, &info, sizeof info) == (ssize_t)sizeof info) {
-        if (is_of_shutdown(&info)) suffer_signal(SIGTERM);
+    while (signals_have_capacity(queue) && read(queue->fd, &info, sizeof info) == (ssize_t)sizeof info) {
+        if (is_shutdown_signal(&info)) raise_default(SIGTERM);
         queue->continued |= info.ssi_signo == SIGCONT;
         if (has_terminal && info.ssi_signo == SIGWINCH) {
             resized = true;
         } else if (is_relayed(&info)) {
-            add(queue, &info, queue->for_group);
-            if (!is_key(&info)) queue->heard |= mask_of((int)info.ssi_signo);
-            else if (queue->speaks) add(queue, &info, true);
+            enqueue(queue, &info, queue->group_only);
+            if (!is_keyboard_signal(&info)) queue->maybe_group_mask |= signal_bit((int)info.ssi_signo);
+            else if (queue->represents_group) enqueue(queue, &info, true);
         }
     }
     return resized;
 }
 
-void signals_add_of_group(struct signal_queue *queue, const struct signalfd_siginfo *info) {
-    uint64_t mask = mask_of((int)info->ssi_signo);
-    if ((queue->heard & mask) != 0) add(queue, info, true);
-    queue->heard &= ~mask;
+void signals_confirm_group(struct signal_queue *queue, const struct signalfd_siginfo *info) {
+    uint64_t mask = signal_bit((int)info->ssi_signo);
+    if ((queue->maybe_group_mask & mask) != 0) enqueue(queue, info, true);
+    queue->maybe_group_mask &= ~mask;
 }
 
-void signals_guess_group(struct signal_queue *queue) {
-    static const uint32_t ENDING[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
-    for (size_t i = 0; i < sizeof ENDING / sizeof *ENDING; i++)
-        signals_add_of_group(queue, &(struct signalfd_siginfo){.ssi_signo = ENDING[i]});
-    queue->heard = 0;
+void signals_assume_group(struct signal_queue *queue) {
+    static const uint32_t TERMINATING[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+    for (size_t i = 0; i < sizeof TERMINATING / sizeof *TERMINATING; i++)
+        signals_confirm_group(queue, &(struct signalfd_siginfo){.ssi_signo = TERMINATING[i]});
+    queue->maybe_group_mask = 0;
 }
 
 void signals_acknowledged(struct signal_queue *queue, uint32_t seq) {
-    queue->delivered = seq;
-    if (!queue->keeps) drop(queue, seq);
+    queue->delivered_seq = seq;
+    if (!queue->retain_delivered) drop_through(queue, seq);
 }
 
-void signals_join(struct signal_queue *queue, uint32_t seq) {
+void signals_relink(struct signal_queue *queue, uint32_t seq) {
     signals_acknowledged(queue, seq);
-    queue->joined = seq;
-    for (int i = 0; i < queue->count; i++) queue->waiting[i].sent = queue->waiting[i].seq <= seq;
+    queue->seq_at_link = seq;
+    for (int i = 0; i < queue->count; i++) queue->entries[i].sent = queue->entries[i].seq <= seq;
 }
 
-void signals_keep(struct signal_queue *queue, bool keeps) {
-    queue->keeps = keeps;
-    if (!keeps) drop(queue, queue->delivered);
+void signals_set_retain(struct signal_queue *queue, bool retain) {
+    queue->retain_delivered = retain;
+    if (!retain) drop_through(queue, queue->delivered_seq);
 }
 
-void signals_saved(struct signal_queue *queue) {
-    drop(queue, queue->joined);
+void signals_checkpointed(struct signal_queue *queue) {
+    drop_through(queue, queue->seq_at_link);
 }
 
 static void send_signal(const struct relayed_signal *relayed, struct relay *relay) {
@@ -186,40 +187,40 @@ static void send_signal(const struct relayed_signal *relayed, struct relay *rela
 void signals_send(struct signal_queue *queue, struct relay *relay) {
     if (!may_send(&relay->streams)) return;
     for (int i = 0; i < queue->count; i++) {
-        if (!queue->waiting[i].sent) send_signal(&queue->waiting[i], relay);
-        queue->waiting[i].sent = true;
+        if (!queue->entries[i].sent) send_signal(&queue->entries[i], relay);
+        queue->entries[i].sent = true;
     }
 }
 
 void signals_add(struct signal_queue *queue, int signal_number) {
     struct signalfd_siginfo info = {.ssi_signo = (uint32_t)signal_number};
-    add(queue, &info, false);
-    if (queue->speaks) add(queue, &info, true);
+    enqueue(queue, &info, false);
+    if (queue->represents_group) enqueue(queue, &info, true);
 }
 
 static bool is_continue_pending(void) {
     uint64_t pending = 0;
     syscall(SYS_rt_sigpending, &pending, KERNEL_MASK_BYTES);
-    return (pending & mask_of(SIGCONT)) != 0;
+    return (pending & signal_bit(SIGCONT)) != 0;
 }
 
-bool signals_continue(const struct signal_queue *queue) {
+bool signals_has_pending_continue(const struct signal_queue *queue) {
     for (int i = 0; i < queue->count; i++)
-        if (queue->waiting[i].seq > queue->delivered && !queue->waiting[i].to_group &&
-            queue->waiting[i].info.ssi_signo == SIGCONT)
+        if (queue->entries[i].seq > queue->delivered_seq && !queue->entries[i].to_group &&
+            queue->entries[i].info.ssi_signo == SIGCONT)
             return true;
     return is_continue_pending();
 }
 
-bool suffer_stop(int signal_number) {
-    suffer_signal(signal_number);
+bool stop_self(int signal_number) {
+    raise_default(signal_number);
     /* Only SIGCONT can have ended the stop, and it is blocked. */
     return signal_number == SIGSTOP || is_continue_pending();
 }
 
-void suffer_signal(int signal_number) {
-    set_default(signal_number, signal_number == SIGCHLD ? SA_NOCLDWAIT : 0);
-    change_mask(SIG_UNBLOCK, mask_of(signal_number));
+void raise_default(int signal_number) {
+    set_default_action(signal_number, signal_number == SIGCHLD ? SA_NOCLDWAIT : 0);
+    change_mask(SIG_UNBLOCK, signal_bit(signal_number));
     syscall(SYS_tgkill, getpid(), getpid(), signal_number);
-    change_mask(SIG_BLOCK, mask_of(signal_number));
+    change_mask(SIG_BLOCK, signal_bit(signal_number));
 }

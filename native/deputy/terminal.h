@@ -10,8 +10,8 @@ struct home_tty {
     bool foreground;
     /* Nobody will bring this group to the foreground: the body must not be stopped for reading. */
     bool orphaned;
-    bool news_due;                 /* size or foreground changed */
-    struct settings_queue changes; /* by the body: each waits until what it wrote before is out */
+    bool update_due;                        /* size or foreground changed */
+    struct settings_queue pending_settings; /* by the body: each waits until what it wrote before is out */
 };
 
 /* Finds the terminal among the channels. */

@@ -59,7 +59,7 @@ static void parse_environment(char *pair) {
 
 /* Reads argv; a mistake is one sentence and exit 2. --env takes effect on the environment at once. */
 static void parse_options(int argc, char **argv, struct enter_options *options) {
-    static const struct option known[] = {
+    static const struct option long_options[] = {
         {"pid", required_argument, NULL, 'p'},
         {"env", required_argument, NULL, 'e'},
         {"cwd", required_argument, NULL, 'd'},
@@ -69,7 +69,7 @@ static void parse_options(int argc, char **argv, struct enter_options *options) 
         {0},
     };
     *options = (struct enter_options){.pid = 0};
-    for (int option; (option = getopt_long(argc, argv, "+", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'p':
             if (!parse_number(optarg, 1, 4194304, &options->pid))
@@ -88,8 +88,8 @@ static void parse_options(int argc, char **argv, struct enter_options *options) 
     options->command = argv + optind;
 }
 
-static const int RELAYED[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,  SIGUSR1,
-                              SIGUSR2, SIGCONT, SIGTSTP, SIGWINCH, SIGCHLD};
+static const int RELAYED_SIGNALS[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,  SIGUSR1,
+                                      SIGUSR2, SIGCONT, SIGTSTP, SIGWINCH, SIGCHLD};
 
 /* Index of the terminal on descriptor 0 as something to write to, after the three streams. */
 enum { OUTSIDE_SCREEN = 3, OUTSIDE_COUNT };
@@ -98,10 +98,10 @@ enum { OUTSIDE_SCREEN = 3, OUTSIDE_COUNT };
 struct ends {
     bool on_pty[3];
     int inner[3];
-    int outer[3]; /* pipes only */
-    int master;   /* -1: no pty */
-    int start;    /* the command waits for a byte here */
-    int go;
+    int outer[3];      /* pipes only */
+    int master;        /* -1: no pty */
+    int start_read_fd; /* the command waits for a byte here */
+    int start_write_fd;
 };
 
 static void make_pipe(int ends[2]) {
@@ -124,11 +124,11 @@ static void make_ends(struct ends *ends, bool forced) {
         ends->outer[fd] = fd == 0 ? pair[1] : pair[0];
     }
     make_pipe(pair);
-    ends->start = pair[0];
-    ends->go = pair[1];
+    ends->start_read_fd = pair[0];
+    ends->start_write_fd = pair[1];
 }
 
-static void take_streams(const struct ends *ends) {
+static void attach_streams(const struct ends *ends) {
     setsid();
     if (ends->master >= 0) {
         int slave = ends->on_pty[0] ? ends->inner[0] : -1;
@@ -138,34 +138,35 @@ static void take_streams(const struct ends *ends) {
         if (dup2(ends->inner[fd], fd) < 0) die(EXIT_REFUSED, "cannot place the streams: %m");
 }
 
-_Noreturn static void be_command(const struct ends *ends, const struct enter_options *options,
-                                 const sigset_t *mask) {
+_Noreturn static void exec_command(const struct ends *ends, const struct enter_options *options,
+                                   const sigset_t *mask) {
     char byte;
-    close(ends->go);
+    close(ends->start_write_fd);
     /* End of file instead of the byte: the cgroups could not be joined. */
-    if (read(ends->start, &byte, 1) != 1) _exit(EXIT_REFUSED);
+    if (read(ends->start_read_fd, &byte, 1) != 1) _exit(EXIT_REFUSED);
     if (options->pinned && sched_setaffinity(0, sizeof options->cpus, &options->cpus) != 0)
         die(EXIT_REFUSED, "cannot use those CPUs: %m");
-    take_streams(ends);
+    attach_streams(ends);
     if (options->cwd != NULL && chdir(options->cwd) != 0)
         die(EXIT_REFUSED, "cannot change to %s: %m", options->cwd);
     sigprocmask(SIG_SETMASK, mask, NULL);
     signal(SIGPIPE, SIG_DFL);
     close_at_exec_from(3);
-    become_command(options->command);
+    exec_or_die(options->command);
 }
 
-static int take_signals(sigset_t *inherited) {
-    sigset_t wanted;
-    sigemptyset(&wanted);
-    for (size_t i = 0; i < sizeof RELAYED / sizeof *RELAYED; i++) sigaddset(&wanted, RELAYED[i]);
-    sigprocmask(SIG_BLOCK, &wanted, inherited);
+static int open_signalfd(sigset_t *inherited) {
+    sigset_t relayed;
+    sigemptyset(&relayed);
+    for (size_t i = 0; i < sizeof RELAYED_SIGNALS / sizeof *RELAYED_SIGNALS; i++)
+        sigaddset(&relayed, RELAYED_SIGNALS[i]);
+    sigprocmask(SIG_BLOCK, &relayed, inherited);
     signal(SIGPIPE, SIG_IGN);
-    return signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
+    return signalfd(-1, &relayed, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
 /* Where the pty's output appears: standard output if that is on it, else wherever the terminal is. */
-static int screen_of(const struct ends *ends) {
+static int pty_output_fd(const struct ends *ends) {
     for (int fd = 1; fd <= 2; fd++)
         if (ends->on_pty[fd]) return fd;
     return OUTSIDE_SCREEN;
@@ -177,7 +178,7 @@ static void open_outside(struct fdio *outside) {
     fdio_open(&outside[1], 1, FDIO_WRITE);
     fdio_open(&outside[2], 2, FDIO_WRITE);
     /* Never for a pipe: opened for writing here as well, it would not end. */
-    outside[OUTSIDE_SCREEN] = (struct fdio){.fd = -1, .own = -1};
+    outside[OUTSIDE_SCREEN] = (struct fdio){.fd = -1, .private_fd = -1};
     if (isatty(0)) fdio_open(&outside[OUTSIDE_SCREEN], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
 }
 
@@ -186,12 +187,12 @@ static void connect_streams(struct terminal_relay *relay, const struct ends *end
     struct fdio inner;
     fdio_adopt(&inner, ends->on_pty[0] ? fcntl(ends->master, F_DUPFD_CLOEXEC, 3) : ends->outer[0]);
     struct stream *input = add_stream(relay, &outside[0], &inner);
-    input->inward = true;
+    input->is_input = true;
     input->to_pty = ends->on_pty[0];
     if (ends->master >= 0) {
         fdio_adopt(&inner, ends->master);
         inner.terminal = true;
-        add_stream(relay, &inner, &outside[screen_of(ends)]);
+        add_stream(relay, &inner, &outside[pty_output_fd(ends)]);
     }
     for (int fd = 1; fd <= 2; fd++) {
         if (ends->on_pty[fd]) continue;
@@ -201,16 +202,16 @@ static void connect_streams(struct terminal_relay *relay, const struct ends *end
 }
 
 static void close_inner(const struct ends *ends) {
-    close(ends->start);
+    close(ends->start_read_fd);
     for (int fd = 0; fd <= 2; fd++)
         if (fd == 0 || ends->inner[fd] != ends->inner[0]) close(ends->inner[fd]);
 }
 
 static pid_t command;
 
-static void signal_command(struct terminal_relay *relay, const struct signalfd_siginfo *arrived) {
+static void signal_command(struct terminal_relay *relay, const struct signalfd_siginfo *info) {
     (void)relay;
-    kill(command, (int)arrived->ssi_signo);
+    kill(command, (int)info->ssi_signo);
 }
 
 static bool has_command_ended(struct terminal_relay *relay, int *status) {
@@ -220,26 +221,26 @@ static bool has_command_ended(struct terminal_relay *relay, int *status) {
 
 int main(int argc, char **argv) {
     static struct terminal_relay relay = {
-        .news = -1, .pass_signal = signal_command, .has_ended = has_command_ended};
+        .wakeup_fd = -1, .forward_signal = signal_command, .has_exited = has_command_ended};
     struct enter_options options;
-    struct entrance entrance;
+    struct node_handles node_handles;
     struct ends ends;
     struct fdio outside[OUTSIDE_COUNT];
     sigset_t mask;
     program_name = "krg-enter";
     parse_options(argc, argv, &options);
     if (geteuid() != 0) die(EXIT_REFUSED, "entering a node takes root");
-    relay.signals = take_signals(&mask);
+    relay.signals = open_signalfd(&mask);
     open_outside(outside);
-    open_entrance(&entrance, options.pid, options.cgroup);
-    join_namespaces(&entrance);
+    open_node_handles(&node_handles, options.pid, options.cgroup);
+    join_namespaces(&node_handles);
     make_ends(&ends, options.tty);
     command = fork();
     if (command < 0) die(EXIT_REFUSED, "cannot fork: %m");
-    if (command == 0) be_command(&ends, &options, &mask);
-    join_cgroups(&entrance, command);
-    if (write(ends.go, "G", 1) != 1) die(EXIT_REFUSED, "cannot start the command: %m");
-    close(ends.go);
+    if (command == 0) exec_command(&ends, &options, &mask);
+    join_cgroups(&node_handles, command);
+    if (write(ends.start_write_fd, "G", 1) != 1) die(EXIT_REFUSED, "cannot start the command: %m");
+    close(ends.start_write_fd);
     close_inner(&ends);
     relay.master = ends.master;
     relay.outer_terminal = ends.master >= 0 && isatty(0);

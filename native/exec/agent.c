@@ -14,75 +14,75 @@
 enum { OUTPUT_BYTES = 65536, INPUT_BYTES = 8192 };
 
 static char output[OUTPUT_BYTES], input[INPUT_BYTES];
-static size_t pending, heard;
+static size_t output_length, input_length;
 
-void open_agent(void) {
+void open_agent_pipe(void) {
     fcntl(0, F_SETFL, O_NONBLOCK);
     fcntl(1, F_SETFL, O_NONBLOCK);
 }
 
-static void put(const char *format, va_list arguments) {
-    size_t room = OUTPUT_BYTES - pending;
-    int length = vsnprintf(output + pending, room, format, arguments);
-    if (length > 0 && (size_t)length < room) pending += (size_t)length;
+static void append_output(const char *format, va_list arguments) {
+    size_t capacity = OUTPUT_BYTES - output_length;
+    int length = vsnprintf(output + output_length, capacity, format, arguments);
+    if (length > 0 && (size_t)length < capacity) output_length += (size_t)length;
 }
 
-void note_for_agent(const char *format, ...) {
+void queue_for_agent(const char *format, ...) {
     va_list arguments;
     va_start(arguments, format);
-    put(format, arguments);
+    append_output(format, arguments);
     va_end(arguments);
-    if (pending > OUTPUT_BYTES / 2) flush_agent();
+    if (output_length > OUTPUT_BYTES / 2) flush_agent_pipe();
 }
 
-void tell_agent(const char *format, ...) {
+void send_to_agent(const char *format, ...) {
     va_list arguments;
     va_start(arguments, format);
-    put(format, arguments);
+    append_output(format, arguments);
     va_end(arguments);
-    flush_agent();
+    flush_agent_pipe();
 }
 
-bool has_notes(void) {
-    return pending > 0;
+bool has_queued_lines(void) {
+    return output_length > 0;
 }
 
-void flush_agent(void) {
+void flush_agent_pipe(void) {
     size_t done = 0;
-    while (done < pending) {
-        ssize_t count = write(1, output + done, pending - done);
+    while (done < output_length) {
+        ssize_t count = write(1, output + done, output_length - done);
         if (count < 0 && errno == EINTR) continue;
         if (count <= 0) break;
         done += (size_t)count;
     }
     /* An agent that does not read for so long loses whole lines, not parts of one. */
-    pending -= done;
-    memmove(output, output + done, pending);
-    if (pending < OUTPUT_BYTES - AGENT_LINE_BYTES) return;
-    const char *end = memchr(output, '\n', pending);
-    pending = end == NULL ? 0 : (size_t)(end - output) + 1;
+    output_length -= done;
+    memmove(output, output + done, output_length);
+    if (output_length < OUTPUT_BYTES - AGENT_LINE_BYTES) return;
+    const char *end = memchr(output, '\n', output_length);
+    output_length = end == NULL ? 0 : (size_t)(end - output) + 1;
 }
 
-static void take_lines(void (*take)(const char *line)) {
+static void dispatch_lines(void (*handle_line)(const char *line)) {
     char *at = input, *end;
-    while ((end = memchr(at, '\n', heard - (size_t)(at - input))) != NULL) {
+    while ((end = memchr(at, '\n', input_length - (size_t)(at - input))) != NULL) {
         *end = '\0';
-        take(at);
+        handle_line(at);
         at = end + 1;
     }
-    heard -= (size_t)(at - input);
-    memmove(input, at, heard);
-    if (heard == INPUT_BYTES) heard = 0;
+    input_length -= (size_t)(at - input);
+    memmove(input, at, input_length);
+    if (input_length == INPUT_BYTES) input_length = 0;
 }
 
-bool hear_agent(void (*take)(const char *line)) {
+bool receive_from_agent(void (*handle_line)(const char *line)) {
     for (;;) {
-        ssize_t count = read(0, input + heard, INPUT_BYTES - heard);
+        ssize_t count = read(0, input + input_length, INPUT_BYTES - input_length);
         if (count < 0 && errno == EINTR) continue;
         if (count < 0 && errno == EAGAIN) return true;
         if (count <= 0) return false;
-        heard += (size_t)count;
-        take_lines(take);
+        input_length += (size_t)count;
+        dispatch_lines(handle_line);
     }
 }
 
@@ -93,10 +93,10 @@ enum { SLOTS = 8192 };
 
 static struct entry {
     char name[NAME_BYTES];
-    bool asks;
+    bool should_query;
 } entries[SLOTS];
 
-static size_t used;
+static size_t entry_count;
 
 /* FNV-1a. */
 static size_t slot_of(const char *name) {
@@ -105,28 +105,28 @@ static size_t slot_of(const char *name) {
     return hash % SLOTS;
 }
 
-static struct entry *find(const char *name) {
+static struct entry *find_entry(const char *name) {
     size_t slot = slot_of(name);
     while (entries[slot].name[0] != '\0' && strcmp(entries[slot].name, name) != 0) slot = (slot + 1) % SLOTS;
     return &entries[slot];
 }
 
-bool asks_about(const char *name) {
-    const struct entry *entry = find(name);
-    return entry->name[0] == '\0' || entry->asks;
+bool should_query_agent(const char *name) {
+    const struct entry *entry = find_entry(name);
+    return entry->name[0] == '\0' || entry->should_query;
 }
 
-void forget_names(void) {
+void clear_query_policies(void) {
     memset(entries, 0, sizeof entries);
-    used = 0;
+    entry_count = 0;
 }
 
-void set_name(const char *name, bool asks) {
-    if (used >= SLOTS / 2) forget_names();
-    struct entry *entry = find(name);
+void set_query_policy(const char *name, bool should_query) {
+    if (entry_count >= SLOTS / 2) clear_query_policies();
+    struct entry *entry = find_entry(name);
     if (entry->name[0] == '\0') {
         snprintf(entry->name, sizeof entry->name, "%s", name);
-        used++;
+        entry_count++;
     }
-    entry->asks = asks;
+    entry->should_query = should_query;
 }

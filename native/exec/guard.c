@@ -10,45 +10,48 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static const int ASK_EVERY_MS = 1000;
-static const int ANSWER_MS = 2000;
+static const int PING_INTERVAL_MS = 1000;
+static const int PING_TIMEOUT_MS = 2000;
 
 /* False: krg-exec has ended. */
-static bool wait_on(int socket, short events, int limit_ms, bool *answered) {
-    struct pollfd waiting = {.fd = socket, .events = events};
+static bool wait_for_reply(int socket, short events, int timeout_ms, bool *answered) {
+    struct pollfd poll_entry = {.fd = socket, .events = events};
     char answer;
-    *answered = poll(&waiting, 1, limit_ms) > 0 && (waiting.revents & POLLIN) != 0 &&
+    *answered = poll(&poll_entry, 1, timeout_ms) > 0 && (poll_entry.revents & POLLIN) != 0 &&
                 recv(socket, &answer, 1, MSG_DONTWAIT) == 1;
-    return (waiting.revents & (POLLHUP | POLLERR)) == 0;
+    return (poll_entry.revents & (POLLHUP | POLLERR)) == 0;
 }
 
-static _Noreturn void guard(pid_t krg_exec, int socket) {
+static _Noreturn void run_watchdog(pid_t monitor_pid, int socket) {
     bool answered = true;
     prctl(PR_SET_NAME, "krg-exec-guard");
     for (int fd = 0; fd <= 2; fd++) close(fd); /* the agent hears that krg-exec has ended by their end */
     while (answered) {
-        if (!wait_on(socket, 0, ASK_EVERY_MS, &answered) || send(socket, "?", 1, MSG_NOSIGNAL) != 1) _exit(0);
-        if (!wait_on(socket, POLLIN, ANSWER_MS, &answered)) _exit(0);
+        if (!wait_for_reply(socket, 0, PING_INTERVAL_MS, &answered) ||
+            send(socket, "?", 1, MSG_NOSIGNAL) != 1)
+            _exit(0);
+        if (!wait_for_reply(socket, POLLIN, PING_TIMEOUT_MS, &answered)) _exit(0);
     }
-    if (getppid() == krg_exec) kill(krg_exec, SIGKILL);
+    if (getppid() == monitor_pid) kill(monitor_pid, SIGKILL);
     _exit(0);
 }
 
-int begin_guard(void) {
-    int ends[2];
-    pid_t krg_exec = getpid();
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return -1;
+int start_watchdog(void) {
+    int pair[2];
+    pid_t monitor_pid = getpid();
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return -1;
     pid_t child = fork();
     if (child < 0) return -1;
     if (child == 0) {
-        close(ends[0]);
-        guard(krg_exec, ends[1]);
+        close(pair[0]);
+        run_watchdog(monitor_pid, pair[1]);
     }
-    close(ends[1]);
-    return ends[0];
+    close(pair[1]);
+    return pair[0];
 }
 
-void answer_guard(int guard) {
-    char question;
-    if (recv(guard, &question, 1, MSG_DONTWAIT) == 1) send(guard, &question, 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+void answer_watchdog(int watchdog_fd) {
+    char ping;
+    if (recv(watchdog_fd, &ping, 1, MSG_DONTWAIT) == 1)
+        send(watchdog_fd, &ping, 1, MSG_DONTWAIT | MSG_NOSIGNAL);
 }

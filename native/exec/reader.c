@@ -14,14 +14,14 @@
 
 #include "lib/clock.h"
 
-static const int ANSWER_MS = 100;
-static const long long BARRED_MS = 60000;
-enum { MOST_BARRED = 32 };
+static const int READ_TIMEOUT_MS = 100;
+static const long long BLOCK_DURATION_MS = 60000;
+enum { MAX_BLOCKED_USERS = 32 };
 
-struct look {
+struct inspection {
     pid_t pid;
     enum file_kind kind;
-    bool may_go;
+    bool can_run_remotely;
     char name[NAME_BYTES];
 };
 
@@ -30,83 +30,84 @@ static pid_t reader_pid;
 static bool is_ready; /* on a busy machine it takes a while until it comes before others */
 
 /* Users whose memory kept a reader waiting, which may not have ended yet. */
-static struct barred {
+static struct blocked_user {
     uid_t user;
-    pid_t reader; /* 0: free */
-    long long until_ms;
-} barred[MOST_BARRED];
+    pid_t reader_pid; /* 0: free */
+    long long deadline_ms;
+} blocked_users[MAX_BLOCKED_USERS];
 
-static _Noreturn void read_for(int socket) {
-    struct look look = {0};
+static _Noreturn void run_reader(int socket) {
+    struct inspection inspection = {0};
     /* What krg-exec has open must end with it. */
     if (dup2(socket, 0) != 0 || syscall(SYS_close_range, 1U, ~0U, 0U) != 0) _exit(1);
     prctl(PR_SET_NAME, "krg-exec-reader");
-    take_precedence();
-    forget_names(); /* krg-exec knows who is asked about */
-    send(0, &look, sizeof look, MSG_NOSIGNAL);
-    while (recv(0, &look, sizeof look, 0) == (ssize_t)sizeof look) {
-        look.may_go = look_into(look.pid, look.kind, look.name);
-        if (send(0, &look, sizeof look, MSG_NOSIGNAL) != (ssize_t)sizeof look) break;
+    raise_priority();
+    clear_query_policies(); /* krg-exec knows who is asked about */
+    send(0, &inspection, sizeof inspection, MSG_NOSIGNAL);
+    while (recv(0, &inspection, sizeof inspection, 0) == (ssize_t)sizeof inspection) {
+        inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);
+        if (send(0, &inspection, sizeof inspection, MSG_NOSIGNAL) != (ssize_t)sizeof inspection) break;
     }
     _exit(0);
 }
 
-void begin_reader(void) {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return;
+void start_memory_reader(void) {
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return;
     is_ready = false;
     reader_pid = fork();
-    if (reader_pid == 0) read_for(ends[1]);
-    close(ends[1]);
-    reader = ends[0];
+    if (reader_pid == 0) run_reader(pair[1]);
+    close(pair[1]);
+    reader = pair[0];
     if (reader_pid < 0) close(reader), reader = -1;
 }
 
-static bool has_reader(void) {
-    struct look ready;
-    if (reader < 0) begin_reader();
+static bool ensure_reader(void) {
+    struct inspection ready;
+    if (reader < 0) start_memory_reader();
     if (reader >= 0 && !is_ready) is_ready = recv(reader, &ready, sizeof ready, MSG_DONTWAIT) > 0;
     return reader >= 0 && is_ready;
 }
 
-static bool is_over(const struct barred *one) {
-    return one->reader == 0 || (now_ms() > one->until_ms && kill(one->reader, 0) != 0);
+static bool has_block_expired(const struct blocked_user *entry) {
+    return entry->reader_pid == 0 || (now_ms() > entry->deadline_ms && kill(entry->reader_pid, 0) != 0);
 }
 
 /* When there is no room for one more, all are barred. */
-static bool is_barred(uid_t user) {
-    bool has_room = false;
-    for (size_t i = 0; i < MOST_BARRED; i++) {
-        if (is_over(&barred[i])) barred[i].reader = 0;
-        if (barred[i].reader == 0) has_room = true;
-        else if (barred[i].user == user) return true;
+static bool is_user_blocked(uid_t user) {
+    bool has_free_slot = false;
+    for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {
+        if (has_block_expired(&blocked_users[i])) blocked_users[i].reader_pid = 0;
+        if (blocked_users[i].reader_pid == 0) has_free_slot = true;
+        else if (blocked_users[i].user == user) return true;
     }
-    return !has_room;
+    return !has_free_slot;
 }
 
-static void give_up(uid_t user) {
+static void abandon_reader(uid_t user) {
     kill(reader_pid, SIGKILL);
     close(reader);
     reader = -1;
-    for (size_t i = 0; i < MOST_BARRED; i++) {
-        if (barred[i].reader != 0) continue;
-        barred[i] = (struct barred){.user = user, .reader = reader_pid, .until_ms = now_ms() + BARRED_MS};
+    for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {
+        if (blocked_users[i].reader_pid != 0) continue;
+        blocked_users[i] = (struct blocked_user){
+            .user = user, .reader_pid = reader_pid, .deadline_ms = now_ms() + BLOCK_DURATION_MS};
         return;
     }
 }
 
-static bool ask_reader(struct look *look) {
+static bool query_reader(struct inspection *inspection) {
     struct pollfd answer = {.fd = reader, .events = POLLIN};
-    return send(reader, look, sizeof *look, MSG_NOSIGNAL) == (ssize_t)sizeof *look &&
-           poll(&answer, 1, ANSWER_MS) == 1 &&
-           recv(reader, look, sizeof *look, MSG_DONTWAIT) == (ssize_t)sizeof *look;
+    return send(reader, inspection, sizeof *inspection, MSG_NOSIGNAL) == (ssize_t)sizeof *inspection &&
+           poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
+           recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
 }
 
-bool look_into_users(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
-    struct look look = {.pid = pid, .kind = kind};
-    if (is_barred(user) || !has_reader()) return false;
-    snprintf(look.name, sizeof look.name, "%s", name);
-    if (!ask_reader(&look)) return give_up(user), false;
-    snprintf(name, NAME_BYTES, "%s", look.name);
-    return look.may_go;
+bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
+    struct inspection inspection = {.pid = pid, .kind = kind};
+    if (is_user_blocked(user) || !ensure_reader()) return false;
+    snprintf(inspection.name, sizeof inspection.name, "%s", name);
+    if (!query_reader(&inspection)) return abandon_reader(user), false;
+    snprintf(name, NAME_BYTES, "%s", inspection.name);
+    return inspection.can_run_remotely;
 }

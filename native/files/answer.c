@@ -13,47 +13,47 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static void tell_outcome(void);
+static void query_run_command(void);
 
 static const struct {
     const char *name;
-    void (*answer)(void);
-} QUESTIONS[] = {
-    {"same", compare_descriptors},
-    {"descriptors", tell_descriptors},
-    {"files", tell_files},
-    {"entrusted", tell_entrusted},
-    {"kernel", tell_kernel},
-    {"texts", tell_texts},
-    {"terminals", tell_terminals},
-    {"times", tell_times},
-    {"locks", tell_lock_numbers},
-    {"sockets", tell_sockets},
-    {"resident", tell_resident},
-    {"unix", tell_unix_sockets},
-    {"options", tell_socket_options},
-    {"run", tell_outcome},
+    void (*handle_query)(void);
+} QUERIES[] = {
+    {"same", query_same_files},
+    {"descriptors", query_descriptors},
+    {"files", query_files},
+    {"entrusted", query_root_opened_files},
+    {"kernel", query_boot_id},
+    {"texts", query_proc_files},
+    {"terminals", query_terminals},
+    {"times", query_timespecs},
+    {"locks", query_lock_numbers},
+    {"sockets", query_socket_files},
+    {"resident", query_resident_ranges},
+    {"unix", query_unix_sockets},
+    {"options", query_socket_options},
+    {"run", query_run_command},
 };
 
-const char *next_word(void) {
-    static char *word;
+const char *next_arg(void) {
+    static char *arg;
     static size_t size;
-    ssize_t length = getdelim(&word, &size, '\0', stdin);
-    return length <= 1 ? NULL : word;
+    ssize_t length = getdelim(&arg, &size, '\0', stdin);
+    return length <= 1 ? NULL : arg;
 }
 
-char **read_words(size_t *count) {
-    char **words = calloc(1, sizeof *words);
-    const char *word;
-    for (*count = 0; words != NULL && (word = next_word()) != NULL; words[*count] = NULL) {
-        words[(*count)++] = strdup(word);
-        words = reallocarray(words, *count + 1, sizeof *words);
+char **read_args(size_t *count) {
+    char **args = calloc(1, sizeof *args);
+    const char *arg;
+    for (*count = 0; args != NULL && (arg = next_arg()) != NULL; args[*count] = NULL) {
+        args[(*count)++] = strdup(arg);
+        args = reallocarray(args, *count + 1, sizeof *args);
     }
-    if (words == NULL) die(EXIT_REFUSED, "no memory");
-    return words;
+    if (args == NULL) die(EXIT_REFUSED, "no memory");
+    return args;
 }
 
-bool answer_apart(int *status) {
+bool fork_and_wait(int *status) {
     fflush(stdout);
     pid_t child = fork();
     if (child == 0) {
@@ -67,32 +67,32 @@ bool answer_apart(int *status) {
 
 /* Of a command of krg-files, each word behind a "=", for it may be empty: what the command says, and "0" if
  * it has done its work. */
-static void tell_outcome(void) {
+static void query_run_command(void) {
     size_t count;
     int status;
-    char **words = read_words(&count);
-    if (answer_apart(&status)) {
+    char **args = read_args(&count);
+    if (fork_and_wait(&status)) {
         dup2(STDOUT_FILENO, STDERR_FILENO);
-        for (size_t i = 0; i < count; i++) words[i]++;
-        run_command((int)count, words);
+        for (size_t i = 0; i < count; i++) args[i]++;
+        run_command((int)count, args);
         exit(0);
     }
     if (status == 0) putchar('0');
     putchar('\0');
-    while (count > 0) free(words[--count]);
-    free(words);
+    while (count > 0) free(args[--count]);
+    free(args);
 }
 
-static void answer(const char *name) {
-    for (size_t i = 0; i < sizeof QUESTIONS / sizeof *QUESTIONS; i++)
-        if (strcmp(name, QUESTIONS[i].name) == 0) return QUESTIONS[i].answer();
+static void handle_query(const char *name) {
+    for (size_t i = 0; i < sizeof QUERIES / sizeof *QUERIES; i++)
+        if (strcmp(name, QUERIES[i].name) == 0) return QUERIES[i].handle_query();
     die(EXIT_USAGE, "there is no question %s", name);
 }
 
-void answer_questions(void) {
+void serve_queries(void) {
     setpriority(PRIO_PROCESS, 0, -20); /* the agent waits, and takes who is late for hung */
-    for (const char *name; (name = next_word()) != NULL;) {
-        answer(name);
+    for (const char *name; (name = next_arg()) != NULL;) {
+        handle_query(name);
         putchar('\0');
         if (fflush(stdout) != 0) return;
     }

@@ -22,21 +22,21 @@
 #include <unistd.h>
 
 static const char BOOT_ID[] = "/proc/sys/kernel/random/boot_id";
-enum { MOST_GROUPS = 65536, BEGINNING_BYTES = 65536 };
+enum { MAX_GROUPS = 65536, HEAD_BYTES = 65536 };
 
 struct user {
     unsigned uid, gid;
     size_t group_count;
-    gid_t groups[MOST_GROUPS];
+    gid_t groups[MAX_GROUPS];
 };
 
 /* "UID GID GROUP...". */
-static void read_user(struct user *user, const char *text) {
+static void parse_user(struct user *user, const char *text) {
     int used;
     if (text == NULL || sscanf(text, "%u %u%n", &user->uid, &user->gid, &used) != 2)
         die(EXIT_USAGE, "wanted: a user, a group and other groups");
     user->group_count = 0;
-    for (text += used; user->group_count < MOST_GROUPS; text += used)
+    for (text += used; user->group_count < MAX_GROUPS; text += used)
         if (sscanf(text, "%u%n", &user->groups[user->group_count++], &used) != 1) break;
     user->group_count--;
 }
@@ -53,16 +53,16 @@ static bool become_user(const struct user *user) {
 }
 
 /* With a root directory no link leads out of it, nor into another process. */
-static int find(int root, const char *path) {
+static int open_path(int root, const char *path) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC,
                            .resolve = root < 0 ? 0 : RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
     return (int)syscall(SYS_openat2, root < 0 ? AT_FDCWD : root, path, &how, sizeof how);
 }
 
-static void tell_beginning(int found, bool is_regular) {
-    static unsigned char bytes[BEGINNING_BYTES];
+static void print_file_head(int path_fd, bool is_regular) {
+    static unsigned char bytes[HEAD_BYTES];
     char path[32];
-    snprintf(path, sizeof path, "/proc/self/fd/%d", found);
+    snprintf(path, sizeof path, "/proc/self/fd/%d", path_fd);
     int file = is_regular ? open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC) : -1;
     ssize_t count = file < 0 ? 0 : pread(file, bytes, sizeof bytes, 0);
     if (file >= 0) close(file);
@@ -75,61 +75,63 @@ static void tell_beginning(int found, bool is_regular) {
 }
 
 /* Whether the one who looks may do this with it: R_OK, W_OK or X_OK. */
-static bool may(int found, int what) {
-    return syscall(SYS_faccessat2, found, "", what, AT_EMPTY_PATH | AT_EACCESS) == 0;
+static bool has_access(int path_fd, int access_mode) {
+    return syscall(SYS_faccessat2, path_fd, "", access_mode, AT_EMPTY_PATH | AT_EACCESS) == 0;
 }
 
-static void tell(int found, bool wants_beginning, bool is_roots) {
-    struct statx facts;
+static void print_file(int path_fd, bool wants_head, bool is_root_controlled) {
+    struct statx file_stat;
     char name[32], path[PATH_MAX + 16] = "";
-    snprintf(name, sizeof name, "/proc/self/fd/%d", found);
-    if (syscall(SYS_statx, found, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID, &facts) != 0 ||
+    snprintf(name, sizeof name, "/proc/self/fd/%d", path_fd);
+    if (syscall(SYS_statx, path_fd, "", AT_EMPTY_PATH, STATX_BASIC_STATS | STATX_MNT_ID, &file_stat) != 0 ||
         readlink(name, path, sizeof path - 1) < 0) {
         printf("%d%c", errno, '\0');
         return;
     }
-    bool is_regular = S_ISREG(facts.stx_mode);
-    if (wants_beginning) tell_beginning(found, is_regular);
-    printf("0 %lld %llu %llu %u %u %u %llu %lld.%09u %d %d %d %s", (long long)facts.stx_mnt_id,
-           (unsigned long long)makedev(facts.stx_dev_major, facts.stx_dev_minor),
-           (unsigned long long)facts.stx_ino, facts.stx_mode, facts.stx_uid, facts.stx_gid,
-           (unsigned long long)facts.stx_size, (long long)facts.stx_mtime.tv_sec, facts.stx_mtime.tv_nsec,
-           is_regular && may(found, X_OK), is_roots && may(found, R_OK), is_roots && may(found, W_OK), path);
+    bool is_regular = S_ISREG(file_stat.stx_mode);
+    if (wants_head) print_file_head(path_fd, is_regular);
+    printf("0 %lld %llu %llu %u %u %u %llu %lld.%09u %d %d %d %s", (long long)file_stat.stx_mnt_id,
+           (unsigned long long)makedev(file_stat.stx_dev_major, file_stat.stx_dev_minor),
+           (unsigned long long)file_stat.stx_ino, file_stat.stx_mode, file_stat.stx_uid, file_stat.stx_gid,
+           (unsigned long long)file_stat.stx_size, (long long)file_stat.stx_mtime.tv_sec,
+           file_stat.stx_mtime.tv_nsec, is_regular && has_access(path_fd, X_OK),
+           is_root_controlled && has_access(path_fd, R_OK), is_root_controlled && has_access(path_fd, W_OK),
+           path);
     putchar('\0');
 }
 
-static void tell_all(int root, char *const *names, size_t count, bool for_root) {
+static void print_files(int root, char *const *names, size_t count, bool for_root) {
     for (size_t i = 0; i < count; i++) {
-        bool wants_beginning = names[i][0] == '+', is_roots = true;
-        int found =
-            for_root ? find_for_root(root, names[i], &is_roots) : find(root, names[i] + wants_beginning);
-        if (found >= 0) tell(found, wants_beginning, is_roots);
+        bool wants_head = names[i][0] == '+', is_root_controlled = true;
+        int path_fd = for_root ? resolve_as_root(root, names[i], &is_root_controlled)
+                               : open_path(root, names[i] + wants_head);
+        if (path_fd >= 0) print_file(path_fd, wants_head, is_root_controlled);
         else printf("%d%c", errno, '\0');
-        if (found >= 0) close(found);
+        if (path_fd >= 0) close(path_fd);
     }
 }
 
 /* In a process of his own, which he can end. */
-static void tell_user(const struct user *user, int root, char *const *names, size_t count) {
+static void print_files_as_user(const struct user *user, int root, char *const *names, size_t count) {
     int status;
-    if (answer_apart(&status)) {
+    if (fork_and_wait(&status)) {
         if (!become_user(user)) die(EXIT_REFUSED, "cannot look as user %u: %m", user->uid);
-        tell_all(root, names, count, false);
+        print_files(root, names, count, false);
         exit(0);
     }
     if (status != 0) die(EXIT_REFUSED, "could not look as user %u", user->uid);
 }
 
-static void tell_names(bool for_root) {
+static void query_paths(bool for_root) {
     static struct user user;
     size_t count;
-    read_user(&user, next_word());
-    const char *word = next_word();
-    int root = word == NULL || strcmp(word, "-") == 0 ? -1 : open(word, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (root < 0 && word != NULL && strcmp(word, "-") != 0) die(EXIT_REFUSED, "cannot open %s: %m", word);
-    char **names = read_words(&count);
-    if (user.uid == 0) tell_all(root, names, count, for_root);
-    else tell_user(&user, root, names, count);
+    parse_user(&user, next_arg());
+    const char *arg = next_arg();
+    int root = arg == NULL || strcmp(arg, "-") == 0 ? -1 : open(arg, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0 && arg != NULL && strcmp(arg, "-") != 0) die(EXIT_REFUSED, "cannot open %s: %m", arg);
+    char **names = read_args(&count);
+    if (user.uid == 0) print_files(root, names, count, for_root);
+    else print_files_as_user(&user, root, names, count);
     if (root >= 0) close(root);
     while (count > 0) free(names[--count]);
     free(names);
@@ -137,20 +139,20 @@ static void tell_names(bool for_root) {
 
 /* A user, a root directory (or "-": links of /proc may be followed), then names; a "+" before one asks for
  * how the file begins, too. */
-void tell_files(void) {
-    tell_names(false);
+void query_files(void) {
+    query_paths(false);
 }
 
 /* The same for root, of names that the kernel has told; what others could have exchanged nobody may open. */
-void tell_entrusted(void) {
-    tell_names(true);
+void query_root_opened_files(void) {
+    query_paths(true);
 }
 
 /* The boot id of the kernel that runs here. Nodes of one machine may each have another one mounted over it,
  * but have the same disks; a copy of the mount is without what is mounted on it. */
-void tell_kernel(void) {
+void query_boot_id(void) {
     char id[64] = "";
-    while (next_word() != NULL) continue;
+    while (next_arg() != NULL) continue;
     int proc = (int)syscall(SYS_open_tree, AT_FDCWD, "/proc", OPEN_TREE_CLONE | O_CLOEXEC);
     int file = openat(proc < 0 ? AT_FDCWD : proc, proc < 0 ? BOOT_ID : BOOT_ID + strlen("/proc/"),
                       O_RDONLY | O_CLOEXEC);

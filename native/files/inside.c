@@ -16,24 +16,24 @@ static const uint32_t EXTPROC_FLAG = 0x10000; /* the shim's, never part of what 
 /* Who asks for one often asks for the next thousand of the same process. Another may have its number by now.
  */
 int copy_descriptor(long pid, long number) {
-    static long last;
-    static int process = -1;
-    int fd = pid == last ? pidfd_getfd(process, (int)number) : -1;
-    if (fd >= 0 || (pid == last && errno != ESRCH)) return fd;
-    if (process >= 0) close(process);
-    process = pidfd_open((pid_t)pid);
-    last = pid;
-    return process < 0 ? -1 : pidfd_getfd(process, (int)number);
+    static long cached_pid;
+    static int pidfd = -1;
+    int fd = pid == cached_pid ? pidfd_getfd(pidfd, (int)number) : -1;
+    if (fd >= 0 || (pid == cached_pid && errno != ESRCH)) return fd;
+    if (pidfd >= 0) close(pidfd);
+    pidfd = pidfd_open((pid_t)pid);
+    cached_pid = pid;
+    return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
 }
 
 /* "PID FD" each: "ROWS:COLS:XPIXEL:YPIXEL:SETTINGS" as START's tty= has it, nothing of what is no terminal.
  */
-void tell_terminals(void) {
-    for (const char *word; (word = next_word()) != NULL; putchar('\0')) {
+void query_terminals(void) {
+    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         struct kernel_termios settings;
         struct winsize size;
         long pid, number;
-        int fd = sscanf(word, "%ld %ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
+        int fd = sscanf(arg, "%ld %ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
         if (fd >= 0 && get_termios(fd, &settings) && ioctl(fd, TIOCGWINSZ, &size) == 0) {
             settings.local &= ~EXTPROC_FLAG;
             printf("%u:%u:%u:%u:", size.ws_row, size.ws_col, size.ws_xpixel, size.ws_ypixel);
@@ -44,13 +44,13 @@ void tell_terminals(void) {
 }
 
 /* "PID ADDRESS" each: the milliseconds of the struct timespec there, nothing where there is none. */
-void tell_times(void) {
-    for (const char *word; (word = next_word()) != NULL; putchar('\0')) {
+void query_timespecs(void) {
+    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         struct timespec time;
         char path[64];
         long pid;
         unsigned long address;
-        if (sscanf(word, "%ld %lu", &pid, &address) != 2) continue;
+        if (sscanf(arg, "%ld %lu", &pid, &address) != 2) continue;
         snprintf(path, sizeof path, "/proc/%ld/mem", pid);
         int memory = open(path, O_RDONLY | O_CLOEXEC);
         if (memory >= 0 && pread(memory, &time, sizeof time, (off_t)address) == (ssize_t)sizeof time)

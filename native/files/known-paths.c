@@ -15,7 +15,7 @@
 
 /* So long a name is the beginning of no other by chance. A number that may be a PID of the cluster
  * (proto/pid.ts), or a time, counts nothing. */
-enum { UNIQUE_BYTES = 8, LEAST_STEM_BYTES = 2, LEAST_PID = 1 << 16, MOST_DIRECTORIES = 16 };
+enum { UNIQUE_BYTES = 8, MIN_STEM_BYTES = 2, MIN_CLUSTER_PID = 1 << 16, MAX_DIRECTORIES = 16 };
 
 struct text {
     const char *at;
@@ -26,10 +26,10 @@ static struct name {
     struct text text;
     bool is_stem; /* what stands before the number in the names of a series */
     bool is_found;
-} names[2 * MOST_TEMPORARY];
+} names[2 * MAX_TEMP_FILES];
 static size_t name_count;
-static bool has_length[2][NAME_MAX + 1];          /* by is_stem */
-static struct text directories[MOST_DIRECTORIES]; /* with the slash behind */
+static bool has_length[2][NAME_MAX + 1];         /* by is_stem */
+static struct text directories[MAX_DIRECTORIES]; /* with the slash behind */
 static size_t directory_count;
 
 static struct name name_of(const char *path) {
@@ -41,66 +41,67 @@ static struct name name_of(const char *path) {
 static struct name stem_of(const char *path) {
     const char *name = strrchr(path, '/') + 1;
     size_t length = strcspn(name, "0123456789"), digits = strspn(name + length, "0123456789");
-    bool is_numbered = digits > 0 && length >= LEAST_STEM_BYTES && length <= NAME_MAX &&
+    bool is_numbered = digits > 0 && length >= MIN_STEM_BYTES && length <= NAME_MAX &&
                        !isalpha((unsigned char)name[length + digits]) &&
-                       strtoull(name + length, NULL, 10) < LEAST_PID;
+                       strtoull(name + length, NULL, 10) < MIN_CLUSTER_PID;
     return (struct name){.text = {name, is_numbered ? length : 0}, .is_stem = true};
 }
 
-static void want(struct name name) {
+static void add_search_name(struct name name) {
     if (name.text.length == 0) return;
     names[name_count++] = name;
     has_length[name.is_stem][name.text.length] = true;
 }
 
-void want_path(const char *path) {
+void add_search_path(const char *path) {
     const struct text directory = {path, (size_t)(strrchr(path, '/') + 1 - path)};
-    want(name_of(path));
-    want(stem_of(path));
+    add_search_name(name_of(path));
+    add_search_name(stem_of(path));
     for (const struct text *at = directories; at < directories + directory_count; at++)
         if (at->length == directory.length && memcmp(at->at, path, at->length) == 0) return;
-    if (directory_count < MOST_DIRECTORIES) directories[directory_count++] = directory;
+    if (directory_count < MAX_DIRECTORIES) directories[directory_count++] = directory;
 }
 
-static int compare(const void *left, const void *right) {
-    const struct name *one = left, *other = right;
-    if (one->is_stem != other->is_stem) return one->is_stem - other->is_stem;
-    if (one->text.length != other->text.length) return one->text.length < other->text.length ? -1 : 1;
-    return memcmp(one->text.at, other->text.at, one->text.length);
+static int compare_names(const void *left, const void *right) {
+    const struct name *first = left, *second = right;
+    if (first->is_stem != second->is_stem) return first->is_stem - second->is_stem;
+    if (first->text.length != second->text.length) return first->text.length < second->text.length ? -1 : 1;
+    return memcmp(first->text.at, second->text.at, first->text.length);
 }
 
 /* Of several that are the same it is always the same one. */
-static struct name *find(struct name name) {
-    return bsearch(&name, names, name_count, sizeof *names, compare);
+static struct name *find_name(struct name name) {
+    return bsearch(&name, names, name_count, sizeof *names, compare_names);
 }
 
 static bool is_found(struct name name) {
-    const struct name *found = find(name);
+    const struct name *found = find_name(name);
     return found != NULL && found->is_found;
 }
 
-bool is_known(const char *path) {
+bool is_path_referenced(const char *path) {
     return is_found(name_of(path));
 }
 
-bool is_of_known_series(const char *path) {
+bool is_series_referenced(const char *path) {
     return is_found(stem_of(path));
 }
 
-static void note_found(struct name name) {
-    struct name *found = has_length[name.is_stem][name.text.length] ? find(name) : NULL;
+static void mark_found(struct name name) {
+    struct name *found = has_length[name.is_stem][name.text.length] ? find_name(name) : NULL;
     if (found != NULL) found->is_found = true;
 }
 
 /* What follows the name of a directory. Not all languages have a NUL behind a name. */
-static void look_at(const char *at, const char *end) {
+static void match_names(const char *at, const char *end) {
     while (at < end && *at == '/') at++;
     for (size_t length = 1; length <= NAME_MAX && at + length < end; length++) {
         unsigned char last = (unsigned char)at[length - 1], next = (unsigned char)at[length];
         if (last == '\0' || last == '/') return;
-        bool goes_on = isalnum(next) || next == '.' || next == '_' || next == '-';
-        if (length >= UNIQUE_BYTES || !goes_on) note_found((struct name){.text = {at, length}});
-        if (!goes_on || isdigit(next)) note_found((struct name){.text = {at, length}, .is_stem = true});
+        bool name_continues = isalnum(next) || next == '.' || next == '_' || next == '-';
+        if (length >= UNIQUE_BYTES || !name_continues) mark_found((struct name){.text = {at, length}});
+        if (!name_continues || isdigit(next))
+            mark_found((struct name){.text = {at, length}, .is_stem = true});
     }
 }
 
@@ -112,17 +113,17 @@ static void search_file(int fd) {
     for (const char *at = text; (at = memchr(at, '/', (size_t)(end - at))) != NULL; at++)
         for (const struct text *wanted = directories; wanted < directories + directory_count; wanted++)
             if ((size_t)(end - at) > wanted->length && memcmp(at, wanted->at, wanted->length) == 0)
-                look_at(at + wanted->length, end);
+                match_names(at + wanted->length, end);
     munmap(text, (size_t)file.st_size);
 }
 
 /* Those of earlier rounds lie below. */
-static void search_directory(int images, bool is_below) {
+static void search_directory(int images, bool is_subdirectory) {
     DIR *directory = fdopendir(images);
     for (const struct dirent *at; directory != NULL && (at = readdir(directory)) != NULL;) {
         const char *suffix = strrchr(at->d_name, '.');
         bool is_image = suffix != NULL && strcmp(suffix, ".img") == 0;
-        if (!is_image && (at->d_name[0] == '.' || is_below)) continue;
+        if (!is_image && (at->d_name[0] == '.' || is_subdirectory)) continue;
         int fd = openat(images, at->d_name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | (is_image ? 0 : O_DIRECTORY));
         if (fd < 0 && is_image) die(EXIT_REFUSED, "cannot read its images: %m");
         if (fd >= 0 && !is_image) search_directory(fd, true);
@@ -134,7 +135,7 @@ static void search_directory(int images, bool is_below) {
 }
 
 void search_images(int images) {
-    qsort(names, name_count, sizeof *names, compare);
+    qsort(names, name_count, sizeof *names, compare_names);
     if (name_count > 0) search_directory(images, false);
     else close(images);
 }

@@ -31,7 +31,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static int copy_of(const char *pid_text, const char *number_text) {
+static int copy_descriptor_or_die(const char *pid_text, const char *number_text) {
     long pid, number;
     if (!parse_number(pid_text, 1, 4194304, &pid) || !parse_number(number_text, 0, INT32_MAX, &number))
         die(EXIT_USAGE, "wanted: a process number and a descriptor");
@@ -40,66 +40,66 @@ static int copy_of(const char *pid_text, const char *number_text) {
     return fd;
 }
 
-static void append(const char *pid, const char *number) {
+static void force_append_mode(const char *pid, const char *number) {
     char byte;
-    int fd = copy_of(pid, number);
+    int fd = copy_descriptor_or_die(pid, number);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
     if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "nobody listens");
     /* An agent that has died cannot say whether a deputy needs it. */
     if (read(STDIN_FILENO, &byte, 1) == 1) set_append(fd, false);
 }
 
-static void fetch(char *const *numbers) {
+static void run_prefetch(char *const *numbers) {
     long pid, uid, gid;
     if (!parse_number(numbers[0], 1, 4194304, &pid) || !parse_number(numbers[1], 0, UINT32_MAX, &uid) ||
         !parse_number(numbers[2], 0, UINT32_MAX, &gid))
         die(EXIT_USAGE, "wanted: a process number, a user and a group");
-    fetch_files(pid, (unsigned)uid, (unsigned)gid);
+    prefetch_files(pid, (unsigned)uid, (unsigned)gid);
 }
 
-static uint32_t unit_of(const char *text) {
-    long unit;
-    if (!parse_number(text, 1, UINT32_MAX, &unit)) die(EXIT_USAGE, "%s is no unit", text);
-    return (uint32_t)unit;
+static uint32_t parse_tree_pid(const char *text) {
+    long tree_pid;
+    if (!parse_number(text, 1, UINT32_MAX, &tree_pid)) die(EXIT_USAGE, "%s is no unit", text);
+    return (uint32_t)tree_pid;
 }
 
 void run_command(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "answer") == 0) {
-        answer_questions();
+        serve_queries();
     } else if (argc == 4 && strcmp(argv[1], "append") == 0) {
-        append(argv[2], argv[3]);
+        force_append_mode(argv[2], argv[3]);
     } else if (argc > 4 && strcmp(argv[1], "locks") == 0) {
-        hand_locks(argv[2], argv[3], argv + 4);
+        hand_over_locks(argv[2], argv[3], argv + 4);
     } else if (argc > 2 && (strcmp(argv[1], "take") == 0 || strcmp(argv[1], "share") == 0)) {
-        change_environment(strcmp(argv[1], "take") == 0, argv + 2);
+        set_lmdb_exclusive(strcmp(argv[1], "take") == 0, argv + 2);
     } else if (argc > 2 && strcmp(argv[1], "forget") == 0) {
-        forget_locks(argv + 2);
+        clear_robust_lists(argv + 2);
     } else if (argc > 4 && strcmp(argv[1], "lend") == 0) {
-        lend_sockets(argv[2], unit_of(argv[3]), argv + 4, false);
+        hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, false);
     } else if (argc > 4 && (strcmp(argv[1], "leave") == 0 || strcmp(argv[1], "bring") == 0)) {
-        lend_sockets(argv[2], unit_of(argv[3]), argv + 4, true);
+        hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, true);
     } else if (argc == 5 && strcmp(argv[1], "pass") == 0) {
-        pass_sockets(argv[2], argv[3], unit_of(argv[4]));
+        forward_sockets(argv[2], argv[3], parse_tree_pid(argv[4]));
     } else if (argc > 2 && strcmp(argv[1], "disconnect") == 0) {
         disconnect_sockets(argv + 2);
     } else if (argc > 4 && strcmp(argv[1], "connect") == 0) {
-        connect_sockets(argv + 2, (size_t)argc - 2);
+        reconnect_sockets(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "options") == 0) {
         set_socket_options(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "cut") == 0) {
-        cut_files(argv[2], argv + 3);
+        truncate_files(argv[2], argv + 3);
     } else if (argc > 4 && strcmp(argv[1], "keep") == 0) {
-        keep_files(argv[2], argv[3], argv + 4);
+        back_up_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "copy") == 0) {
-        copy_files(argv[2], argv[3], argv + 4);
+        snapshot_files(argv[2], argv[3], argv + 4);
     } else if (argc > 4 && strcmp(argv[1], "make") == 0) {
-        make_files(argv[2], argv[3], argv + 4);
+        recreate_files(argv[2], argv[3], argv + 4);
     } else if (argc > 5 && strcmp(argv[1], "save-temporary") == 0) {
-        save_temporary(argv[2], argv[3], atoll(argv[4]), argv + 5);
+        archive_temp_files(argv[2], argv[3], atoll(argv[4]), argv + 5);
     } else if (argc == 5 && strcmp(argv[1], "restore-temporary") == 0) {
-        restore_temporary(argv[2], argv[3], argv[4]);
+        restore_temp_files(argv[2], argv[3], argv[4]);
     } else if (argc == 5 && strcmp(argv[1], "fetch") == 0) {
-        fetch(argv + 2);
+        run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
             "wanted: krg-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, copy, make, save-temporary, restore-temporary or fetch, with what belongs to it");

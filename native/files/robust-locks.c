@@ -11,7 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static void empty_list(int memory, long tid) {
+static void clear_robust_list(int memory, long tid) {
     struct robust_list_head *head = NULL, empty;
     size_t size;
     if (syscall(SYS_get_robust_list, tid, &head, &size) != 0 || head == NULL || size != sizeof empty) return;
@@ -23,7 +23,7 @@ static void empty_list(int memory, long tid) {
         return; /* it was not there to be read by the kernel either */
 }
 
-void forget_locks(char *const *processes) {
+void clear_robust_lists(char *const *processes) {
     for (long pid; *processes != NULL; processes++) {
         char path[64];
         if (!parse_number(*processes, 1, 4194304, &pid)) continue;
@@ -32,7 +32,7 @@ void forget_locks(char *const *processes) {
         snprintf(path, sizeof path, "/proc/%ld/task", pid);
         DIR *tasks = memory < 0 ? NULL : opendir(path);
         for (struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;)
-            if (atol(task->d_name) > 0) empty_list(memory, atol(task->d_name));
+            if (atol(task->d_name) > 0) clear_robust_list(memory, atol(task->d_name));
         if (tasks != NULL) closedir(tasks);
         if (memory >= 0) close(memory);
     }

@@ -49,48 +49,49 @@ static const struct option {
                {IPPROTO_IPV6, IPV6_MULTICAST_LOOP},
                {IPPROTO_UDP, UDP_SEGMENT},
                {IPPROTO_UDP, UDP_GRO}};
-enum { COUNT = sizeof OPTIONS / sizeof *OPTIONS, OF_DATAGRAMS = 13 };
+enum { OPTION_COUNT = sizeof OPTIONS / sizeof *OPTIONS, DATAGRAM_ONLY_COUNT = 13 };
 
-static int value_of(int fd, const struct option *option) {
+static int read_option(int fd, const struct option *option) {
     int value = 0;
     socklen_t size = sizeof value;
     return getsockopt(fd, option->level, option->name, &value, &size) == 0 ? value : 0;
 }
 
-static int known[3]; /* the domain, type and protocol of the last socket */
+static int cached_kind[3]; /* the domain, type and protocol of the last socket */
 
 /* Who has a thousand connections is not asked for what none of them can have. */
-static bool may_have(const struct option *option) {
-    bool matters = known[1] != SOCK_STREAM || option < OPTIONS + COUNT - OF_DATAGRAMS;
-    return matters && (option->level == SOL_SOCKET || option->level == IPPROTO_IP ||
-                       option->level == known[2] || (option->level == IPPROTO_IPV6 && known[0] == AF_INET6));
+static bool is_applicable(const struct option *option) {
+    bool matters = cached_kind[1] != SOCK_STREAM || option < OPTIONS + OPTION_COUNT - DATAGRAM_ONLY_COUNT;
+    return matters &&
+           (option->level == SOL_SOCKET || option->level == IPPROTO_IP || option->level == cached_kind[2] ||
+            (option->level == IPPROTO_IPV6 && cached_kind[0] == AF_INET6));
 }
 
 /* What a socket of this kind has that nobody has changed. */
-static const int *usual_values(int fd) {
+static const int *default_values(int fd) {
     static const struct option KIND[] = {
         {SOL_SOCKET, SO_DOMAIN}, {SOL_SOCKET, SO_TYPE}, {SOL_SOCKET, SO_PROTOCOL}};
-    static int values[COUNT];
+    static int values[OPTION_COUNT];
     int kind[3];
-    for (int i = 0; i < 3; i++) kind[i] = value_of(fd, &KIND[i]);
-    if (kind[0] == known[0] && kind[1] == known[1] && kind[2] == known[2]) return values;
+    for (int i = 0; i < 3; i++) kind[i] = read_option(fd, &KIND[i]);
+    if (kind[0] == cached_kind[0] && kind[1] == cached_kind[1] && kind[2] == cached_kind[2]) return values;
     int fresh = socket(kind[0], kind[1] | SOCK_CLOEXEC, kind[2]);
-    for (int i = 0; i < COUNT; i++) values[i] = value_of(fresh, &OPTIONS[i]);
-    for (int i = 0; i < 3; i++) known[i] = kind[i];
+    for (int i = 0; i < OPTION_COUNT; i++) values[i] = read_option(fresh, &OPTIONS[i]);
+    for (int i = 0; i < 3; i++) cached_kind[i] = kind[i];
     if (fresh >= 0) close(fresh);
     return values;
 }
 
 /* "PID FD" each, and for each what is not as usual, as in "0.11=1,0.12=1"; "-": all is. */
-void tell_socket_options(void) {
-    for (const char *word; (word = next_word()) != NULL; putchar('\0')) {
+void query_socket_options(void) {
+    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         char *rest;
-        long pid = strtol(word, &rest, 10);
+        long pid = strtol(arg, &rest, 10);
         int count = 0, fd = copy_descriptor(pid, strtol(rest, NULL, 10));
-        const int *usual = usual_values(fd);
-        for (int i = 0; fd >= 0 && i < COUNT; i++) {
-            int value = may_have(&OPTIONS[i]) ? value_of(fd, &OPTIONS[i]) : usual[i];
-            if (value != usual[i])
+        const int *defaults = default_values(fd);
+        for (int i = 0; fd >= 0 && i < OPTION_COUNT; i++) {
+            int value = is_applicable(&OPTIONS[i]) ? read_option(fd, &OPTIONS[i]) : defaults[i];
+            if (value != defaults[i])
                 printf("%s%d.%d=%d", count++ > 0 ? "," : "", OPTIONS[i].level, OPTIONS[i].name, value);
         }
         if (count == 0) putchar('-');
@@ -98,28 +99,29 @@ void tell_socket_options(void) {
     }
 }
 
-static bool is_known(const struct option *option) {
+static bool is_allowed_option(const struct option *option) {
     int at = 0;
-    while (at < COUNT && (OPTIONS[at].level != option->level || OPTIONS[at].name != option->name)) at++;
-    return at < COUNT;
+    while (at < OPTION_COUNT && (OPTIONS[at].level != option->level || OPTIONS[at].name != option->name))
+        at++;
+    return at < OPTION_COUNT;
 }
 
 static void set_options(int fd, const char *text) {
     struct option option;
     int value, length = 0;
     for (; sscanf(text, "%d.%d=%d%n", &option.level, &option.name, &value, &length) == 3; text += length) {
-        if (is_known(&option)) setsockopt(fd, option.level, option.name, &value, sizeof value);
+        if (is_allowed_option(&option)) setsockopt(fd, option.level, option.name, &value, sizeof value);
         if (text[length] == ',') length++;
     }
 }
 
-void set_socket_options(char *const *words, size_t count) {
-    for (; count >= 2; words += 2, count -= 2) {
+void set_socket_options(char *const *args, size_t count) {
+    for (; count >= 2; args += 2, count -= 2) {
         char *rest;
-        long pid = strtol(words[0], &rest, 10);
+        long pid = strtol(args[0], &rest, 10);
         int fd = copy_descriptor(pid, strtol(rest + (*rest == ':'), NULL, 10));
-        if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", words[0]);
-        set_options(fd, words[1]);
+        if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", args[0]);
+        set_options(fd, args[1]);
         close(fd);
     }
 }

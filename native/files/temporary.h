@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <time.h>
 
-enum { MOST_TEMPORARY = 4096, MOST_DEPTH = 16 };
+enum { MAX_TEMP_FILES = 4096, MAX_DEPTH = 16 };
 
 struct entry {
     uint32_t mode; /* 0: it was there, and was too large */
@@ -17,17 +17,17 @@ struct entry {
 };
 
 /* Writes what the open archive has of the regular file with this path to another one; false: nothing. */
-bool extract_temporary(int archive, const char *path, int to);
+bool extract_temp_file(int archive, const char *path, int to);
 
 /* known-paths.c: notes a path for which a program's images are to be searched; MOST_TEMPORARY at most. It is
  * not copied. */
-void want_path(const char *path);
+void add_search_path(const char *path);
 
 /* Searches the open directory of CRIU's images, and closes it. */
 void search_images(int images);
 
 /* Whether the program has this path in its memory. */
-bool is_known(const char *path);
+bool is_path_referenced(const char *path);
 
 /* Whether it has that of its series, which part-7 is one of: it may be another program's all the same. */
-bool is_of_known_series(const char *path);
+bool is_series_referenced(const char *path);

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static void tell_bytes(const char *bytes, size_t size) {
+static void print_hex(const char *bytes, size_t size) {
     static const char DIGITS[] = "0123456789abcdef";
     for (size_t i = 0; i < size; i++) {
         putchar(DIGITS[(unsigned char)bytes[i] >> 4]);
@@ -19,20 +19,20 @@ static void tell_bytes(const char *bytes, size_t size) {
     }
 }
 
-static void tell_file(const char *path, size_t most) {
+static void print_file(const char *path, size_t max_bytes) {
     char bytes[16384];
     ssize_t count = 0;
     int file = open(path, O_RDONLY | O_CLOEXEC);
-    while (file >= 0 && most > 0 &&
-           (count = read(file, bytes, most < sizeof bytes ? most : sizeof bytes)) > 0) {
-        tell_bytes(bytes, (size_t)count);
-        most -= (size_t)count;
+    while (file >= 0 && max_bytes > 0 &&
+           (count = read(file, bytes, max_bytes < sizeof bytes ? max_bytes : sizeof bytes)) > 0) {
+        print_hex(bytes, (size_t)count);
+        max_bytes -= (size_t)count;
     }
     if (file >= 0) close(file);
 }
 
 /* Of maps what has a file or a name of the kernel's behind it, or of that only what is shared. */
-static void tell_mappings(const char *path, size_t most, bool shared) {
+static void print_mappings(const char *path, size_t max_bytes, bool shared) {
     static char *line;
     static size_t size;
     ssize_t length;
@@ -40,28 +40,28 @@ static void tell_mappings(const char *path, size_t most, bool shared) {
     unsigned long inode;
     int name = 0;
     FILE *file = fopen(path, "re");
-    while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= most) {
+    while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= max_bytes) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
         if (inode == 0 && line[name] != '/') continue; /* the first System V memory has the number 0 */
         if (shared && mode[3] != 's') continue;
-        tell_bytes(line, (size_t)length);
-        most -= (size_t)length;
+        print_hex(line, (size_t)length);
+        max_bytes -= (size_t)length;
     }
     if (file != NULL) fclose(file);
 }
 
 /* "NAME MOST", then process numbers: so many bytes of that file of each, in hexadecimal digits. */
-void tell_texts(void) {
+void query_proc_files(void) {
     char name[16] = "", path[64];
-    size_t most = 0;
-    const char *word = next_word();
-    if (word == NULL || sscanf(word, "%15s %zu", name, &most) != 2)
+    size_t max_bytes = 0;
+    const char *arg = next_arg();
+    if (arg == NULL || sscanf(arg, "%15s %zu", name, &max_bytes) != 2)
         die(EXIT_USAGE, "wanted: the name of a file and how much of it");
     bool shared = strcmp(name, "shared") == 0;
-    for (; (word = next_word()) != NULL; putchar('\0')) {
-        snprintf(path, sizeof path, "/proc/%ld/%s", strtol(word, NULL, 10), shared ? "maps" : name);
+    for (; (arg = next_arg()) != NULL; putchar('\0')) {
+        snprintf(path, sizeof path, "/proc/%ld/%s", strtol(arg, NULL, 10), shared ? "maps" : name);
         putchar('=');
-        if (shared || strcmp(name, "maps") == 0) tell_mappings(path, most, shared);
-        else tell_file(path, most);
+        if (shared || strcmp(name, "maps") == 0) print_mappings(path, max_bytes, shared);
+        else print_file(path, max_bytes);
     }
 }

@@ -27,13 +27,13 @@ int main(int argc, char **argv) {
     program_name = "krg-guest";
     if (argc < 3 || !parse_number(argv[1], 1, 4194304, &pid))
         die(EXIT_USAGE, "wanted: a process number and a command");
-    int numbers = open_namespace(pid, "pid"),
-        mounts = open_namespace(pid, "mnt"); /* before /proc is another */
-    if (setns(numbers, CLONE_NEWPID) != 0 || setns(mounts, CLONE_NEWNS) != 0)
+    int pid_namespace = open_namespace(pid, "pid"),
+        mount_namespace = open_namespace(pid, "mnt"); /* before /proc is another */
+    if (setns(pid_namespace, CLONE_NEWPID) != 0 || setns(mount_namespace, CLONE_NEWNS) != 0)
         die(EXIT_REFUSED, "cannot join process %ld: %m", pid);
     pid_t child = fork(); /* only children are in the PID namespace */
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
-    if (child == 0) become_command(argv + 2);
+    if (child == 0) exec_or_die(argv + 2);
     while (waitpid(child, &status, 0) < 0)
         if (errno != EINTR) return EXIT_REFUSED;
     if (WIFSIGNALED(status)) {

@@ -36,7 +36,7 @@ struct init_options {
 
 static const long PID_LIMIT = 4194304;
 /* Half of the range is kept free for bursts of forks: it must be worth having. */
-static const long PID_SLACK = 4096;
+static const long MIN_PID_RANGE = 4096;
 
 static void parse_range(char *text, struct init_options *options) {
     char *colon = strchr(text, ':');
@@ -44,14 +44,14 @@ static void parse_range(char *text, struct init_options *options) {
     *colon = '\0';
     if (!parse_number(text, 1, PID_LIMIT, &options->pid_low) ||
         !parse_number(colon + 1, 1, PID_LIMIT, &options->pid_high) ||
-        options->pid_high - options->pid_low <= PID_SLACK)
+        options->pid_high - options->pid_low <= MIN_PID_RANGE)
         die(EXIT_USAGE, "--pids %s:%s: wanted LOW:HIGH with LOW + %ld < HIGH <= %ld", text, colon + 1,
-            PID_SLACK, PID_LIMIT);
+            MIN_PID_RANGE, PID_LIMIT);
 }
 
 /* Reads argv; a mistake is one sentence and exit 2. */
 static void parse_options(int argc, char **argv, struct init_options *options) {
-    static const struct option known[] = {
+    static const struct option long_options[] = {
         {"pids", required_argument, NULL, 'p'},    {"first-pid", required_argument, NULL, 'F'},
         {"pid-max", required_argument, NULL, 'm'}, {"pid-file", required_argument, NULL, 'f'},
         {"ready", required_argument, NULL, 'r'},   {"mount-proc", no_argument, NULL, 'M'},
@@ -59,7 +59,7 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
     };
     long number;
     *options = (struct init_options){.ready_fd = -1};
-    for (int option; (option = getopt_long(argc, argv, "+", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'p': parse_range(optarg, options); break;
         case 'F':
@@ -89,13 +89,13 @@ static const char *CURSOR_FILE = "/proc/sys/kernel/ns_last_pid";
 static const int TICK_MS = 1000;
 /* With processes about, a storm may begin at any moment: half the range lasts this long at 160 PIDs a
  * millisecond. */
-static const int WATCH_MS = 100;
-static const int SOONEST_MS = 5;
+static const int BUSY_POLL_INTERVAL_MS = 100;
+static const int MIN_POLL_INTERVAL_MS = 5;
 /* The status of an init whose namespace shall begin anew: what a shell calls the end that reboot(2) gives it.
  */
 static const int REBOOT_STATUS = 128 + SIGHUP;
 /* PIDs may be used this many times faster than between the last two looks. */
-static const long SAFETY = 4;
+static const long RATE_SAFETY_FACTOR = 4;
 
 struct init {
     struct init_options options;
@@ -104,7 +104,7 @@ struct init {
     int signals;             /* signalfd of SIGCHLD, SIGTERM and SIGHUP */
     long started_ms;         /* the command, last */
     long cursor, cursor_ms;  /* at the last look, and when that was */
-    long look_ms;            /* when the next look is due */
+    long next_check_ms;      /* when the next look is due */
 };
 
 /* /proc is still the parent's: /proc/self names us there as the parent namespace sees us. */
@@ -121,7 +121,7 @@ static void write_pid_file(const char *path) {
  * Always in a mount namespace taken here: in one that anybody else lives in, the new /proc would hide theirs.
  * Slave: what the outside mounts later is seen here, never the other way round.
  */
-static void mount_own_proc(void) {
+static void mount_private_proc(void) {
     if (unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot take a mount namespace: %m");
     if (mount("none", "/", NULL, MS_SLAVE | MS_REC, NULL) != 0)
         die(EXIT_REFUSED, "cannot shield the mounts outside: %m");
@@ -129,49 +129,51 @@ static void mount_own_proc(void) {
         die(EXIT_REFUSED, "cannot mount /proc: %m");
 }
 
-static void raise_pid_max(long wanted) {
+static void raise_pid_max(long pid_max) {
     static const char *path = "/proc/sys/kernel/pid_max";
     char text[32];
-    snprintf(text, sizeof text, "%ld", wanted);
+    snprintf(text, sizeof text, "%ld", pid_max);
     if (write_text(path, text) == 0) return;
-    int reason = errno;
+    int saved_errno = errno;
     /* Before Linux 6.14 the limit belongs to the machine: good enough if it is high enough. */
-    if (read_text(path, text, sizeof text) > 0 && strtol(text, NULL, 10) >= wanted) return;
-    die(EXIT_REFUSED, "cannot set pid_max to %ld: %s", wanted, strerror(reason));
+    if (read_text(path, text, sizeof text) > 0 && strtol(text, NULL, 10) >= pid_max) return;
+    die(EXIT_REFUSED, "cannot set pid_max to %ld: %s", pid_max, strerror(saved_errno));
 }
 
 /* Pid 1 is not counted among all others. */
-static bool is_alone(void) {
+static bool is_only_process(void) {
     return kill(-1, 0) != 0 && errno == ESRCH;
 }
 
 /* When to look again: the sooner the faster PIDs are being used. */
-static long next_look(const struct init *init, long cursor, long left, long now) {
+static long next_check_time(const struct init *init, long cursor, long pids_left, long now) {
     long used = cursor - init->cursor, elapsed = now - init->cursor_ms;
-    long idle = is_alone() ? TICK_MS : WATCH_MS;
-    if (init->cursor_ms == 0 || used <= 0) return now + idle;
-    long wait = left * (elapsed > 0 ? elapsed : 1) / (SAFETY * used);
-    return now + (wait < SOONEST_MS ? SOONEST_MS : wait > idle ? idle : wait);
+    long max_wait_ms = is_only_process() ? TICK_MS : BUSY_POLL_INTERVAL_MS;
+    if (init->cursor_ms == 0 || used <= 0) return now + max_wait_ms;
+    long wait = pids_left * (elapsed > 0 ? elapsed : 1) / (RATE_SAFETY_FACTOR * used);
+    return now + (wait < MIN_POLL_INTERVAL_MS ? MIN_POLL_INTERVAL_MS
+                  : wait > max_wait_ms        ? max_wait_ms
+                                              : wait);
 }
 
 /* Keeps the kernel's PID cursor inside the range. Returns -1 with errno if it cannot be read or set. */
-static int keep_cursor(struct init *init) {
+static int keep_cursor_in_range(struct init *init) {
     char text[32];
     long low = init->options.pid_low, high = init->options.pid_high, now = now_ms();
-    init->look_ms = now + WATCH_MS;
+    init->next_check_ms = now + BUSY_POLL_INTERVAL_MS;
     if (read_text(CURSOR_FILE, text, sizeof text) <= 0) return -1;
     long cursor = strtol(text, NULL, 10);
-    bool stays = cursor >= low && high - cursor >= (high - low) / 2;
-    init->look_ms =
-        next_look(init, cursor >= low && cursor <= high ? cursor : high, high - (stays ? cursor : low), now);
-    init->cursor = stays ? cursor : low;
+    bool in_range = cursor >= low && high - cursor >= (high - low) / 2;
+    init->next_check_ms = next_check_time(init, cursor >= low && cursor <= high ? cursor : high,
+                                          high - (in_range ? cursor : low), now);
+    init->cursor = in_range ? cursor : low;
     init->cursor_ms = now;
-    if (stays) return 0;
+    if (in_range) return 0;
     snprintf(text, sizeof text, "%ld", low);
     return write_text(CURSOR_FILE, text);
 }
 
-static void begin_at(long pid) {
+static void set_cursor(long pid) {
     char text[32];
     snprintf(text, sizeof text, "%ld", pid);
     if (write_text(CURSOR_FILE, text) != 0) die(EXIT_REFUSED, "cannot set the PID cursor to %ld: %m", pid);
@@ -198,10 +200,10 @@ static void run_command(struct init *init) {
 static void reap_all(struct init *init) {
     for (;;) {
         int status;
-        pid_t ended = waitpid(-1, &status, WNOHANG);
-        if (ended < 0 && errno == EINTR) continue;
-        if (ended <= 0) return;
-        if (ended != init->child) continue;
+        pid_t exited = waitpid(-1, &status, WNOHANG);
+        if (exited < 0 && errno == EINTR) continue;
+        if (exited <= 0) return;
+        if (exited != init->child) continue;
         init->child = 0;
         /* whoever is killed can say nothing itself */
         if (WIFSIGNALED(status))
@@ -214,17 +216,17 @@ static long respawn_ms(const struct init *init) {
     return init->options.respawn && init->child == 0 ? init->started_ms + TICK_MS : LONG_MAX;
 }
 
-static long due_ms(const struct init *init) {
+static long next_deadline_ms(const struct init *init) {
     long respawn = respawn_ms(init);
-    return init->options.pid_low != 0 && init->look_ms < respawn ? init->look_ms : respawn;
+    return init->options.pid_low != 0 && init->next_check_ms < respawn ? init->next_check_ms : respawn;
 }
 
-static void do_what_is_due(struct init *init) {
-    if (init->options.pid_low != 0 && now_ms() >= init->look_ms) keep_cursor(init);
+static void run_due_timers(struct init *init) {
+    if (init->options.pid_low != 0 && now_ms() >= init->next_check_ms) keep_cursor_in_range(init);
     if (now_ms() >= respawn_ms(init)) run_command(init);
 }
 
-static void tell_ready(int fd) {
+static void report_ready(int fd) {
     if (fd < 0) return;
     if (write(fd, "R", 1) != 1) warn("cannot write to the --ready descriptor: %m");
     if (fd > 2) close(fd);
@@ -240,26 +242,26 @@ static void handle_signals(struct init *init) {
 }
 
 _Noreturn static void run(struct init *init) {
-    struct pollfd waiting = {.fd = init->signals, .events = POLLIN};
+    struct pollfd pollfds = {.fd = init->signals, .events = POLLIN};
     for (;;) {
-        do_what_is_due(init);
-        long due = due_ms(init), left = due - now_ms();
-        poll(&waiting, 1, due == LONG_MAX ? -1 : left > 0 ? (int)left : 0);
+        run_due_timers(init);
+        long due = next_deadline_ms(init), remaining_ms = due - now_ms();
+        poll(&pollfds, 1, due == LONG_MAX ? -1 : remaining_ms > 0 ? (int)remaining_ms : 0);
         handle_signals(init);
     }
 }
 
 /* All signals stay blocked for good: what the kernel would do to others by default must not happen to pid
  * 1. */
-static void take_signals(struct init *init) {
-    sigset_t all, wanted;
+static void open_signalfd(struct init *init) {
+    sigset_t all, handled;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &init->inherited_mask);
-    sigemptyset(&wanted);
-    sigaddset(&wanted, SIGCHLD);
-    sigaddset(&wanted, SIGTERM);
-    sigaddset(&wanted, SIGHUP);
-    init->signals = signalfd(-1, &wanted, SFD_CLOEXEC | SFD_NONBLOCK);
+    sigemptyset(&handled);
+    sigaddset(&handled, SIGCHLD);
+    sigaddset(&handled, SIGTERM);
+    sigaddset(&handled, SIGHUP);
+    init->signals = signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK);
     if (init->signals < 0) die(EXIT_REFUSED, "cannot make a signalfd: %m");
 }
 
@@ -269,17 +271,17 @@ int main(int argc, char **argv) {
     parse_options(argc, argv, &init.options);
     if (getpid() != 1)
         die(EXIT_REFUSED, "must be the first process of a PID namespace (unshare --pid --fork)");
-    take_signals(&init);
+    open_signalfd(&init);
     if (init.options.ready_fd > 2 && fcntl(init.options.ready_fd, F_SETFD, FD_CLOEXEC) != 0)
         die(EXIT_USAGE, "--ready %d: no such descriptor", init.options.ready_fd);
     if (init.options.pid_file != NULL) write_pid_file(init.options.pid_file);
-    if (init.options.mount_proc) mount_own_proc();
+    if (init.options.mount_proc) mount_private_proc();
     if (init.options.pid_max != 0) raise_pid_max(init.options.pid_max);
-    if (init.options.pid_low != 0 && keep_cursor(&init) != 0)
+    if (init.options.pid_low != 0 && keep_cursor_in_range(&init) != 0)
         die(EXIT_REFUSED, "cannot set the PID cursor to %ld: %m", init.options.pid_low);
-    if (init.options.pid_first != 0) begin_at(init.options.pid_first);
+    if (init.options.pid_first != 0) set_cursor(init.options.pid_first);
     if (chdir("/") != 0) die(EXIT_REFUSED, "cannot change to /: %m");
     if (init.options.command != NULL) run_command(&init);
-    tell_ready(init.options.ready_fd);
+    report_ready(init.options.ready_fd);
     run(&init);
 }

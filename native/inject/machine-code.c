@@ -83,11 +83,11 @@ __asm__(".macro call_clone\n"
         ".popsection\n");
 
 /* -1 keeps the kernel from restarting the call the thread was in: that would move rip. */
-static const unsigned long long NO_CALL = ~0ULL;
+static const unsigned long long NO_SYSCALL = ~0ULL;
 
-struct user_regs_struct stub_registers(const struct user_regs_struct *before, const struct stub_call *call) {
-    struct user_regs_struct registers = *before;
-    registers.orig_rax = NO_CALL;
+struct user_regs_struct stub_registers(const struct user_regs_struct *saved, const struct stub_call *call) {
+    struct user_regs_struct registers = *saved;
+    registers.orig_rax = NO_SYSCALL;
     registers.rax = 0;
     registers.rip = call->code;
     registers.r12 = call->descriptors;
@@ -98,23 +98,23 @@ struct user_regs_struct stub_registers(const struct user_regs_struct *before, co
     return registers;
 }
 
-unsigned long stub_entry(const unsigned char *entry) {
+unsigned long stub_entry_offset(const unsigned char *entry) {
     return (unsigned long)(entry - stub_start);
 }
 
-struct user_regs_struct entry_registers(const struct user_regs_struct *before, const struct stub_call *call,
+struct user_regs_struct entry_registers(const struct user_regs_struct *saved, const struct stub_call *call,
                                         unsigned long entry) {
-    struct user_regs_struct registers = *before;
-    registers.orig_rax = NO_CALL;
+    struct user_regs_struct registers = *saved;
+    registers.orig_rax = NO_SYSCALL;
     registers.rax = 0;
     registers.rip = call->code + entry;
     registers.r12 = call->holder_name;
     return registers;
 }
 
-struct user_regs_struct idle_registers(const struct user_regs_struct *before, unsigned long code) {
+struct user_regs_struct idle_registers(const struct user_regs_struct *saved, unsigned long code) {
     struct stub_call call = {.code = code};
-    return entry_registers(before, &call, stub_entry(stub_idle));
+    return entry_registers(saved, &call, stub_entry_offset(stub_idle));
 }
 
 int stub_error(const struct user_regs_struct *after) {

@@ -21,13 +21,13 @@
 #include <unistd.h>
 
 /* Far above the milliseconds it takes; a thread stuck in the kernel must not hold the injector for ever. */
-static const unsigned DEADLINE_SECONDS = 15;
-static const unsigned START_SECONDS = 1;
+static const unsigned INJECT_TIMEOUT_S = 15;
+static const unsigned STARTUP_TIMEOUT_S = 1;
 enum { EXIT_NO_HOLDER = 3 };
 
 /* Reads argv; a mistake is one sentence and exit 2. */
 static void parse_options(int argc, char **argv, struct inject_options *options) {
-    static const struct option known[] = {
+    static const struct option long_options[] = {
         {"pid", required_argument, NULL, 'p'},
         {"procs", required_argument, NULL, 'g'},
         {"holder", required_argument, NULL, 'h'},
@@ -41,22 +41,22 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
     int variables = 0;
     long number;
     *options = (struct inject_options){.pid = 0};
-    for (int option; (option = getopt_long(argc, argv, "+", known, NULL)) != -1;) {
+    for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'p':
             if (!parse_number(optarg, 2, 4194304, &number))
                 die(EXIT_USAGE, "--pid %s: wanted a process number", optarg);
             options->pid = (pid_t)number;
             break;
-        case 'g': options->procs = optarg; break;
-        case 't': options->stay = optarg; break;
-        case 'h': options->holder = optarg; break;
+        case 'g': options->run_cgroup_procs = optarg; break;
+        case 't': options->final_cgroup_procs = optarg; break;
+        case 'h': options->holder_cgroup_procs = optarg; break;
         case 'x': options->path = optarg; break;
-        case 'w': options->wakes = true; break;
+        case 'w': options->wake = true; break;
         case 's': options->was_stopped = true; break;
         case 'e':
             if (strchr(optarg, '=') == NULL) die(EXIT_USAGE, "--env %s: wanted NAME=VALUE", optarg);
-            if (variables == MOST_VARIABLES) die(EXIT_USAGE, "--env: at most %d of them", MOST_VARIABLES);
+            if (variables == MAX_VARIABLES) die(EXIT_USAGE, "--env: at most %d of them", MAX_VARIABLES);
             options->environment[variables++] = optarg;
             break;
         default: exit(EXIT_USAGE);
@@ -64,7 +64,7 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
     }
     if (options->pid == 0) die(EXIT_USAGE, "--pid is missing");
     if (options->path == NULL) die(EXIT_USAGE, "--exec is missing: wanted the path of the program");
-    if (options->procs == NULL)
+    if (options->run_cgroup_procs == NULL)
         die(EXIT_USAGE, "--procs is missing: wanted the cgroup.procs file of a cgroup that is not frozen");
     if (argv[optind] == NULL) die(EXIT_USAGE, "the program's arguments are missing after --");
     options->arguments = argv + optind;
@@ -77,64 +77,67 @@ struct injection {
     struct payload payload;
     char cgroups[8192]; /* /proc/PID/cgroup as it was */
     pid_t holder;       /* 0: not asked for, or not made yet */
-    bool moved;
-    bool lost; /* the leader went out of our hands: its memory is not ours to change any more */
-    bool stop_wanted;
-    bool wakes; /* it was stopped and shall not be any more */
+    bool left_frozen_cgroup;
+    bool leader_lost; /* the leader went out of our hands: its memory is not ours to change any more */
+    bool stop_pending;
+    bool wake; /* it was stopped and shall not be any more */
 };
 
-static struct user_regs_struct leader_registers(const struct injection *job) {
-    return stub_registers(&job->tracee.threads[0].registers, &job->payload.call);
+static struct user_regs_struct leader_registers(const struct injection *injection) {
+    return stub_registers(&injection->tracee.threads[0].registers, &injection->payload.call);
 }
 
 /* From here on nobody's death lets the program go on: the leader would execute, the others sleep. A memory
  * that is still needed waits for its holder. */
-static bool point_threads(const struct injection *job) {
-    bool executes = job->options.holder == NULL;
-    for (int i = 0; i < job->tracee.count; i++) {
-        const struct thread *thread = &job->tracee.threads[i];
-        struct user_regs_struct registers = i == 0 && executes
-                                                ? leader_registers(job)
-                                                : idle_registers(&thread->registers, job->payload.call.code);
+static bool redirect_threads(const struct injection *injection) {
+    bool exec_directly = injection->options.holder_cgroup_procs == NULL;
+    for (int i = 0; i < injection->tracee.count; i++) {
+        const struct thread *thread = &injection->tracee.threads[i];
+        struct user_regs_struct registers =
+            i == 0 && exec_directly ? leader_registers(injection)
+                                    : idle_registers(&thread->registers, injection->payload.call.code);
         if (!set_registers(thread->tid, &registers)) return false;
     }
     return true;
 }
 
-static bool write_pid(const char *procs, pid_t pid) {
+static bool move_to_cgroup(const char *cgroup_procs, pid_t pid) {
     char text[32];
     snprintf(text, sizeof text, "%d", pid);
-    return write_text(procs, text) == 0 || fail("cannot move process %d to %s: %m", pid, procs);
+    return write_text(cgroup_procs, text) == 0 || fail("cannot move process %d to %s: %m", pid, cgroup_procs);
 }
 
-static bool leave_frozen_cgroup(struct injection *job) {
+static bool leave_frozen_cgroup(struct injection *injection) {
     /* Only now: what is still frozen cannot be run to put it back. */
-    job->moved = write_pid(job->options.procs, job->options.pid);
-    return job->moved;
+    injection->left_frozen_cgroup =
+        move_to_cgroup(injection->options.run_cgroup_procs, injection->options.pid);
+    return injection->left_frozen_cgroup;
 }
 
-static bool hold_memory(struct injection *job) {
-    if (job->options.holder == NULL) return true;
-    job->holder = make_holder(&job->tracee, &job->payload, job->options.holder, &job->stop_wanted);
-    return job->holder > 0;
+static bool preserve_memory(struct injection *injection) {
+    if (injection->options.holder_cgroup_procs == NULL) return true;
+    injection->holder =
+        create_memory_holder(&injection->tracee, &injection->payload, injection->options.holder_cgroup_procs,
+                             &injection->stop_pending);
+    return injection->holder > 0;
 }
 
 /* The program lives on elsewhere, with the locks that it has in memory which it shares with others. */
-static bool end_unheard(struct injection *job) {
-    if (!forget_exit_words(&job->tracee, &job->payload, &job->stop_wanted)) return false;
-    struct user_regs_struct registers = leader_registers(job);
-    return set_registers(job->options.pid, &registers);
+static bool prepare_exec(struct injection *injection) {
+    if (!clear_exit_futexes(&injection->tracee, &injection->payload, &injection->stop_pending)) return false;
+    struct user_regs_struct registers = leader_registers(injection);
+    return set_registers(injection->options.pid, &registers);
 }
 
-static bool execute(struct injection *job) {
+static bool run_exec(struct injection *injection) {
     struct user_regs_struct after;
-    switch (run_leader(&job->tracee, &job->stop_wanted)) {
+    switch (run_leader(&injection->tracee, &injection->stop_pending)) {
     case OUTCOME_EXECUTED: return true;
     case OUTCOME_IDLE:
-        if (ptrace(PTRACE_GETREGS, job->options.pid, NULL, &after) != 0)
+        if (ptrace(PTRACE_GETREGS, injection->options.pid, NULL, &after) != 0)
             return fail("cannot read the registers: %m");
-        return fail("cannot execute %s: %s", job->options.path, strerror(stub_error(&after)));
-    default: job->lost = true; return false;
+        return fail("cannot execute %s: %s", injection->options.path, strerror(stub_error(&after)));
+    default: injection->leader_lost = true; return false;
     }
 }
 
@@ -144,50 +147,51 @@ static void add_variable(struct inject_options *options, char *variable) {
     options->environment[count] = variable;
 }
 
-static bool inject(struct injection *job) {
-    pid_t pid = job->options.pid;
-    if (read_proc(pid, "cgroup", job->cgroups, sizeof job->cgroups) <= 0)
+static bool inject(struct injection *injection) {
+    pid_t pid = injection->options.pid;
+    if (read_proc(pid, "cgroup", injection->cgroups, sizeof injection->cgroups) <= 0)
         return fail("there is no process %d", pid);
-    if (!seize_all(&job->tracee, pid)) return false;
-    job->memory = open_memory(pid);
-    if (job->memory < 0) return false;
-    job->wakes = job->options.wakes && job->tracee.stopped;
-    if (job->wakes) add_variable(&job->options, "KRG_WOKEN=1");
-    return place_payload(&job->payload, &job->options, job->memory) && block_signals(&job->tracee) &&
-           point_threads(job) && leave_frozen_cgroup(job) && hold_memory(job) && end_unheard(job) &&
-           execute(job);
+    if (!seize_all(&injection->tracee, pid)) return false;
+    injection->memory = open_memory(pid);
+    if (injection->memory < 0) return false;
+    injection->wake = injection->options.wake && injection->tracee.stopped;
+    if (injection->wake) add_variable(&injection->options, "KRG_WOKEN=1");
+    return install_payload(&injection->payload, &injection->options, injection->memory) &&
+           block_signals(&injection->tracee) && redirect_threads(injection) &&
+           leave_frozen_cgroup(injection) && preserve_memory(injection) && prepare_exec(injection) &&
+           run_exec(injection);
 }
 
 /* The descriptors were told to survive an exec that did not come. */
-static void close_descriptors_on_exec_again(struct injection *job) {
-    struct stub_call call = job->payload.call;
+static void restore_cloexec(struct injection *injection) {
+    struct stub_call call = injection->payload.call;
     bool ignored;
-    if (job->payload.descriptors[0] < 0 || !job->moved) return;
+    if (injection->payload.descriptors[0] < 0 || !injection->left_frozen_cgroup) return;
     call.path = 0;
     call.close_on_exec = FD_CLOEXEC;
-    struct user_regs_struct registers = stub_registers(&job->tracee.threads[0].registers, &call);
-    if (set_registers(job->options.pid, &registers)) run_leader(&job->tracee, &ignored);
+    struct user_regs_struct registers = stub_registers(&injection->tracee.threads[0].registers, &call);
+    if (set_registers(injection->options.pid, &registers)) run_leader(&injection->tracee, &ignored);
 }
 
-static void return_to_cgroups(const struct injection *job) {
-    char path[PATH_MAX], now[8192];
-    char *rest = strdup(job->cgroups);
-    if (rest == NULL || read_proc(job->options.pid, "cgroup", now, sizeof now) <= 0) return;
+static void return_to_cgroups(const struct injection *injection) {
+    char path[PATH_MAX], current[8192];
+    char *rest = strdup(injection->cgroups);
+    if (rest == NULL || read_proc(injection->options.pid, "cgroup", current, sizeof current) <= 0) return;
     for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n"))
-        if (*line != '\0' && !has_line(now, line) && cgroup_procs_path(line, path, sizeof path))
-            write_pid(path, job->options.pid);
+        if (*line != '\0' && !has_line(current, line) && cgroup_procs_path(line, path, sizeof path))
+            move_to_cgroup(path, injection->options.pid);
 }
 
 /* Every thread is stopped when it goes back into the frozen cgroup, so that it wakes up frozen. */
-static void put_back(struct injection *job) {
-    end_holder(job->holder);
-    if (!job->lost) close_descriptors_on_exec_again(job);
-    if (job->moved) return_to_cgroups(job);
-    if (!job->lost) {
-        remove_payload(&job->payload, job->memory);
-        restore_threads(&job->tracee);
+static void roll_back(struct injection *injection) {
+    kill_memory_holder(injection->holder);
+    if (!injection->leader_lost) restore_cloexec(injection);
+    if (injection->left_frozen_cgroup) return_to_cgroups(injection);
+    if (!injection->leader_lost) {
+        remove_payload(&injection->payload, injection->memory);
+        restore_threads(&injection->tracee);
     }
-    detach_all(&job->tracee);
+    detach_all(&injection->tracee);
 }
 
 static void on_alarm(int signal_number) {
@@ -195,46 +199,48 @@ static void on_alarm(int signal_number) {
 }
 
 /* Once it is stopped the deputy could not even begin to listen. */
-static void leave(struct injection *job) {
-    if (job->wakes) {
-        kill(job->options.pid, SIGCONT); /* waits until the deputy drops it */
-    } else if (job->stop_wanted || job->tracee.stopped) {
-        alarm(START_SECONDS);
-        run_until_ppoll(&job->tracee, &job->stop_wanted);
-        if (job->stop_wanted && !is_pending(job->options.pid, SIGCONT)) kill(job->options.pid, SIGSTOP);
-    } else if (job->options.was_stopped) {
-        kill(job->options.pid, SIGCONT); /* the one that ended the stop, for its body */
+static void release_deputy(struct injection *injection) {
+    if (injection->wake) {
+        kill(injection->options.pid, SIGCONT); /* waits until the deputy drops it */
+    } else if (injection->stop_pending || injection->tracee.stopped) {
+        alarm(STARTUP_TIMEOUT_S);
+        run_until_ppoll(&injection->tracee, &injection->stop_pending);
+        if (injection->stop_pending && !is_signal_pending(injection->options.pid, SIGCONT))
+            kill(injection->options.pid, SIGSTOP);
+    } else if (injection->options.was_stopped) {
+        kill(injection->options.pid, SIGCONT); /* the one that ended the stop, for its body */
     }
-    if (job->options.stay != NULL) write_pid(job->options.stay, job->options.pid);
-    ptrace(PTRACE_DETACH, job->options.pid, NULL, NULL);
+    if (injection->options.final_cgroup_procs != NULL)
+        move_to_cgroup(injection->options.final_cgroup_procs, injection->options.pid);
+    ptrace(PTRACE_DETACH, injection->options.pid, NULL, NULL);
 }
 
 /* Nothing but SIGKILL may end the injector half-way, and nothing may hold it for ever. */
-static void take_signals(void) {
+static void set_up_signals(void) {
     struct sigaction action = {.sa_handler = on_alarm};
     sigset_t blocked;
     sigfillset(&blocked);
     sigdelset(&blocked, SIGALRM);
     sigprocmask(SIG_SETMASK, &blocked, NULL);
     sigaction(SIGALRM, &action, NULL);
-    alarm(DEADLINE_SECONDS);
+    alarm(INJECT_TIMEOUT_S);
 }
 
 int main(int argc, char **argv) {
-    static struct injection job = {.memory = -1};
+    static struct injection injection = {.memory = -1};
     program_name = "krg-inject";
-    parse_options(argc, argv, &job.options);
-    take_signals();
-    if (!inject(&job)) {
-        alarm(DEADLINE_SECONDS);
-        bool refused = job.holder < 0;
-        put_back(&job);
-        die(refused ? EXIT_NO_HOLDER : EXIT_REFUSED, "%s", failure());
+    parse_options(argc, argv, &injection.options);
+    set_up_signals();
+    if (!inject(&injection)) {
+        alarm(INJECT_TIMEOUT_S);
+        bool holder_failed = injection.holder < 0;
+        roll_back(&injection);
+        die(holder_failed ? EXIT_NO_HOLDER : EXIT_REFUSED, "%s", failure());
     }
-    if (job.holder > 0) {
-        remove_payload(&job.payload, job.memory); /* out of what the holder keeps */
-        printf("%d\n", job.holder);
+    if (injection.holder > 0) {
+        remove_payload(&injection.payload, injection.memory); /* out of what the holder keeps */
+        printf("%d\n", injection.holder);
     }
-    leave(&job);
+    release_deputy(&injection);
     return 0;
 }

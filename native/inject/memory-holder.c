@@ -12,46 +12,47 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-enum halt { HALT_CLONED, HALT_IDLE, HALT_ENDED, HALT_LOST };
+enum stop { STOP_CLONED, STOP_IDLE, STOP_EXITED, STOP_LOST };
 
-static const char LATE[] = "too late";
+static const char TIMED_OUT[] = "too late";
 
 /* Lets one thread run the stub until it has made a process, has come to pause(2) or has ended. */
-static enum halt run_stub(pid_t tid, int *status, bool *stop_wanted) {
+static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     for (;;) {
         struct user_regs_struct registers;
         if (ptrace(PTRACE_SYSCALL, tid, NULL, NULL) != 0 || waitpid(tid, status, __WALL) != tid) {
-            fail("thread %d got stuck: %s", tid, errno == EINTR ? LATE : strerror(errno));
-            return HALT_LOST;
+            fail("thread %d got stuck: %s", tid, errno == EINTR ? TIMED_OUT : strerror(errno));
+            return STOP_LOST;
         }
-        if (!WIFSTOPPED(*status)) return HALT_ENDED;
-        if (*status >> 16 == PTRACE_EVENT_CLONE) return HALT_CLONED;
-        if (WSTOPSIG(*status) == SIGSTOP && *status >> 16 == 0) *stop_wanted = true;
-        bool calls =
+        if (!WIFSTOPPED(*status)) return STOP_EXITED;
+        if (*status >> 16 == PTRACE_EVENT_CLONE) return STOP_CLONED;
+        if (WSTOPSIG(*status) == SIGSTOP && *status >> 16 == 0) *stop_pending = true;
+        bool is_syscall_stop =
             WSTOPSIG(*status) == (SIGTRAP | 0x80) && ptrace(PTRACE_GETREGS, tid, NULL, &registers) == 0;
-        if (calls && registers.orig_rax == SYS_pause) return HALT_IDLE;
+        if (is_syscall_stop && registers.orig_rax == SYS_pause) return STOP_IDLE;
     }
 }
 
 /* The process that `maker` has just made, stopped before its first instruction; it dies with us unless we
  * let it go. */
-static pid_t take_child(pid_t maker) {
+static pid_t attach_new_child(pid_t parent) {
     unsigned long child = 0;
     int status;
-    if (ptrace(PTRACE_GETEVENTMSG, maker, NULL, &child) != 0) return -1;
+    if (ptrace(PTRACE_GETEVENTMSG, parent, NULL, &child) != 0) return -1;
     if (waitpid((pid_t)child, &status, __WALL) != (pid_t)child || !WIFSTOPPED(status)) return -1;
-    return set_options((pid_t)child, PTRACE_O_TRACECLONE | PTRACE_O_EXITKILL) ? (pid_t)child : -1;
+    return set_trace_options((pid_t)child, PTRACE_O_TRACECLONE | PTRACE_O_EXITKILL) ? (pid_t)child : -1;
 }
 
-static bool put_away(pid_t holder, const char *procs) {
+static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
     char text[32];
     snprintf(text, sizeof text, "%d", holder);
-    if (write_text(procs, text) != 0) return fail("cannot move process %d to %s: %m", holder, procs);
+    if (write_text(cgroup_procs, text) != 0)
+        return fail("cannot move process %d to %s: %m", holder, cgroup_procs);
     /* It is stopped, so it wakes up frozen. */
     return ptrace(PTRACE_DETACH, holder, NULL, NULL) == 0 || fail("cannot let go of process %d: %m", holder);
 }
 
-void end_holder(pid_t holder) {
+void kill_memory_holder(pid_t holder) {
     if (holder <= 0) return;
     kill(holder, SIGKILL);
     waitpid(holder, NULL, __WALL); /* if it is still traced; init reaps it anyhow */
@@ -59,63 +60,63 @@ void end_holder(pid_t holder) {
 
 /* `between` is a child of the program that makes the holder and ends, so that the holder is nobody's child
  * but init's. */
-static pid_t make_from(pid_t between, const char *procs) {
+static pid_t create_via_intermediate(pid_t intermediate, const char *cgroup_procs) {
     int status;
     bool ignored;
     pid_t holder = -1;
-    enum halt halt = run_stub(between, &status, &ignored);
-    if (halt == HALT_CLONED) {
-        holder = take_child(between);
-        if (holder < 0 || !put_away(holder, procs)) {
+    enum stop stop = run_stub(intermediate, &status, &ignored);
+    if (stop == STOP_CLONED) {
+        holder = attach_new_child(intermediate);
+        if (holder < 0 || !freeze_holder(holder, cgroup_procs)) {
             fail("the process that keeps the memory is gone");
-            end_holder(holder);
+            kill_memory_holder(holder);
             holder = -1;
         }
-        halt = run_stub(between, &status, &ignored);
-    } else if (halt == HALT_ENDED) {
+        stop = run_stub(intermediate, &status, &ignored);
+    } else if (stop == STOP_EXITED) {
         fail("cannot make a process that keeps the memory: %s",
              WIFEXITED(status) ? strerror(WEXITSTATUS(status)) : "killed");
     }
-    if (halt == HALT_ENDED) return holder;
-    kill(between, SIGKILL);
-    waitpid(between, NULL, __WALL);
+    if (stop == STOP_EXITED) return holder;
+    kill(intermediate, SIGKILL);
+    waitpid(intermediate, NULL, __WALL);
     return holder;
 }
 
-static bool point_leader(const struct tracee *tracee, const struct payload *payload) {
+static bool redirect_leader(const struct tracee *tracee, const struct payload *payload) {
     struct user_regs_struct registers =
-        entry_registers(&tracee->threads[0].registers, &payload->call, stub_entry(stub_hold));
+        entry_registers(&tracee->threads[0].registers, &payload->call, stub_entry_offset(stub_hold));
     return set_registers(tracee->pid, &registers);
 }
 
-pid_t make_holder(const struct tracee *tracee, const struct payload *payload, const char *procs,
-                  bool *stop_wanted) {
+pid_t create_memory_holder(const struct tracee *tracee, const struct payload *payload,
+                           const char *cgroup_procs, bool *stop_pending) {
     int status;
     struct user_regs_struct after;
     pid_t pid = tracee->pid, holder = -1;
-    if (!set_options(pid, PTRACE_O_TRACECLONE) || !point_leader(tracee, payload)) return -1;
-    enum halt halt = run_stub(pid, &status, stop_wanted);
-    if (halt == HALT_CLONED) {
-        pid_t between = take_child(pid);
-        if (between > 0) holder = make_from(between, procs);
+    if (!set_trace_options(pid, PTRACE_O_TRACECLONE) || !redirect_leader(tracee, payload)) return -1;
+    enum stop stop = run_stub(pid, &status, stop_pending);
+    if (stop == STOP_CLONED) {
+        pid_t intermediate = attach_new_child(pid);
+        if (intermediate > 0) holder = create_via_intermediate(intermediate, cgroup_procs);
         else fail("the process that was made is gone");
-        halt = run_stub(pid, &status, stop_wanted);
-    } else if (halt == HALT_IDLE && ptrace(PTRACE_GETREGS, pid, NULL, &after) == 0) {
+        stop = run_stub(pid, &status, stop_pending);
+    } else if (stop == STOP_IDLE && ptrace(PTRACE_GETREGS, pid, NULL, &after) == 0) {
         fail("cannot make a process that keeps the memory: %s", strerror(stub_error(&after)));
     }
-    if (halt == HALT_IDLE && set_options(pid, 0) && stop_again(pid, pid)) return holder;
-    end_holder(holder);
+    if (stop == STOP_IDLE && set_trace_options(pid, 0) && stop_again(pid, pid)) return holder;
+    kill_memory_holder(holder);
     return fail("process %d got lost", pid), -1;
 }
 
-bool forget_exit_words(const struct tracee *tracee, const struct payload *payload, bool *stop_wanted) {
+bool clear_exit_futexes(const struct tracee *tracee, const struct payload *payload, bool *stop_pending) {
     for (int i = 0; i < tracee->count; i++) {
         const struct thread *thread = &tracee->threads[i];
         int status;
         struct user_regs_struct registers =
-            entry_registers(&thread->registers, &payload->call, stub_entry(stub_forget));
+            entry_registers(&thread->registers, &payload->call, stub_entry_offset(stub_forget));
         if (!set_registers(thread->tid, &registers)) return false;
-        if (run_stub(thread->tid, &status, stop_wanted) != HALT_IDLE)
+        if (run_stub(thread->tid, &status, stop_pending) != STOP_IDLE)
             return fail("thread %d ended", thread->tid);
         if (!stop_again(tracee->pid, thread->tid)) return false;
     }

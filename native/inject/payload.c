@@ -19,14 +19,15 @@ static const char HOLDER_NAME[] = "krg-holder";
 static void find_descriptors(struct payload *payload, const struct inject_options *options) {
     int count = 0, fd;
     for (char *const *variable = options->environment; *variable != NULL; variable++) {
-        const char *channels = value_of(*variable, "KRG_CHANNELS"), *kept = value_of(*variable, "KRG_KEPT");
-        if (kept == NULL) kept = value_of(*variable, "KRG_LOCKED");
-        for (const char *at = channels != NULL ? channels : kept; at != NULL && *at != '\0';
+        const char *channels = value_of(*variable, "KRG_CHANNELS"),
+                   *kept_fds = value_of(*variable, "KRG_KEPT");
+        if (kept_fds == NULL) kept_fds = value_of(*variable, "KRG_LOCKED");
+        for (const char *at = channels != NULL ? channels : kept_fds; at != NULL && *at != '\0';
              at = strchr(at, ',')) {
             if (*at == ',') at++;
             bool found = channels != NULL ? sscanf(at, "%*[^:]:%*[^:]:%*[^:]:%d", &fd) == 1
                                           : sscanf(at, "%d", &fd) == 1;
-            if (found && count < MOST_DESCRIPTORS && (descriptor_flags(options->pid, fd) & O_CLOEXEC) != 0)
+            if (found && count < MAX_DESCRIPTORS && (descriptor_flags(options->pid, fd) & O_CLOEXEC) != 0)
                 payload->descriptors[count++] = fd;
         }
     }
@@ -46,7 +47,7 @@ static void pack_strings(unsigned char *block, unsigned long address, char *cons
     *pointers = 0;
 }
 
-static size_t measure(char *const *list, size_t *count) {
+static size_t measure_strings(char *const *list, size_t *count) {
     size_t size = 0;
     for (*count = 0; list[*count] != NULL; ++*count) size += strlen(list[*count]) + 1;
     ++*count;
@@ -54,17 +55,18 @@ static size_t measure(char *const *list, size_t *count) {
 }
 
 /* Layout: pointers of argv, pointers of envp, descriptor list, name of the holder, path, strings. */
-static bool place_data(struct payload *payload, const struct inject_options *options, int memory) {
+static bool install_data(struct payload *payload, const struct inject_options *options, int memory) {
     size_t arguments, variables;
-    size_t strings = measure(options->arguments, &arguments) + measure(options->environment, &variables);
-    size_t lists = (arguments + variables) * sizeof(unsigned long);
-    size_t size =
-        lists + sizeof payload->descriptors + sizeof HOLDER_NAME + strlen(options->path) + 1 + strings;
-    if (!borrow_data(memory, options->pid, size, &payload->data)) return false;
+    size_t strings =
+        measure_strings(options->arguments, &arguments) + measure_strings(options->environment, &variables);
+    size_t pointer_bytes = (arguments + variables) * sizeof(unsigned long);
+    size_t size = pointer_bytes + sizeof payload->descriptors + sizeof HOLDER_NAME + strlen(options->path) +
+                  1 + strings;
+    if (!reserve_data_patch(memory, options->pid, size, &payload->data)) return false;
     unsigned char *block = calloc(1, size);
     if (block == NULL) return fail("no memory");
     unsigned long *pointers = (unsigned long *)(void *)block;
-    size_t at = lists;
+    size_t at = pointer_bytes;
     unsigned long base = payload->data.address;
     memcpy(block + at, payload->descriptors, sizeof payload->descriptors);
     payload->call.descriptors = base + at;
@@ -79,21 +81,21 @@ static bool place_data(struct payload *payload, const struct inject_options *opt
     pack_strings(block, base, options->arguments, &at, pointers);
     payload->call.environment = base + arguments * sizeof(unsigned long);
     pack_strings(block, base, options->environment, &at, pointers + arguments);
-    bool good = write_loan(memory, &payload->data, block);
+    bool ok = write_patch(memory, &payload->data, block);
     free(block);
-    return good;
+    return ok;
 }
 
-bool place_payload(struct payload *payload, const struct inject_options *options, int memory) {
+bool install_payload(struct payload *payload, const struct inject_options *options, int memory) {
     find_descriptors(payload, options);
-    if (!borrow_code(memory, options->pid, stub_start, (size_t)(stub_end - stub_start), &payload->code))
+    if (!patch_code(memory, options->pid, stub_start, (size_t)(stub_end - stub_start), &payload->code))
         return false;
     payload->call.code = payload->code.address;
-    return place_data(payload, options, memory);
+    return install_data(payload, options, memory);
 }
 
 bool remove_payload(struct payload *payload, int memory) {
-    bool data = return_loan(memory, &payload->data);
-    bool code = return_loan(memory, &payload->code);
+    bool data = revert_patch(memory, &payload->data);
+    bool code = revert_patch(memory, &payload->code);
     return data && code;
 }

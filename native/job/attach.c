@@ -17,12 +17,12 @@
 #include <termios.h>
 #include <unistd.h>
 
-static const char LEAVE = ']' - '@'; /* as telnet(1) has it */
-static struct termios before;
+static const char DETACH_KEY = ']' - '@'; /* as telnet(1) has it */
+static struct termios saved_termios;
 static bool is_raw;
 
 static void restore_terminal(void) {
-    if (is_raw) tcsetattr(0, TCSADRAIN, &before);
+    if (is_raw) tcsetattr(0, TCSADRAIN, &saved_termios);
 }
 
 static int connect_to_job(const char *path) {
@@ -38,43 +38,43 @@ static int connect_to_job(const char *path) {
     die(EXIT_REFUSED, "cannot reach the job: %m");
 }
 
-static void say(int job, char word, const void *bytes, size_t size) {
+static void send_packet(int job, char type, const void *bytes, size_t size) {
     char packet[PACKET_BYTES + 1];
-    packet[0] = word;
+    packet[0] = type;
     memcpy(packet + 1, bytes, size);
     send(job, packet, size + 1, MSG_NOSIGNAL);
 }
 
-static void say_size(int job) {
+static void send_window_size(int job) {
     struct winsize size;
-    if (ioctl(0, TIOCGWINSZ, &size) == 0) say(job, SIZE, &size, sizeof size);
+    if (ioctl(0, TIOCGWINSZ, &size) == 0) send_packet(job, PACKET_WINDOW_SIZE, &size, sizeof size);
 }
 
 /* The keys go to the job's terminal, which knows what they mean. */
-static void take_keys(int job) {
+static void enter_raw_mode(int job) {
     struct termios raw;
-    if (tcgetattr(0, &before) != 0) return;
-    raw = before;
+    if (tcgetattr(0, &saved_termios) != 0) return;
+    raw = saved_termios;
     cfmakeraw(&raw);
     is_raw = true;
     atexit(restore_terminal);
     tcsetattr(0, TCSADRAIN, &raw);
-    say_size(job);
+    send_window_size(job);
 }
 
 /* Returns false when there is nothing more to pass on. */
-static bool pass_input(int job) {
+static bool forward_input(int job) {
     char bytes[PACKET_BYTES];
     ssize_t count = read(0, bytes, sizeof bytes);
     if (count < 0 && errno == EINTR) return true;
     if (count <= 0) {
-        say(job, END, "", 0);
+        send_packet(job, PACKET_EOF, "", 0);
         return false;
     }
-    const char *leave = is_raw ? memchr(bytes, LEAVE, (size_t)count) : NULL;
-    if (leave != NULL) count = leave - bytes;
-    if (count > 0) say(job, INPUT, bytes, (size_t)count);
-    if (leave != NULL) exit(0);
+    const char *detach_at = is_raw ? memchr(bytes, DETACH_KEY, (size_t)count) : NULL;
+    if (detach_at != NULL) count = detach_at - bytes;
+    if (count > 0) send_packet(job, PACKET_INPUT, bytes, (size_t)count);
+    if (detach_at != NULL) exit(0);
     return true;
 }
 
@@ -88,41 +88,41 @@ static void write_all(int fd, const char *bytes, size_t size) {
     }
 }
 
-static void hear_job(int job) {
+static void receive_packet(int job) {
     char packet[PACKET_BYTES + 1];
     int status;
     ssize_t size = recv(job, packet, sizeof packet, 0);
     if (size < 0 && errno == EINTR) return;
     if (size <= 0) die(EXIT_REFUSED, "somebody else is attached to it now, or it is gone");
     switch (packet[0]) {
-    case TERMINAL:
-        take_keys(job);
+    case PACKET_TERMINAL:
+        enter_raw_mode(job);
         if (is_raw) dprintf(2, "(Ctrl-] leaves it running)\r\n");
         break;
-    case OUTPUT: write_all(1, packet + 1, (size_t)size - 1); break;
-    case ERRORS: write_all(2, packet + 1, (size_t)size - 1); break;
-    case STATUS:
+    case PACKET_STDOUT: write_all(1, packet + 1, (size_t)size - 1); break;
+    case PACKET_STDERR: write_all(2, packet + 1, (size_t)size - 1); break;
+    case PACKET_STATUS:
         memcpy(&status, packet + 1, sizeof status);
         exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
     default: break;
     }
 }
 
-void attach_to(const char *path) {
+void attach_to_job(const char *path) {
     int job = connect_to_job(path);
     sigset_t resized;
     sigemptyset(&resized);
     sigaddset(&resized, SIGWINCH);
     sigprocmask(SIG_BLOCK, &resized, NULL);
-    struct pollfd news[] = {{.fd = job, .events = POLLIN},
-                            {.fd = 0, .events = POLLIN},
-                            {.fd = signalfd(-1, &resized, SFD_CLOEXEC), .events = POLLIN}};
-    hear_job(job); /* what kind of streams it has */
+    struct pollfd pollfds[] = {{.fd = job, .events = POLLIN},
+                               {.fd = 0, .events = POLLIN},
+                               {.fd = signalfd(-1, &resized, SFD_CLOEXEC), .events = POLLIN}};
+    receive_packet(job); /* what kind of streams it has */
     for (;;) {
-        struct signalfd_siginfo arrived;
-        if (poll(news, 3, -1) < 0) continue;
-        if (news[2].revents != 0 && read(news[2].fd, &arrived, sizeof arrived) > 0) say_size(job);
-        if (news[0].revents != 0) hear_job(job);
-        if (news[1].revents != 0 && !pass_input(job)) news[1].fd = -1;
+        struct signalfd_siginfo info;
+        if (poll(pollfds, 3, -1) < 0) continue;
+        if (pollfds[2].revents != 0 && read(pollfds[2].fd, &info, sizeof info) > 0) send_window_size(job);
+        if (pollfds[0].revents != 0) receive_packet(job);
+        if (pollfds[1].revents != 0 && !forward_input(job)) pollfds[1].fd = -1;
     }
 }

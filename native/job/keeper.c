@@ -17,23 +17,23 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { SCREEN_BYTES = 16 * PACKET_BYTES, COLLECT_MS = 24 * 3600 * 1000, PIPE_BYTES = 1 << 20 };
+enum { SCROLLBACK_BYTES = 16 * PACKET_BYTES, COLLECT_TIMEOUT_MS = 24 * 3600 * 1000, PIPE_BYTES = 1 << 20 };
 
 struct packet {
     char bytes[PACKET_BYTES + 1]; /* what it is, then what it says */
     size_t size;                  /* 0: there is none */
 };
 
-static struct keeper {
-    int ends[STREAMS]; /* -1: there is nothing at that end, or it was closed */
-    bool terminal;     /* one of them is one */
-    int client;        /* -1: nobody is attached */
+static struct holder {
+    int ends[STREAM_COUNT]; /* -1: there is nothing at that end, or it was closed */
+    bool terminal;          /* one of them is one */
+    int client;             /* -1: nobody is attached */
     struct packet in, out;
-    char screen[SCREEN_BYTES]; /* what a terminal has shown last */
-    size_t shown;
+    char scrollback[SCROLLBACK_BYTES]; /* what a terminal has shown last */
+    size_t scrollback_length;
     int status;
-    bool ended;
-} keeper;
+    bool exited;
+} holder;
 
 static bool is_terminal(int fd) {
     int number;
@@ -41,166 +41,168 @@ static bool is_terminal(int fd) {
 }
 
 /* Where the program's bytes come from; -1: from nowhere. A terminal is read once, whatever else it is. */
-static int source(int stream) {
-    int fd = keeper.ends[stream];
+static int output_fd(int stream) {
+    int fd = holder.ends[stream];
     for (int i = 0; i < stream; i++)
-        if (keeper.ends[i] == fd) return -1;
+        if (holder.ends[i] == fd) return -1;
     return stream > 0 || is_terminal(fd) ? fd : -1;
 }
 
-static void leave_client(void) {
-    if (keeper.client >= 0) close(keeper.client);
-    keeper.client = -1;
-    keeper.out.size = 0;
+static void drop_client(void) {
+    if (holder.client >= 0) close(holder.client);
+    holder.client = -1;
+    holder.out.size = 0;
 }
 
 /* False: it waits in keeper.out. */
-static bool say(char word, const void *bytes, size_t size) {
-    keeper.out.bytes[0] = word;
-    if (bytes != keeper.out.bytes + 1) memcpy(keeper.out.bytes + 1, bytes, size);
-    keeper.out.size = size + 1;
-    if (send(keeper.client, keeper.out.bytes, keeper.out.size, MSG_NOSIGNAL) < 0 &&
+static bool send_packet(char type, const void *bytes, size_t size) {
+    holder.out.bytes[0] = type;
+    if (bytes != holder.out.bytes + 1) memcpy(holder.out.bytes + 1, bytes, size);
+    holder.out.size = size + 1;
+    if (send(holder.client, holder.out.bytes, holder.out.size, MSG_NOSIGNAL) < 0 &&
         (errno == EAGAIN || errno == EINTR))
         return false;
-    keeper.out.size = 0;
+    holder.out.size = 0;
     return true;
 }
 
-static void keep_on_screen(const char *bytes, size_t size) {
-    size_t left = size > SCREEN_BYTES                  ? 0
-                  : keeper.shown + size > SCREEN_BYTES ? SCREEN_BYTES - size
-                                                       : keeper.shown;
-    memmove(keeper.screen, keeper.screen + keeper.shown - left, left);
-    memcpy(keeper.screen + left, bytes, size);
-    keeper.shown = left + size;
+static void append_scrollback(const char *bytes, size_t size) {
+    size_t retained = size > SCROLLBACK_BYTES                              ? 0
+                      : holder.scrollback_length + size > SCROLLBACK_BYTES ? SCROLLBACK_BYTES - size
+                                                                           : holder.scrollback_length;
+    memmove(holder.scrollback, holder.scrollback + holder.scrollback_length - retained, retained);
+    memcpy(holder.scrollback + retained, bytes, size);
+    holder.scrollback_length = retained + size;
 }
 
-static void greet(int listener) {
+static void accept_client(int listener) {
     int client = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (client < 0) return;
-    leave_client();
-    keeper.client = client;
-    keeper.in.size = 0;
-    say(keeper.terminal ? TERMINAL : PIPES, "", 0);
-    for (size_t at = 0; at < keeper.shown; at += PACKET_BYTES)
-        say(OUTPUT, keeper.screen + at, keeper.shown - at < PACKET_BYTES ? keeper.shown - at : PACKET_BYTES);
-    keeper.shown = 0;
+    drop_client();
+    holder.client = client;
+    holder.in.size = 0;
+    send_packet(holder.terminal ? PACKET_TERMINAL : PACKET_PIPES, "", 0);
+    for (size_t at = 0; at < holder.scrollback_length; at += PACKET_BYTES)
+        send_packet(PACKET_STDOUT, holder.scrollback + at,
+                    holder.scrollback_length - at < PACKET_BYTES ? holder.scrollback_length - at
+                                                                 : PACKET_BYTES);
+    holder.scrollback_length = 0;
 }
 
 /* Returns false at the end of the stream. */
-static bool pass_output(int stream) {
-    char *bytes = keeper.out.bytes + 1;
-    ssize_t count = read(keeper.ends[stream], bytes, PACKET_BYTES);
+static bool forward_output(int stream) {
+    char *bytes = holder.out.bytes + 1;
+    ssize_t count = read(holder.ends[stream], bytes, PACKET_BYTES);
     if (count <= 0) return count < 0 && (errno == EAGAIN || errno == EINTR);
-    if (keeper.client >= 0) say(stream == 2 ? ERRORS : OUTPUT, bytes, (size_t)count);
-    else keep_on_screen(bytes, (size_t)count);
+    if (holder.client >= 0) send_packet(stream == 2 ? PACKET_STDERR : PACKET_STDOUT, bytes, (size_t)count);
+    else append_scrollback(bytes, (size_t)count);
     return true;
 }
 
 static void close_end(int stream) {
-    int fd = keeper.ends[stream];
-    for (int i = 0; i < STREAMS; i++)
-        if (keeper.ends[i] == fd) keeper.ends[i] = -1;
+    int fd = holder.ends[stream];
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (holder.ends[i] == fd) holder.ends[i] = -1;
     if (fd >= 0) close(fd);
 }
 
 static void write_input(void) {
-    ssize_t count = write(keeper.ends[0], keeper.in.bytes, keeper.in.size);
+    ssize_t count = write(holder.ends[0], holder.in.bytes, holder.in.size);
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (count < 0) count = (ssize_t)keeper.in.size; /* the job does not read any more */
-    keeper.in.size -= (size_t)count;
-    memmove(keeper.in.bytes, keeper.in.bytes + count, keeper.in.size);
+    if (count < 0) count = (ssize_t)holder.in.size; /* the job does not read any more */
+    holder.in.size -= (size_t)count;
+    memmove(holder.in.bytes, holder.in.bytes + count, holder.in.size);
 }
 
-static void hear_client(void) {
-    static struct packet heard;
-    ssize_t size = recv(keeper.client, heard.bytes, sizeof heard.bytes, 0);
+static void receive_packet(void) {
+    static struct packet received;
+    ssize_t size = recv(holder.client, received.bytes, sizeof received.bytes, 0);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (size <= 0) {
-        leave_client();
+        drop_client();
         return;
     }
-    if (heard.bytes[0] == SIZE && keeper.terminal && (size_t)size > sizeof(struct winsize)) {
+    if (received.bytes[0] == PACKET_WINDOW_SIZE && holder.terminal && (size_t)size > sizeof(struct winsize)) {
         struct winsize window;
-        memcpy(&window, heard.bytes + 1, sizeof window);
-        for (int i = 0; i < STREAMS; i++) ioctl(keeper.ends[i], TIOCSWINSZ, &window);
+        memcpy(&window, received.bytes + 1, sizeof window);
+        for (int i = 0; i < STREAM_COUNT; i++) ioctl(holder.ends[i], TIOCSWINSZ, &window);
     }
-    if (keeper.ends[0] < 0) return;
-    if (heard.bytes[0] == INPUT) {
-        keeper.in.size = (size_t)size - 1;
-        memcpy(keeper.in.bytes, heard.bytes + 1, keeper.in.size);
-    } else if (heard.bytes[0] == END && is_terminal(keeper.ends[0])) {
-        keeper.in = (struct packet){.bytes = {'D' - '@'}, .size = 1};
-    } else if (heard.bytes[0] == END) {
+    if (holder.ends[0] < 0) return;
+    if (received.bytes[0] == PACKET_INPUT) {
+        holder.in.size = (size_t)size - 1;
+        memcpy(holder.in.bytes, received.bytes + 1, holder.in.size);
+    } else if (received.bytes[0] == PACKET_EOF && is_terminal(holder.ends[0])) {
+        holder.in = (struct packet){.bytes = {'D' - '@'}, .size = 1};
+    } else if (received.bytes[0] == PACKET_EOF) {
         close_end(0); /* whoever has attached it says so */
     }
 }
 
-static void look_at_child(int signals, pid_t child) {
-    struct signalfd_siginfo arrived;
-    if (read(signals, &arrived, sizeof arrived) < 0) return;
-    while (waitpid(child, &keeper.status, WNOHANG | WUNTRACED) == child)
-        if (WIFSTOPPED(keeper.status)) kill(child, SIGCONT); /* there is no shell that would */
-        else keeper.ended = true;
+static void reap_child(int signals, pid_t child) {
+    struct signalfd_siginfo info;
+    if (read(signals, &info, sizeof info) < 0) return;
+    while (waitpid(child, &holder.status, WNOHANG | WUNTRACED) == child)
+        if (WIFSTOPPED(holder.status)) kill(child, SIGCONT); /* there is no shell that would */
+        else holder.exited = true;
 }
 
 /* Whether the job has left something in a pipe that somebody will want. */
-static bool has_more(void) {
-    int bytes, all = 0;
-    for (int i = 0; i < STREAMS; i++)
-        if (source(i) >= 0 && (keeper.client >= 0 || !is_terminal(source(i))) &&
-            ioctl(source(i), FIONREAD, &bytes) == 0)
-            all += bytes;
-    return all > 0 || keeper.out.size > 0;
+static bool has_pending_output(void) {
+    int bytes, total = 0;
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (output_fd(i) >= 0 && (holder.client >= 0 || !is_terminal(output_fd(i))) &&
+            ioctl(output_fd(i), FIONREAD, &bytes) == 0)
+            total += bytes;
+    return total > 0 || holder.out.size > 0;
 }
 
 _Noreturn static void finish(const char *path) {
-    fcntl(keeper.client, F_SETFL, 0);
-    if (keeper.client >= 0) say(STATUS, &keeper.status, sizeof keeper.status);
+    fcntl(holder.client, F_SETFL, 0);
+    if (holder.client >= 0) send_packet(PACKET_STATUS, &holder.status, sizeof holder.status);
     unlink(path);
-    exit(WIFEXITED(keeper.status) ? WEXITSTATUS(keeper.status) : 128 + WTERMSIG(keeper.status));
+    exit(WIFEXITED(holder.status) ? WEXITSTATUS(holder.status) : 128 + WTERMSIG(holder.status));
 }
 
 /* False: nobody has come for what an ended job has left. */
-static bool wait_for_news(int listener, int signals, pid_t child) {
-    bool may_say = keeper.out.size == 0;
-    struct pollfd news[STREAMS + 4] = {
+static bool poll_once(int listener, int signals, pid_t child) {
+    bool can_send = holder.out.size == 0;
+    struct pollfd pollfds[STREAM_COUNT + 4] = {
         {.fd = listener, .events = POLLIN},
         {.fd = signals, .events = POLLIN},
-        {.fd = keeper.client,
-         .events = (short)((keeper.in.size == 0 ? POLLIN : 0) | (may_say ? 0 : POLLOUT))},
-        {.fd = keeper.in.size > 0 ? keeper.ends[0] : -1, .events = POLLOUT}};
-    for (int i = 0; i < STREAMS; i++) {
-        bool wanted = may_say && (keeper.client >= 0 || is_terminal(source(i)));
-        news[i + 4] = (struct pollfd){.fd = wanted ? source(i) : -1, .events = POLLIN};
+        {.fd = holder.client,
+         .events = (short)((holder.in.size == 0 ? POLLIN : 0) | (can_send ? 0 : POLLOUT))},
+        {.fd = holder.in.size > 0 ? holder.ends[0] : -1, .events = POLLOUT}};
+    for (int i = 0; i < STREAM_COUNT; i++) {
+        bool should_read = can_send && (holder.client >= 0 || is_terminal(output_fd(i)));
+        pollfds[i + 4] = (struct pollfd){.fd = should_read ? output_fd(i) : -1, .events = POLLIN};
     }
-    if (poll(news, STREAMS + 4, keeper.ended ? COLLECT_MS : -1) == 0) return false;
-    if (news[1].revents != 0) look_at_child(signals, child);
-    if (news[3].revents != 0) write_input();
-    for (int i = 0; i < STREAMS; i++)
-        if (news[i + 4].revents != 0 && keeper.out.size == 0 && !pass_output(i)) close_end(i);
-    if ((news[2].revents & POLLOUT) != 0 && keeper.out.size > 0)
-        say(keeper.out.bytes[0], keeper.out.bytes + 1, keeper.out.size - 1);
-    if ((news[2].revents & ~POLLOUT) != 0) hear_client();
-    if (news[0].revents != 0) greet(listener);
+    if (poll(pollfds, STREAM_COUNT + 4, holder.exited ? COLLECT_TIMEOUT_MS : -1) == 0) return false;
+    if (pollfds[1].revents != 0) reap_child(signals, child);
+    if (pollfds[3].revents != 0) write_input();
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (pollfds[i + 4].revents != 0 && holder.out.size == 0 && !forward_output(i)) close_end(i);
+    if ((pollfds[2].revents & POLLOUT) != 0 && holder.out.size > 0)
+        send_packet(holder.out.bytes[0], holder.out.bytes + 1, holder.out.size - 1);
+    if ((pollfds[2].revents & ~POLLOUT) != 0) receive_packet();
+    if (pollfds[0].revents != 0) accept_client(listener);
     return true;
 }
 
-void keep_streams(int listener, const char *path, const int ends[STREAMS], pid_t child) {
+void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], pid_t child) {
     sigset_t all;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
     sigemptyset(&all);
     sigaddset(&all, SIGCHLD);
     int signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
-    keeper.client = -1;
-    for (int i = 0; i < STREAMS; i++) {
-        keeper.ends[i] = ends[i];
+    holder.client = -1;
+    for (int i = 0; i < STREAM_COUNT; i++) {
+        holder.ends[i] = ends[i];
         if (ends[i] < 0) continue;
-        keeper.terminal = keeper.terminal || is_terminal(ends[i]);
+        holder.terminal = holder.terminal || is_terminal(ends[i]);
         fcntl(ends[i], F_SETFL, fcntl(ends[i], F_GETFL) | O_NONBLOCK);
         fcntl(ends[i], F_SETPIPE_SZ, PIPE_BYTES);
     }
-    while ((!keeper.ended || has_more()) && wait_for_news(listener, signals, child)) continue;
+    while ((!holder.exited || has_pending_output()) && poll_once(listener, signals, child)) continue;
     finish(path);
 }

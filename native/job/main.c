@@ -24,12 +24,12 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { REPORT = 3, KIND_BYTES = 8 };
+enum { REPORT_FD = 3, KIND_BYTES = 8 };
 
 struct plan {
     const char *socket;
     long uid;
-    char kinds[STREAMS][KIND_BYTES];
+    char kinds[STREAM_COUNT][KIND_BYTES];
     char **command;
 };
 
@@ -40,7 +40,7 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "uid")) != NULL) parse_number(value, 0, UINT32_MAX, &plan->uid);
         else if ((value = value_of(*next, "streams")) == NULL ||
                  sscanf(value, "%7[a-z],%7[a-z],%7[a-z]", plan->kinds[0], plan->kinds[1], plan->kinds[2]) !=
-                     STREAMS)
+                     STREAM_COUNT)
             die(EXIT_USAGE, "%s is not understood; the agent starts this program", *next);
     }
     if (*next == NULL || next[1] == NULL || plan->socket == NULL || plan->kinds[0][0] == '\0')
@@ -49,78 +49,78 @@ static void read_plan(struct plan *plan, char **next) {
 }
 
 /* The kernel lets nobody in but its user, and root. */
-static int listen_for(const struct plan *plan) {
+static int listen_for_user(const struct plan *plan) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(plan->socket) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", plan->socket);
     strcpy(address.sun_path, plan->socket);
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     unlink(plan->socket);
-    mode_t before = umask(0177);
+    mode_t old_umask = umask(0177);
     if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || listen(fd, 4) != 0 ||
         chown(plan->socket, (uid_t)plan->uid, (gid_t)-1) != 0)
         die(EXIT_REFUSED, "cannot listen at %s: %m", plan->socket);
-    umask(before);
+    umask(old_umask);
     return fd;
 }
 
 /* Both ends of a new terminal. */
 static void open_terminal(uid_t uid, int *master, int *slave) {
-    const struct winsize usual = {.ws_row = 24, .ws_col = 80};
+    const struct winsize default_size = {.ws_row = 24, .ws_col = 80};
     int locked = 0;
     *master = open("/dev/ptmx", O_RDWR | O_NOCTTY | O_CLOEXEC);
     if (*master < 0 || ioctl(*master, TIOCSPTLCK, &locked) != 0 ||
         (*slave = ioctl(*master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC)) < 0 ||
         fchown(*slave, uid, (gid_t)-1) != 0)
         die(EXIT_REFUSED, "cannot make a terminal: %m");
-    ioctl(*slave, TIOCSWINSZ, &usual);
+    ioctl(*slave, TIOCSWINSZ, &default_size);
 }
 
-static void open_pair(const char *kind, int stream, int *ours, int *theirs) {
+static void open_pair(const char *kind, int stream, int *holder_ends, int *child_ends) {
     int pair[2];
     if (strcmp(kind, "sock") == 0 ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0
                                   : pipe2(pair, O_CLOEXEC) != 0)
         die(EXIT_REFUSED, "cannot make a pipe: %m");
-    *ours = pair[stream == 0];
-    *theirs = pair[stream != 0];
+    *holder_ends = pair[stream == 0];
+    *child_ends = pair[stream != 0];
 }
 
-_Noreturn static void become(char **command, const int theirs[STREAMS], int terminal) {
-    int own[STREAMS];
+_Noreturn static void exec_command(char **command, const int child_ends[STREAM_COUNT], int terminal) {
+    int copies[STREAM_COUNT];
     setsid();
     if (terminal >= 0) ioctl(terminal, TIOCSCTTY, 0);
-    for (int i = 0; i < STREAMS; i++) own[i] = fcntl(theirs[i], F_DUPFD_CLOEXEC, 10);
-    for (int i = 0; i < STREAMS; i++)
-        if (dup2(own[i], i) != i) _exit(EXIT_REFUSED);
+    for (int i = 0; i < STREAM_COUNT; i++) copies[i] = fcntl(child_ends[i], F_DUPFD_CLOEXEC, 10);
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (dup2(copies[i], i) != i) _exit(EXIT_REFUSED);
     signal(SIGPIPE, SIG_DFL);
     execv(*command, command);
-    dprintf(REPORT, "%s: %s\n", *command, strerror(errno));
+    dprintf(REPORT_FD, "%s: %s\n", *command, strerror(errno));
     _exit(EXIT_REFUSED);
 }
 
 int main(int argc, char **argv) {
     static struct plan plan;
-    int ours[STREAMS], theirs[STREAMS], master = -1, slave = -1;
+    int holder_ends[STREAM_COUNT], child_ends[STREAM_COUNT], master = -1, slave = -1;
     program_name = "krgadm";
-    if (argc == 3 && strcmp(argv[1], "attach") == 0) attach_to(argv[2]);
+    if (argc == 3 && strcmp(argv[1], "attach") == 0) attach_to_job(argv[2]);
     program_name = "krg-job";
     read_plan(&plan, argv + 1);
-    error_output = REPORT;
-    int listener = listen_for(&plan), nothing = open("/dev/null", O_RDWR | O_CLOEXEC);
-    for (int i = 0; i < STREAMS; i++) {
+    error_fd = REPORT_FD;
+    int listener = listen_for_user(&plan), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    for (int i = 0; i < STREAM_COUNT; i++) {
         bool has_terminal = strcmp(plan.kinds[i], "tty") == 0;
         if (has_terminal && master < 0) open_terminal((uid_t)plan.uid, &master, &slave);
-        ours[i] = has_terminal ? master : -1;
-        theirs[i] = has_terminal ? slave : nothing;
+        holder_ends[i] = has_terminal ? master : -1;
+        child_ends[i] = has_terminal ? slave : null_fd;
         if (!has_terminal && strcmp(plan.kinds[i], "none") != 0)
-            open_pair(plan.kinds[i], i, &ours[i], &theirs[i]);
+            open_pair(plan.kinds[i], i, &holder_ends[i], &child_ends[i]);
     }
     signal(SIGPIPE, SIG_IGN);
     pid_t child = fork();
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
-    if (child == 0) become(plan.command, theirs, slave);
-    for (int i = 0; i < STREAMS; i++)
-        if (theirs[i] != slave && theirs[i] != nothing) close(theirs[i]);
+    if (child == 0) exec_command(plan.command, child_ends, slave);
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (child_ends[i] != slave && child_ends[i] != null_fd) close(child_ends[i]);
     if (slave >= 0) close(slave);
-    close(REPORT);
-    keep_streams(listener, plan.socket, ours, child);
+    close(REPORT_FD);
+    hold_streams(listener, plan.socket, holder_ends, child);
 }

@@ -18,22 +18,22 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-enum { LIMITS = 16, MOST_GROUPS = 65536 };
+enum { LIMITS = 16, MAX_GROUPS = 65536 };
 
 struct text {
     char *bytes;
     size_t size, capacity;
-    bool good;
+    bool ok;
 };
 
 static void add_string(struct text *text, const char *key, const char *value) {
     size_t key_size = strlen(key), value_size = strlen(value) + 1,
-           wanted = text->size + key_size + value_size;
-    if (wanted > text->capacity) {
-        size_t capacity = wanted * 2 + 4096;
+           needed = text->size + key_size + value_size;
+    if (needed > text->capacity) {
+        size_t capacity = needed * 2 + 4096;
         char *bytes = realloc(text->bytes, capacity);
         if (bytes == NULL) {
-            text->good = false;
+            text->ok = false;
             return;
         }
         text->bytes = bytes;
@@ -41,13 +41,13 @@ static void add_string(struct text *text, const char *key, const char *value) {
     }
     memcpy(text->bytes + text->size, key, key_size);
     memcpy(text->bytes + text->size + key_size, value, value_size);
-    text->size = wanted;
+    text->size = needed;
 }
 
-static void add(struct text *text, const char *key, const char *format, ...)
+static void add_formatted(struct text *text, const char *key, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-static void add(struct text *text, const char *key, const char *format, ...) {
+static void add_formatted(struct text *text, const char *key, const char *format, ...) {
     char value[512];
     va_list arguments;
     va_start(arguments, format);
@@ -56,21 +56,21 @@ static void add(struct text *text, const char *key, const char *format, ...) {
     add_string(text, key, value);
 }
 
-static void add_place(struct text *text) {
+static void add_cwd_and_umask(struct text *text) {
     char directory[PATH_MAX];
     mode_t mask = umask(0);
     umask(mask);
-    if (getcwd(directory, sizeof directory) == NULL || directory[0] != '/') text->good = false;
+    if (getcwd(directory, sizeof directory) == NULL || directory[0] != '/') text->ok = false;
     else add_string(text, "cwd=", directory);
-    add(text, "umask=", "%o", mask);
+    add_formatted(text, "umask=", "%o", mask);
 }
 
 static void add_limits(struct text *text) {
     for (int number = 0; number < LIMITS; number++) {
         struct rlimit limit;
         if (getrlimit(number, &limit) == 0)
-            add(text, "limit=", "%d:%llu:%llu", number, (unsigned long long)limit.rlim_cur,
-                (unsigned long long)limit.rlim_max);
+            add_formatted(text, "limit=", "%d:%llu:%llu", number, (unsigned long long)limit.rlim_cur,
+                          (unsigned long long)limit.rlim_max);
     }
 }
 
@@ -79,8 +79,9 @@ static void add_timers(struct text *text) {
         struct itimerval timer;
         if (getitimer(which, &timer) != 0 || (timer.it_value.tv_sec == 0 && timer.it_value.tv_usec == 0))
             continue;
-        add(text, "timer=", "%d:%ld:%ld:%ld:%ld", which, (long)timer.it_value.tv_sec,
-            (long)timer.it_value.tv_usec, (long)timer.it_interval.tv_sec, (long)timer.it_interval.tv_usec);
+        add_formatted(text, "timer=", "%d:%ld:%ld:%ld:%ld", which, (long)timer.it_value.tv_sec,
+                      (long)timer.it_value.tv_usec, (long)timer.it_interval.tv_sec,
+                      (long)timer.it_interval.tv_usec);
     }
 }
 
@@ -88,26 +89,26 @@ static void add_priority(struct text *text) {
     char adjustment[32];
     int priority = 0; /* struct sched_param; the C library's own calls do nothing */
     long policy = syscall(SYS_sched_getscheduler, 0);
-    add(text, "nice=", "%d", getpriority(PRIO_PROCESS, 0));
+    add_formatted(text, "nice=", "%d", getpriority(PRIO_PROCESS, 0));
     if (policy >= 0 && syscall(SYS_sched_getparam, 0, &priority) == 0)
-        add(text, "schedule=", "%ld:%d", policy, priority);
+        add_formatted(text, "schedule=", "%ld:%d", policy, priority);
     if (read_text("/proc/self/oom_score_adj", adjustment, sizeof adjustment) > 0)
-        add(text, "oom=", "%d", atoi(adjustment));
+        add_formatted(text, "oom=", "%d", atoi(adjustment));
 }
 
-static void add_user(struct text *text) {
+static void add_user_ids(struct text *text) {
     uid_t users[3];
-    gid_t groups[3], *others = malloc(MOST_GROUPS * sizeof *others);
-    int count = others == NULL ? -1 : getgroups(MOST_GROUPS, others);
+    gid_t groups[3], *supplementary = malloc(MAX_GROUPS * sizeof *supplementary);
+    int count = supplementary == NULL ? -1 : getgroups(MAX_GROUPS, supplementary);
     if (count < 0 || getresuid(&users[0], &users[1], &users[2]) != 0 ||
         getresgid(&groups[0], &groups[1], &groups[2]) != 0)
-        text->good = false;
+        text->ok = false;
     else {
-        add(text, "users=", "%u:%u:%u", users[0], users[1], users[2]);
-        add(text, "groups=", "%u:%u:%u", groups[0], groups[1], groups[2]);
-        for (int i = 0; i < count; i++) add(text, "group=", "%u", others[i]);
+        add_formatted(text, "users=", "%u:%u:%u", users[0], users[1], users[2]);
+        add_formatted(text, "groups=", "%u:%u:%u", groups[0], groups[1], groups[2]);
+        for (int i = 0; i < count; i++) add_formatted(text, "group=", "%u", supplementary[i]);
     }
-    free(others);
+    free(supplementary);
 }
 
 /* A line of /proc/self/status, in hexadecimal. */
@@ -116,56 +117,57 @@ static unsigned long long status_field(const char *status, const char *name) {
     return at == NULL ? 0 : strtoull(at + strlen(name), NULL, 16);
 }
 
-static void add_rights(struct text *text, const struct birth_origin *origin) {
+static void add_credentials(struct text *text, const struct launch_origin *origin) {
     char status[8192];
     if (read_text("/proc/self/status", status, sizeof status) <= 0) {
-        text->good = false;
+        text->ok = false;
         return;
     }
-    add(text, "capabilities=", "%llx:%llx:%llx:%llx:%llx", status_field(status, "\nCapInh:"),
-        status_field(status, "\nCapPrm:"), status_field(status, "\nCapEff:"),
-        status_field(status, "\nCapBnd:"), status_field(status, "\nCapAmb:"));
-    add(text, "secure=", "%d:%d", prctl(PR_GET_SECUREBITS), prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0));
-    add(text, "ignored=", "%llx", status_field(status, "\nSigIgn:"));
-    add(text, "mask=", "%llx", (unsigned long long)origin->mask);
-    add(text, "filter=", "%d", origin->filtered);
+    add_formatted(text, "capabilities=", "%llx:%llx:%llx:%llx:%llx", status_field(status, "\nCapInh:"),
+                  status_field(status, "\nCapPrm:"), status_field(status, "\nCapEff:"),
+                  status_field(status, "\nCapBnd:"), status_field(status, "\nCapAmb:"));
+    add_formatted(text, "secure=", "%d:%d", prctl(PR_GET_SECUREBITS), prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0));
+    add_formatted(text, "ignored=", "%llx", status_field(status, "\nSigIgn:"));
+    add_formatted(text, "mask=", "%llx", (unsigned long long)origin->mask);
+    add_formatted(text, "filter=", "%d", origin->filtered);
 }
 
 static void add_attributes(struct text *text) {
-    int death = 0, reaper = 0;
-    prctl(PR_GET_PDEATHSIG, &death);
+    int death_signal = 0, reaper = 0;
+    prctl(PR_GET_PDEATHSIG, &death_signal);
     prctl(PR_GET_CHILD_SUBREAPER, &reaper);
-    add(text, "attributes=", "%d:%d:%lx", death, reaper, (unsigned long)personality(0xffffffffUL));
+    add_formatted(text, "attributes=", "%d:%d:%lx", death_signal, reaper,
+                  (unsigned long)personality(0xffffffffUL));
 }
 
 /* Whether it leads its session, which may have a terminal, or its process group, or neither; whether the
  * terminal is others'. */
-static void add_group(struct text *text) {
-    pid_t own = getpid();
+static void add_session_role(struct text *text) {
+    pid_t pid = getpid();
     int terminal = open("/dev/tty", O_RDONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
-    add(text, "leads=", "%s",
-        getsid(0) != own ? (getpgrp() == own ? "group" : "none")
-        : terminal < 0   ? "session"
-                         : "terminal");
+    add_formatted(text, "leads=", "%s",
+                  getsid(0) != pid ? (getpgrp() == pid ? "group" : "none")
+                  : terminal < 0   ? "session"
+                                   : "terminal");
     if (terminal < 0) return;
-    if (tcgetpgrp(terminal) != getpgrp()) add(text, "background=", "1");
+    if (tcgetpgrp(terminal) != getpgrp()) add_formatted(text, "background=", "1");
     close(terminal);
 }
 
-char *birth_facts(char *const *command, const struct birth_origin *origin, size_t *size) {
-    struct text text = {.good = true};
+char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size) {
+    struct text text = {.ok = true};
     extern char **environ;
     for (char *const *next = command; *next != NULL; next++) add_string(&text, "arg=", *next);
     if (origin->file != NULL) add_string(&text, "exec=", origin->file);
     for (char **next = environ; *next != NULL; next++) add_string(&text, "env=", *next);
-    add_place(&text);
+    add_cwd_and_umask(&text);
     add_limits(&text);
     add_timers(&text);
     add_priority(&text);
-    add_user(&text);
-    add_rights(&text, origin);
+    add_user_ids(&text);
+    add_credentials(&text, origin);
     add_attributes(&text);
-    add_group(&text);
+    add_session_role(&text);
     *size = text.size;
-    return text.good ? text.bytes : NULL;
+    return text.ok ? text.bytes : NULL;
 }

@@ -10,26 +10,26 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { BETWEEN_TRIES_MS = 1000, MOST_BETWEEN_TRIES_MS = 60000 };
+enum { RETRY_INTERVAL_MS = 1000, MAX_RETRY_INTERVAL_MS = 60000 };
 
 /* Ends with the command, or when an agent knows it. One that refuses may do so because its user has too many
  * connections just now. */
-_Noreturn static void ask_until_answered(int pidfd, const char *question) {
-    static struct conversation conversation;
+_Noreturn static void retry_registration(int pidfd, const char *request) {
+    static struct agent_client client;
     struct pollfd command = {.fd = pidfd, .events = POLLIN};
-    char answer[LINE_BYTES];
-    int pause_ms = BETWEEN_TRIES_MS;
+    char reply[LINE_BYTES];
+    int pause_ms = RETRY_INTERVAL_MS;
     while (poll(&command, 1, pause_ms) == 0) {
-        bool heard = begin_conversation(&conversation) && say(&conversation, question, strlen(question)) &&
-                     hear(&conversation, answer);
-        if (heard && strcmp(answer, "ok") == 0) break;
-        if (heard && pause_ms < MOST_BETWEEN_TRIES_MS) pause_ms *= 2;
-        end_conversation(&conversation);
+        bool has_reply = open_agent_client(&client) && send_to_agent(&client, request, strlen(request)) &&
+                         receive_line(&client, reply);
+        if (has_reply && strcmp(reply, "ok") == 0) break;
+        if (has_reply && pause_ms < MAX_RETRY_INTERVAL_MS) pause_ms *= 2;
+        close_agent_client(&client);
     }
     _exit(0);
 }
 
-void ask_later(const char *question, char *arguments, size_t size) {
+void register_in_background(const char *request, char *arguments, size_t size) {
     int command = pidfd_open(getpid());
     /* Without a signal at its end, which the command might find waiting. */
     long child = command < 0 ? -1 : syscall(SYS_clone, 0, 0, 0, 0, 0);
@@ -39,8 +39,8 @@ void ask_later(const char *question, char *arguments, size_t size) {
         return;
     }
     /* Nobody's child, so that the command does not find it among its own. */
-    become_daemon(command);
+    daemonize(command);
     /* Who looks for the command by its arguments finds it once. */
     memset(arguments, 0, size);
-    ask_until_answered(command, question);
+    retry_registration(command, request);
 }

@@ -16,24 +16,30 @@
 #include <unistd.h>
 
 /* It says that it is alive each second, while a command may take minutes. */
-static const int SILENCE_SECONDS = 5;
-enum { MOST_WORDS = 512, MOST_ANSWER = 1 << 26 };
+static const int HEARTBEAT_TIMEOUT_S = 5;
+enum { MAX_REQUEST_BYTES = 512, MAX_RESPONSE_BYTES = 1 << 26 };
 
 /* What a message of the agent is, its first byte. */
-enum { ALIVE = 'a', OUT = 'o', ERROR = 'e', STATUS = 's', ELSEWHERE = 'x' };
+enum {
+    REPLY_HEARTBEAT = 'a',
+    REPLY_STDOUT = 'o',
+    REPLY_STDERR = 'e',
+    REPLY_STATUS = 's',
+    REPLY_RUN_STANDALONE = 'x'
+};
 
-_Noreturn static void become_own_process(const char *name, char **arguments) {
+_Noreturn static void exec_standalone(const char *name, char **arguments) {
     size_t count = 0;
     while (arguments[count] != NULL) count++;
-    char **words = calloc(count + 2, sizeof *words);
-    if (words == NULL) die(EXIT_REFUSED, "no memory: %m");
-    words[0] = (char *)(uintptr_t)name;
-    memcpy(words + 1, arguments, count * sizeof *words);
-    become_script_of_package("dist/cli/main.js", words);
+    char **args = calloc(count + 2, sizeof *args);
+    if (args == NULL) die(EXIT_REFUSED, "no memory: %m");
+    args[0] = (char *)(uintptr_t)name;
+    memcpy(args + 1, arguments, count * sizeof *args);
+    exec_package_script("dist/cli/main.js", args);
 }
 
 /* The length, then each word with a NUL behind. 0 if they are more than an agent reads. */
-static size_t write_request(char request[MOST_WORDS], const char *name, char **arguments) {
+static size_t write_request(char request[MAX_REQUEST_BYTES], const char *name, char **arguments) {
     struct winsize size = {0};
     char columns[12] = "", rows[12] = "", parent[12];
     if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0) {
@@ -44,14 +50,14 @@ static size_t write_request(char request[MOST_WORDS], const char *name, char **a
     const char *head[] = {columns, rows, parent, name};
     uint32_t length = sizeof length;
     for (size_t i = 0; i < 4 || arguments[i - 4] != NULL; i++) {
-        const char *word = i < 4 ? head[i] : arguments[i - 4];
-        size_t bytes = strlen(word) + 1;
-        if (length + bytes > MOST_WORDS) return 0;
-        memcpy(request + length, word, bytes);
+        const char *argument = i < 4 ? head[i] : arguments[i - 4];
+        size_t bytes = strlen(argument) + 1;
+        if (length + bytes > MAX_REQUEST_BYTES) return 0;
+        memcpy(request + length, argument, bytes);
         length += (uint32_t)bytes;
     }
-    uint32_t told = length - (uint32_t)sizeof length;
-    memcpy(request, &told, sizeof told);
+    uint32_t payload_length = length - (uint32_t)sizeof length;
+    memcpy(request, &payload_length, sizeof payload_length);
     return length;
 }
 
@@ -66,25 +72,25 @@ static void print(int fd, const char *bytes, size_t size) {
 }
 
 /* The next message, to be freed; NULL when none came. */
-static char *hear(int agent, size_t *size) {
-    char *message = receive_message(agent, MOST_ANSWER, size);
+static char *receive_reply(int agent, size_t *size) {
+    char *message = receive_message(agent, MAX_RESPONSE_BYTES, size);
     return message != NULL && *size > 0 ? message : NULL;
 }
 
-void run_command_of_agent(const char *name, char **arguments) {
-    char request[MOST_WORDS];
+void run_command_in_agent(const char *name, char **arguments) {
+    char request[MAX_REQUEST_BYTES];
     size_t size, length = write_request(request, name, arguments);
-    const char *other = getenv("KRG_SOCKET");
-    bool elsewhere = length == 0 || (other != NULL && *other != '\0');
-    int agent = elsewhere ? -1 : connect_to_agent("command.sock", SILENCE_SECONDS);
+    const char *socket_override = getenv("KRG_SOCKET");
+    bool standalone = length == 0 || (socket_override != NULL && *socket_override != '\0');
+    int agent = standalone ? -1 : connect_to_agent("command.sock", HEARTBEAT_TIMEOUT_S);
     /* One that hangs might read the request later, when somebody else has done it. */
-    if (agent < 0 || hear(agent, &size) == NULL) become_own_process(name, arguments);
-    if (send(agent, request, length, MSG_NOSIGNAL) != (ssize_t)length) become_own_process(name, arguments);
-    for (char *message; (message = hear(agent, &size)) != NULL; free(message)) {
-        if (*message == STATUS) exit(atoi(message + 1));
-        if (*message == ELSEWHERE) become_own_process(name, arguments);
-        if (*message == OUT || *message == ERROR)
-            print(*message == OUT ? STDOUT_FILENO : STDERR_FILENO, message + 1, size - 1);
+    if (agent < 0 || receive_reply(agent, &size) == NULL) exec_standalone(name, arguments);
+    if (send(agent, request, length, MSG_NOSIGNAL) != (ssize_t)length) exec_standalone(name, arguments);
+    for (char *message; (message = receive_reply(agent, &size)) != NULL; free(message)) {
+        if (*message == REPLY_STATUS) exit(atoi(message + 1));
+        if (*message == REPLY_RUN_STANDALONE) exec_standalone(name, arguments);
+        if (*message == REPLY_STDOUT || *message == REPLY_STDERR)
+            print(*message == REPLY_STDOUT ? STDOUT_FILENO : STDERR_FILENO, message + 1, size - 1);
     }
     if (errno == EAGAIN) die(EXIT_REFUSED, "the agent of this node does not answer");
     die(EXIT_REFUSED, "lost the agent before it answered; krgadm log may say what became of it");

@@ -4,4 +4,4 @@
 
 /* Runs a command with these arguments, prints what it says and exits with its status. Where the agent does
  * not run it, this process becomes the same in JavaScript (cli/main.ts). */
-_Noreturn void run_command_of_agent(const char *name, char **arguments);
+_Noreturn void run_command_in_agent(const char *name, char **arguments);

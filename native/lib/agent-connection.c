@@ -18,48 +18,48 @@
 
 void agent_prepare(struct agent *agent) {
     agent->connection.fd = -1;
-    agent->listener = listen_as_told();
+    agent->listener = listen_at_env_address();
     if (agent->listener < 0)
         die(EXIT_REFUSED, "cannot listen: %s",
             errno == EADDRINUSE ? "there is one already" : strerror(errno));
-    become_daemon(agent->listener);
+    daemonize(agent->listener);
     raise_descriptor_limit(); /* poll(2) takes no more at once, and each forked process has one */
     signal(SIGPIPE, SIG_IGN);
 }
 
-void agent_watch(const struct agent *agent, struct pollfd *waiting) {
-    short sending = agent->connection.output.length > 0 ? POLLOUT : 0;
-    waiting[0] = (struct pollfd){.fd = agent->listener, .events = POLLIN};
-    waiting[1] = (struct pollfd){.fd = agent->connection.fd, .events = (short)(POLLIN | sending)};
+void agent_watch(const struct agent *agent, struct pollfd *pollfds) {
+    short write_events = agent->connection.output.length > 0 ? POLLOUT : 0;
+    pollfds[0] = (struct pollfd){.fd = agent->listener, .events = POLLIN};
+    pollfds[1] = (struct pollfd){.fd = agent->connection.fd, .events = (short)(POLLIN | write_events)};
 }
 
-bool agent_receive(struct agent *agent, const struct pollfd *waiting, frame_handler *handle, void *context) {
-    bool fresh = false;
-    for (int fd; waiting[0].revents != 0 && (fd = accept_root(agent->listener)) >= 0; fresh = true)
+bool agent_receive(struct agent *agent, const struct pollfd *pollfds, frame_handler *handle, void *context) {
+    bool is_new = false;
+    for (int fd; pollfds[0].revents != 0 && (fd = accept_root(agent->listener)) >= 0; is_new = true)
         connection_open(&agent->connection, fd);
-    if (fresh || waiting[1].revents != 0) receive_frames(&agent->connection, handle, context);
-    agent->met = agent->met || fresh;
-    return fresh && is_connected(&agent->connection);
+    if (is_new || pollfds[1].revents != 0) receive_frames(&agent->connection, handle, context);
+    agent->ever_connected = agent->ever_connected || is_new;
+    return is_new && is_connected(&agent->connection);
 }
 
-bool has_agent_left(const struct agent *agent) {
-    return agent->met && !is_connected(&agent->connection);
+bool has_agent_disconnected(const struct agent *agent) {
+    return agent->ever_connected && !is_connected(&agent->connection);
 }
 
-void agent_say(struct agent *agent, enum frame_type type, const void *payload, size_t size) {
+void agent_queue(struct agent *agent, enum frame_type type, const void *payload, size_t size) {
     queue_frame(&agent->connection, type, payload, size, NULL, 0);
 }
 
-void agent_say_text(struct agent *agent, enum frame_type type, const char *text) {
-    agent_say(agent, type, text, strlen(text));
+void agent_queue_text(struct agent *agent, enum frame_type type, const char *text) {
+    agent_queue(agent, type, text, strlen(text));
 }
 
-void agent_send(struct agent *agent) {
+void agent_flush(struct agent *agent) {
     flush_frames(&agent->connection);
 }
 
-void agent_say_last(struct agent *agent, enum frame_type type, const char *text) {
-    agent_say_text(agent, type, text);
+void agent_send_final(struct agent *agent, enum frame_type type, const char *text) {
+    agent_queue_text(agent, type, text);
     for (int i = 0; i < 10 && is_connected(&agent->connection); i++) {
         flush_frames(&agent->connection);
         if (agent->connection.output.length == 0) return;

@@ -8,17 +8,17 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-int connect_to_agent(const char *name, int seconds) {
+int connect_to_agent(const char *name, int timeout_s) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    struct timeval patience = {.tv_sec = seconds};
+    struct timeval timeout = {.tv_sec = timeout_s};
     snprintf(address.sun_path, sizeof address.sun_path, "/run/krg/%s", name);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return -1;
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     if (connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
-    int reason = errno;
+    int saved_errno = errno;
     close(fd);
-    errno = reason;
+    errno = saved_errno;
     return -1;
 }

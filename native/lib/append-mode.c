@@ -3,7 +3,7 @@
 
 #include <fcntl.h>
 
-bool set_append(int fd, bool appends) {
+bool set_append(int fd, bool append) {
     int flags = fcntl(fd, F_GETFL);
-    return flags >= 0 && fcntl(fd, F_SETFL, appends ? flags | O_APPEND : flags & ~O_APPEND) == 0;
+    return flags >= 0 && fcntl(fd, F_SETFL, append ? flags | O_APPEND : flags & ~O_APPEND) == 0;
 }

@@ -4,4 +4,4 @@
 #include <stdbool.h>
 
 /* Whether writes through this open file go to its end, wherever it stands. False with errno. */
-bool set_append(int fd, bool appends);
+bool set_append(int fd, bool append);

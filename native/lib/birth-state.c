@@ -24,9 +24,9 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-enum { KERNEL_MASK_BYTES = 8, SIGNALS = 64 };
+enum { KERNEL_MASK_BYTES = 8, SIGNAL_COUNT = 64 };
 
-const char *next_value(const struct program *program, const char *key, const char *after) {
+const char *next_value(const struct launch_spec *program, const char *key, const char *after) {
     const char *at = after == NULL ? program->text : after + strlen(after) + 1;
     for (const char *end = program->text + program->size; at < end; at += strlen(at) + 1)
         if (value_of(at, key) != NULL) return value_of(at, key);
@@ -34,7 +34,7 @@ const char *next_value(const struct program *program, const char *key, const cha
 }
 
 /* All values of a key. */
-static char **list_of(const struct program *program, const char *key) {
+static char **collect_values(const struct launch_spec *program, const char *key) {
     size_t count = 0;
     for (const char *at = NULL; (at = next_value(program, key, at)) != NULL;) count++;
     char **list = calloc(count + 1, sizeof *list);
@@ -44,20 +44,20 @@ static char **list_of(const struct program *program, const char *key) {
     return list;
 }
 
-bool read_program(struct program *program, const char *text, size_t size) {
-    *program = (struct program){.size = size, .text = malloc(size + 1)};
+bool parse_launch_spec(struct launch_spec *program, const char *text, size_t size) {
+    *program = (struct launch_spec){.size = size, .text = malloc(size + 1)};
     if (program->text == NULL) return fail("no memory for the program");
     memcpy(program->text, text, size);
     program->text[size] = '\0';
-    program->arguments = list_of(program, "arg");
-    program->environment = list_of(program, "env");
-    program->leads = next_value(program, "leads", NULL);
+    program->arguments = collect_values(program, "arg");
+    program->environment = collect_values(program, "env");
+    program->leadership = next_value(program, "leads", NULL);
     if (program->arguments == NULL || program->environment == NULL) return fail("no memory for the program");
-    return (program->arguments[0] != NULL && program->leads != NULL) ||
+    return (program->arguments[0] != NULL && program->leadership != NULL) ||
            fail("PROGRAM: arg= or leads= is missing");
 }
 
-bool take_place(const struct program *program) {
+bool apply_cwd_and_umask(const struct launch_spec *program) {
     const char *directory = next_value(program, "cwd", NULL), *mask = next_value(program, "umask", NULL);
     for (const char *next = directory; next != NULL && chdir(next) != 0;)
         if ((next = next_value(program, "cwd", next)) == NULL)
@@ -66,19 +66,19 @@ bool take_place(const struct program *program) {
     return true;
 }
 
-static bool take_limits(const struct program *program) {
+static bool apply_limits(const struct launch_spec *program) {
     for (const char *at = NULL; (at = next_value(program, "limit", at)) != NULL;) {
         int number;
-        unsigned long long now, most;
-        if (sscanf(at, "%d:%llu:%llu", &number, &now, &most) != 3)
+        unsigned long long soft, hard;
+        if (sscanf(at, "%d:%llu:%llu", &number, &soft, &hard) != 3)
             return fail("limit=%s: wanted <number>:<now>:<most>", at);
-        struct rlimit limit = {.rlim_cur = now, .rlim_max = most};
+        struct rlimit limit = {.rlim_cur = soft, .rlim_max = hard};
         if (setrlimit(number, &limit) != 0) return fail("cannot set limit %d: %s", number, strerror(errno));
     }
     return true;
 }
 
-static bool take_priority(const struct program *program) {
+static bool apply_priority(const struct launch_spec *program) {
     const char *nice = next_value(program, "nice", NULL), *oom = next_value(program, "oom", NULL),
                *schedule = next_value(program, "schedule", NULL);
     int policy, priority;
@@ -91,7 +91,7 @@ static bool take_priority(const struct program *program) {
            fail("cannot set the nice value: %s", strerror(errno));
 }
 
-static void ignore_signals(const struct program *program) {
+static void ignore_signals(const struct launch_spec *program) {
     struct {
         void (*handler)(int);
         unsigned long flags;
@@ -100,43 +100,45 @@ static void ignore_signals(const struct program *program) {
     } action = {.handler = SIG_IGN};
     const char *ignored = next_value(program, "ignored", NULL);
     uint64_t set = ignored == NULL ? 0 : strtoull(ignored, NULL, 16);
-    for (int number = 1; number <= SIGNALS; number++)
+    for (int number = 1; number <= SIGNAL_COUNT; number++)
         if ((set >> (number - 1) & 1) != 0)
             syscall(SYS_rt_sigaction, number, &action, NULL, KERNEL_MASK_BYTES);
 }
 
-static void take_attributes(const struct program *program) {
+static void apply_attributes(const struct launch_spec *program) {
     const char *attributes = next_value(program, "attributes", NULL);
-    int death, reaper;
+    int death_signal, subreaper;
     unsigned long persona;
-    if (attributes == NULL || sscanf(attributes, "%d:%d:%lx", &death, &reaper, &persona) != 3) return;
-    prctl(PR_SET_PDEATHSIG, death);
-    prctl(PR_SET_CHILD_SUBREAPER, reaper);
+    if (attributes == NULL || sscanf(attributes, "%d:%d:%lx", &death_signal, &subreaper, &persona) != 3)
+        return;
+    prctl(PR_SET_PDEATHSIG, death_signal);
+    prctl(PR_SET_CHILD_SUBREAPER, subreaper);
     personality(persona);
 }
 
-bool take_state(const struct program *program) {
+bool apply_process_state(const struct launch_spec *program) {
     ignore_signals(program);
-    join_own_keyring();
+    join_new_keyring();
     /* A change of user takes the signal of the parent's death away, so attributes come after it. */
-    if (!take_priority(program) || !take_limits(program) || !take_rights(program)) return false;
-    take_attributes(program);
+    if (!apply_priority(program) || !apply_limits(program) || !apply_credentials(program)) return false;
+    apply_attributes(program);
     return true;
 }
 
-static void start_timers(const struct program *program) {
+static void start_timers(const struct launch_spec *program) {
     for (const char *at = NULL; (at = next_value(program, "timer", at)) != NULL;) {
         int which;
-        long seconds, micros, again_seconds, again_micros;
-        if (sscanf(at, "%d:%ld:%ld:%ld:%ld", &which, &seconds, &micros, &again_seconds, &again_micros) != 5)
+        long seconds, micros, interval_seconds, interval_micros;
+        if (sscanf(at, "%d:%ld:%ld:%ld:%ld", &which, &seconds, &micros, &interval_seconds,
+                   &interval_micros) != 5)
             continue;
         struct itimerval timer = {.it_value = {seconds, micros},
-                                  .it_interval = {again_seconds, again_micros}};
+                                  .it_interval = {interval_seconds, interval_micros}};
         setitimer(which, &timer, NULL);
     }
 }
 
-void leave_held(const struct program *program) {
+void apply_deferred_state(const struct launch_spec *program) {
     extern char **environ;
     const char *mask = next_value(program, "mask", NULL);
     uint64_t blocked = mask == NULL ? 0 : strtoull(mask, NULL, 16);
@@ -147,53 +149,53 @@ void leave_held(const struct program *program) {
 
 /* User, groups and capabilities of a command that begins here, as at home. It never gets more than it had. */
 
-enum { MOST_CAPABILITIES = 64 };
+enum { MAX_CAPABILITIES = 64 };
 
 /* The sets as /proc/PID/status has them. */
-struct sets {
+struct capability_sets {
     unsigned long long inheritable, permitted, effective, bounding, ambient;
 };
 
 /* The raw calls: the C library's would look for threads that this process does not have. */
-static bool take_other_groups(const struct program *program) {
-    size_t count = 0, room = 0;
-    for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;) room++;
-    gid_t *others = calloc(room + 1, sizeof *others);
-    if (others == NULL) return fail("no memory for the groups");
+static bool apply_supplementary_groups(const struct launch_spec *program) {
+    size_t count = 0, capacity = 0;
+    for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;) capacity++;
+    gid_t *groups = calloc(capacity + 1, sizeof *groups);
+    if (groups == NULL) return fail("no memory for the groups");
     for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;)
-        others[count++] = (gid_t)strtoul(at, NULL, 10);
-    bool good = syscall(SYS_setgroups, count, others) == 0;
-    free(others);
-    return good || fail("cannot set the groups: %s", strerror(errno));
+        groups[count++] = (gid_t)strtoul(at, NULL, 10);
+    bool ok = syscall(SYS_setgroups, count, groups) == 0;
+    free(groups);
+    return ok || fail("cannot set the groups: %s", strerror(errno));
 }
 
-static bool take_groups(const struct program *program) {
+static bool apply_groups(const struct launch_spec *program) {
     unsigned real, effective, saved;
     const char *groups = next_value(program, "groups", NULL);
-    bool good = take_other_groups(program) && groups != NULL &&
-                sscanf(groups, "%u:%u:%u", &real, &effective, &saved) == 3 &&
-                syscall(SYS_setresgid, real, effective, saved) == 0;
-    return good || fail("cannot set the groups: %s", strerror(errno));
+    bool ok = apply_supplementary_groups(program) && groups != NULL &&
+              sscanf(groups, "%u:%u:%u", &real, &effective, &saved) == 3 &&
+              syscall(SYS_setresgid, real, effective, saved) == 0;
+    return ok || fail("cannot set the groups: %s", strerror(errno));
 }
 
-static bool effective_of(const struct program *program, const char *key, unsigned *number) {
+static bool read_effective_id(const struct launch_spec *program, const char *key, unsigned *number) {
     const char *value = next_value(program, key, NULL);
     return (value != NULL && sscanf(value, "%*u:%u:", number) == 1) || fail("PROGRAM: %s= is missing", key);
 }
 
 /* As every sense of the word, for a room serves nobody else; and without what root may. */
-bool take_file_rights(const struct program *program) {
+bool begin_user_file_access(const struct launch_spec *program) {
     unsigned user, group;
-    if (!effective_of(program, "users", &user) || !effective_of(program, "groups", &group) ||
-        !take_other_groups(program))
+    if (!read_effective_id(program, "users", &user) || !read_effective_id(program, "groups", &group) ||
+        !apply_supplementary_groups(program))
         return false;
-    bool good = syscall(SYS_setresgid, group, group, group) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
-                syscall(SYS_setresuid, user, user, user) == 0;
-    return good || fail("cannot open files as user %u: %s", user, strerror(errno));
+    bool ok = syscall(SYS_setresgid, group, group, group) == 0 && prctl(PR_SET_KEEPCAPS, 1) == 0 &&
+              syscall(SYS_setresuid, user, user, user) == 0;
+    return ok || fail("cannot open files as user %u: %s", user, strerror(errno));
 }
 
 /* It stays that user, or it would come to no file of a room any more, /proc among them. */
-bool leave_file_rights(void) {
+bool end_user_file_access(void) {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
     if (syscall(SYS_capget, &header, data) != 0)
@@ -203,24 +205,24 @@ bool leave_file_rights(void) {
            fail("cannot get the capabilities back: %s", strerror(errno));
 }
 
-static bool take_user(const struct program *program, int secure) {
+static bool apply_user(const struct launch_spec *program, int securebits) {
     unsigned real, effective, saved;
     const char *users = next_value(program, "users", NULL);
     /* What the change of user would take away is set as a whole afterwards; the bit goes at exec. */
-    if (prctl(PR_SET_SECUREBITS, secure | SECBIT_KEEP_CAPS) != 0)
+    if (prctl(PR_SET_SECUREBITS, securebits | SECBIT_KEEP_CAPS) != 0)
         return fail("cannot set the securebits: %s", strerror(errno));
-    bool good = users != NULL && sscanf(users, "%u:%u:%u", &real, &effective, &saved) == 3 &&
-                syscall(SYS_setresuid, real, effective, saved) == 0;
-    return good || fail("cannot set the user: %s", strerror(errno));
+    bool ok = users != NULL && sscanf(users, "%u:%u:%u", &real, &effective, &saved) == 3 &&
+              syscall(SYS_setresuid, real, effective, saved) == 0;
+    return ok || fail("cannot set the user: %s", strerror(errno));
 }
 
-static void drop_bounding(const struct sets *sets) {
-    for (int number = 0; number < MOST_CAPABILITIES; number++)
+static void drop_bounding_set(const struct capability_sets *sets) {
+    for (int number = 0; number < MAX_CAPABILITIES; number++)
         if ((sets->bounding >> number & 1) == 0 && prctl(PR_CAPBSET_READ, number, 0, 0, 0) == 1)
             prctl(PR_CAPBSET_DROP, number, 0, 0, 0);
 }
 
-static bool take_capabilities(const struct sets *sets) {
+static bool apply_capabilities(const struct capability_sets *sets) {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
     for (int half = 0; half < 2; half++) {
@@ -230,27 +232,28 @@ static bool take_capabilities(const struct sets *sets) {
     }
     if (syscall(SYS_capset, &header, data) != 0)
         return fail("cannot set the capabilities: %s", strerror(errno));
-    for (int number = 0; number < MOST_CAPABILITIES; number++)
+    for (int number = 0; number < MAX_CAPABILITIES; number++)
         if ((sets->ambient >> number & 1) != 0 &&
             prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, number, 0, 0) != 0)
             return fail("cannot set the ambient capabilities: %s", strerror(errno));
     return true;
 }
 
-bool take_rights(const struct program *program) {
-    struct sets sets;
-    int secure, no_new;
+bool apply_credentials(const struct launch_spec *program) {
+    struct capability_sets sets;
+    int securebits, no_new_privs;
     const char *capabilities = next_value(program, "capabilities", NULL),
                *bits = next_value(program, "secure", NULL), *filter = next_value(program, "filter", NULL);
     if (capabilities == NULL || sscanf(capabilities, "%llx:%llx:%llx:%llx:%llx", &sets.inheritable,
                                        &sets.permitted, &sets.effective, &sets.bounding, &sets.ambient) != 5)
         return fail("PROGRAM: capabilities= is missing");
-    if (bits == NULL || sscanf(bits, "%d:%d", &secure, &no_new) != 2)
+    if (bits == NULL || sscanf(bits, "%d:%d", &securebits, &no_new_privs) != 2)
         return fail("PROGRAM: secure= is missing");
-    if (filter != NULL && strcmp(filter, "1") == 0 && !filter_calls())
+    if (filter != NULL && strcmp(filter, "1") == 0 && !install_seccomp_filter())
         return fail("cannot keep io_uring away: %s", strerror(errno));
-    drop_bounding(&sets);
-    if (!take_groups(program) || !take_user(program, secure) || !take_capabilities(&sets)) return false;
-    return no_new == 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 ||
+    drop_bounding_set(&sets);
+    if (!apply_groups(program) || !apply_user(program, securebits) || !apply_capabilities(&sets))
+        return false;
+    return no_new_privs == 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 ||
            fail("cannot set no_new_privs: %s", strerror(errno));
 }

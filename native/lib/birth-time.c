@@ -6,7 +6,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int64_t born_ns(int directory, const char *name) {
+int64_t file_btime_ns(int directory, const char *name) {
     struct statx file; /* musl has no statx() */
     if (syscall(SYS_statx, directory, name, AT_SYMLINK_NOFOLLOW, STATX_BTIME, &file) != 0) return 0;
     return (file.stx_mask & STATX_BTIME) == 0 ? 0

@@ -3,4 +3,4 @@
 #include <stdint.h>
 
 /* In ns since 1970, of the name itself where that is a link; 0: its file system does not tell. */
-int64_t born_ns(int directory, const char *name);
+int64_t file_btime_ns(int directory, const char *name);

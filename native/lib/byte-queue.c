@@ -6,12 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
-static const size_t SMALLEST_BYTES = 4096;
+static const size_t MIN_CAPACITY_BYTES = 4096;
 /* More than this is given back. Not as soon as the queue is empty: a busy one is so many times a second,
  * and fresh pages cost more than copying does. */
-static const size_t KEPT_BYTES = 16384;
+static const size_t RETAINED_CAPACITY_BYTES = 16384;
 
-void give_up(void) {
+void kill_self(void) {
     kill(getpid(), SIGKILL);
     for (;;) pause();
 }
@@ -30,15 +30,15 @@ void ring_copy(const struct ring *ring, size_t offset, void *data, size_t size) 
 }
 
 void ring_reserve(struct ring *ring, size_t size) {
-    size_t wanted = ring->capacity == 0 ? SMALLEST_BYTES : ring->capacity;
-    while (wanted - ring->length < size) wanted *= 2;
-    if (wanted == ring->capacity) return;
-    unsigned char *data = malloc(wanted);
-    if (data == NULL) give_up();
+    size_t new_capacity = ring->capacity == 0 ? MIN_CAPACITY_BYTES : ring->capacity;
+    while (new_capacity - ring->length < size) new_capacity *= 2;
+    if (new_capacity == ring->capacity) return;
+    unsigned char *data = malloc(new_capacity);
+    if (data == NULL) kill_self();
     ring_copy(ring, 0, data, ring->length);
     free(ring->data);
     ring->data = data;
-    ring->capacity = wanted;
+    ring->capacity = new_capacity;
     ring->start = 0;
 }
 
@@ -97,12 +97,12 @@ void ring_drop(struct ring *ring, size_t size) {
     if (ring->length == 0) ring->start = 0;
 }
 
-bool ring_is_spare(const struct ring *ring) {
-    return ring->length == 0 && ring->capacity > KEPT_BYTES;
+bool ring_can_shrink(const struct ring *ring) {
+    return ring->length == 0 && ring->capacity > RETAINED_CAPACITY_BYTES;
 }
 
-void ring_rest(struct ring *ring) {
-    if (!ring_is_spare(ring)) return;
+void ring_shrink(struct ring *ring) {
+    if (!ring_can_shrink(ring)) return;
     free(ring->data);
     *ring = (struct ring){0};
 }

@@ -29,12 +29,12 @@ void ring_copy(const struct ring *ring, size_t offset, void *data, size_t size);
 void ring_drop(struct ring *ring, size_t size);
 
 /* Nothing has happened for a while: an empty queue that has been large gives its memory back. */
-void ring_rest(struct ring *ring);
+void ring_shrink(struct ring *ring);
 
 /* Whether ring_rest() would give something back. */
-bool ring_is_spare(const struct ring *ring);
+bool ring_can_shrink(const struct ring *ring);
 
 /* Without memory (or an address) neither a deputy nor a shim can keep its promise. It must not go on with
  * bytes missing, nor exit with a status that the parent would take for the program's own: SIGKILL is what
  * the kernel would have sent. */
-_Noreturn void give_up(void);
+_Noreturn void kill_self(void);

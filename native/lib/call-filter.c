@@ -24,7 +24,7 @@ enum {
 };
 
 /* Asked with nothing they make neither a ring nor a set of rules, wherever they exist. */
-static bool are_missing(void) {
+static bool are_syscalls_blocked(void) {
     return syscall(SYS_io_uring_setup, 0, NULL) < 0 && errno == ENOSYS &&
            syscall(LANDLOCK_FIRST, NULL, 0, 0) < 0 && errno == ENOSYS;
 }
@@ -41,16 +41,16 @@ static const struct sock_filter INSTRUCTIONS[] = {
 };
 enum { INSTRUCTION_COUNT = sizeof INSTRUCTIONS / sizeof *INSTRUCTIONS };
 
-bool filter_calls(void) {
+bool install_seccomp_filter(void) {
     struct sock_filter instructions[INSTRUCTION_COUNT];
     const struct sock_fprog filter = {INSTRUCTION_COUNT, instructions};
     memcpy(instructions, INSTRUCTIONS, sizeof instructions);
-    if (are_missing()) return false;
+    if (are_syscalls_blocked()) return false;
     /* Before Linux 5.16 a filter would otherwise turn on the slow mitigations of speculative execution. */
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
 }
 
-bool has_call_filter(pid_t pid) {
+bool process_has_seccomp_filter(pid_t pid) {
     struct sock_filter found[BPF_MAXINSNS];
     int status;
     if (ptrace(PTRACE_SEIZE, pid, 0, 0) != 0) return false;
@@ -60,6 +60,6 @@ bool has_call_filter(pid_t pid) {
            ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 1, NULL) < 0 && errno == ENOENT;
 }
 
-bool is_filtered(void) {
-    return prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER && are_missing();
+bool is_seccomp_filter_active(void) {
+    return prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER && are_syscalls_blocked();
 }

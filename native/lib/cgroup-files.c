@@ -10,13 +10,13 @@ struct cgroup_mount {
     char point[PATH_MAX];
 };
 
-static bool has_word(const char *list, const char *words) {
+static bool has_any_option(const char *list, const char *options) {
     char copy[512];
-    snprintf(copy, sizeof copy, "%s", words);
+    snprintf(copy, sizeof copy, "%s", options);
     char *rest = copy;
-    for (char *word = strsep(&rest, ","); word != NULL; word = strsep(&rest, ",")) {
-        size_t length = strlen(word);
-        for (const char *at = strstr(list, word); at != NULL; at = strstr(at + 1, word))
+    for (char *option = strsep(&rest, ","); option != NULL; option = strsep(&rest, ",")) {
+        size_t length = strlen(option);
+        for (const char *at = strstr(list, option); at != NULL; at = strstr(at + 1, option))
             if ((at == list || at[-1] == ',') && (at[length] == ',' || at[length] == '\0')) return length > 0;
     }
     return false;
@@ -30,7 +30,7 @@ static bool parse_mount(char *line, const char *controllers, struct cgroup_mount
         return false;
     if (sscanf(dash + 3, "%63s %*s %1023s", type, options) != 2) return false;
     if (*controllers == '\0') return strcmp(type, "cgroup2") == 0;
-    return strcmp(type, "cgroup") == 0 && has_word(options, controllers);
+    return strcmp(type, "cgroup") == 0 && has_any_option(options, controllers);
 }
 
 static bool find_mount(const char *controllers, struct cgroup_mount *mount) {
@@ -52,8 +52,8 @@ bool cgroup_procs_path(const char *line, char *path, size_t size) {
     snprintf(controllers, sizeof controllers, "%.*s", (int)(second - first - 1), first + 1);
     if (!find_mount(controllers, &mount)) return false;
     const char *directory = second + 1;
-    size_t hidden = strlen(mount.root);
-    if (hidden > 1 && strncmp(directory, mount.root, hidden) == 0) directory += hidden;
+    size_t root_length = strlen(mount.root);
+    if (root_length > 1 && strncmp(directory, mount.root, root_length) == 0) directory += root_length;
     int length =
         snprintf(path, size, "%s%s/cgroup.procs", mount.point, strcmp(directory, "/") == 0 ? "" : directory);
     return length > 0 && (size_t)length < size;

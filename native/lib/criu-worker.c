@@ -13,22 +13,22 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-bool swrk_pair(int *own, int *worker) {
+bool swrk_pair(int *parent_end, int *worker_end) {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
-    *own = pair[0];
-    *worker = pair[1];
+    *parent_end = pair[0];
+    *worker_end = pair[1];
     return true;
 }
 
-void default_signals(void) {
-    sigset_t none;
+void reset_signals(void) {
+    sigset_t empty_set;
     for (int number = 1; number < NSIG; number++) signal(number, SIG_DFL);
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
+    sigemptyset(&empty_set);
+    sigprocmask(SIG_SETMASK, &empty_set, NULL);
 }
 
-void swrk_become(char *const *command, int fd) {
+void swrk_exec(char *const *command, int fd) {
     char number[12];
     size_t count = 0;
     while (command[count] != NULL) count++;
@@ -49,10 +49,10 @@ bool swrk_send(int fd, const void *request, size_t size) {
     return sent == (ssize_t)size;
 }
 
-bool swrk_answer(int fd, bool go_on) {
+bool swrk_ack_notify(int fd, bool proceed) {
     /* criu_req: type = NOTIFY, notify_success. */
-    const unsigned char answer[] = {1 << 3, CRIU_NOTIFY, 3 << 3, go_on};
-    return swrk_send(fd, answer, sizeof answer);
+    const unsigned char response[] = {1 << 3, CRIU_NOTIFY, 3 << 3, proceed};
+    return swrk_send(fd, response, sizeof response);
 }
 
 long swrk_receive(int fd, unsigned char *message, size_t size) {
@@ -75,40 +75,40 @@ static uint64_t read_varint(struct reader *reader) {
         value |= (uint64_t)(byte & 0x7f) << shift;
         if ((byte & 0x80) == 0) return value;
     }
-    reader->good = false;
+    reader->ok = false;
     return 0;
 }
 
 /* False at the end, or when the reader is not good any more. */
 static bool next_field(struct reader *reader, struct field *field) {
-    if (!reader->good || bytes_left(reader) == 0) return false;
+    if (!reader->ok || bytes_left(reader) == 0) return false;
     uint64_t tag = read_varint(reader);
     *field = (struct field){.key = tag >> 3, .number = read_varint(reader)};
     if ((tag & 7) == 2) field->bytes = read_bytes(reader, field->number);
-    else if ((tag & 7) != 0) reader->good = false;
-    return reader->good;
+    else if ((tag & 7) != 0) reader->ok = false;
+    return reader->ok;
 }
 
-static bool read_stage(struct reader reader, struct criu_answer *answer) {
+static bool read_stage(struct reader reader, struct criu_response *response) {
     struct field field;
     while (next_field(&reader, &field)) {
-        if (field.key != 1 || field.bytes == NULL || field.number >= sizeof answer->stage) continue;
-        memcpy(answer->stage, field.bytes, field.number);
-        answer->stage[field.number] = '\0';
+        if (field.key != 1 || field.bytes == NULL || field.number >= sizeof response->stage) continue;
+        memcpy(response->stage, field.bytes, field.number);
+        response->stage[field.number] = '\0';
     }
-    return reader.good;
+    return reader.ok;
 }
 
-bool read_criu_answer(const unsigned char *message, size_t size, struct criu_answer *answer) {
+bool parse_criu_response(const unsigned char *message, size_t size, struct criu_response *response) {
     struct reader reader = make_reader(message, size);
     struct field field;
-    *answer = (struct criu_answer){.type = 0};
+    *response = (struct criu_response){.type = 0};
     while (next_field(&reader, &field)) {
-        if (field.key == 1) answer->type = (uint32_t)field.number;
-        if (field.key == 2) answer->success = field.number != 0;
+        if (field.key == 1) response->type = (uint32_t)field.number;
+        if (field.key == 2) response->success = field.number != 0;
         if (field.key == 5 && field.bytes != NULL &&
-            !read_stage(make_reader(field.bytes, field.number), answer))
+            !read_stage(make_reader(field.bytes, field.number), response))
             return false;
     }
-    return reader.good;
+    return reader.ok;
 }

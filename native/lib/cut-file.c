@@ -7,55 +7,57 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-bool is_meant(const struct stat *found, uint64_t inode) {
-    return S_ISREG(found->st_mode) && (inode == 0 || found->st_ino == inode) &&
-           (geteuid() != 0 || (found->st_uid == 0 && found->st_nlink == 1));
+bool is_expected_file(const struct stat *file_stat, uint64_t inode) {
+    return S_ISREG(file_stat->st_mode) && (inode == 0 || file_stat->st_ino == inode) &&
+           (geteuid() != 0 || (file_stat->st_uid == 0 && file_stat->st_nlink == 1));
 }
 
-int open_meant(const char *path, int flags, mode_t mode, struct stat *found) {
+int open_expected_file(const char *path, int flags, mode_t mode, struct stat *file_stat) {
     struct open_how how = {.flags = (unsigned)(flags | O_NONBLOCK | O_NOCTTY | O_CLOEXEC),
                            .mode = mode,
                            .resolve = RESOLVE_NO_SYMLINKS};
     int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
-    if (file < 0 || (fstat(file, found) == 0 && is_meant(found, 0))) return file;
+    if (file < 0 || (fstat(file, file_stat) == 0 && is_expected_file(file_stat, 0))) return file;
     close(file);
     errno = EPERM;
     return -1;
 }
 
-bool lock_whole(int file, short type) {
-    struct flock whole = {.l_type = type, .l_whence = SEEK_SET};
-    return fcntl(file, F_OFD_SETLK, &whole) == 0;
+bool lock_whole_file(int file, short type) {
+    struct flock whole_file = {.l_type = type, .l_whence = SEEK_SET};
+    return fcntl(file, F_OFD_SETLK, &whole_file) == 0;
 }
 
-bool is_as_found(int file, const struct stat *found) {
-    struct stat now;
-    return fstat(file, &now) == 0 && now.st_size == found->st_size &&
-           now.st_ctim.tv_sec == found->st_ctim.tv_sec && now.st_ctim.tv_nsec == found->st_ctim.tv_nsec;
+bool is_unchanged_since_stat(int file, const struct stat *file_stat) {
+    struct stat current;
+    return fstat(file, &current) == 0 && current.st_size == file_stat->st_size &&
+           current.st_ctim.tv_sec == file_stat->st_ctim.tv_sec &&
+           current.st_ctim.tv_nsec == file_stat->st_ctim.tv_nsec;
 }
 
-static bool is_changed_after(const struct stat *found, int64_t since_ms) {
-    return since_ms > 0 && found->st_mtim.tv_sec * 1000LL + found->st_mtim.tv_nsec / 1000000 > since_ms;
+static bool is_changed_after(const struct stat *file_stat, int64_t since_ms) {
+    return since_ms > 0 &&
+           file_stat->st_mtim.tv_sec * 1000LL + file_stat->st_mtim.tv_nsec / 1000000 > since_ms;
 }
 
-static const char *cut_open(int file, uint64_t inode, off_t size, int64_t since_ms) {
-    struct stat found;
-    if (fstat(file, &found) != 0) return "it cannot be looked at";
+static const char *truncate_open_file(int file, uint64_t inode, off_t size, int64_t since_ms) {
+    struct stat file_stat;
+    if (fstat(file, &file_stat) != 0) return "it cannot be looked at";
     errno = 0;
-    if (!is_meant(&found, inode)) return "it is another file by now";
-    if (found.st_size <= size) return NULL;
-    if (is_changed_after(&found, since_ms)) return "others have changed it since";
+    if (!is_expected_file(&file_stat, inode)) return "it is another file by now";
+    if (file_stat.st_size <= size) return NULL;
+    if (is_changed_after(&file_stat, since_ms)) return "others have changed it since";
     return ftruncate(file, size) == 0 ? NULL : "it cannot be cut";
 }
 
-const char *cut_back(const char *path, uint64_t inode, off_t size, int64_t since_ms) {
+const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms) {
     struct open_how how = {.flags = O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
                            .resolve = RESOLVE_NO_SYMLINKS};
     int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
     if (file < 0) return "it cannot be opened";
-    const char *why = cut_open(file, inode, size, since_ms);
+    const char *reason = truncate_open_file(file, inode, size, since_ms);
     int error = errno;
     close(file);
     errno = error;
-    return why;
+    return reason;
 }

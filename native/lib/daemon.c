@@ -12,19 +12,19 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static pid_t fork_as(pid_t wanted) {
+static pid_t fork_with_pid(pid_t preferred_pid) {
     struct clone_args args = {
-        .exit_signal = SIGCHLD, .set_tid = (uint64_t)(uintptr_t)&wanted, .set_tid_size = 1};
-    pid_t child = wanted > 1 ? (pid_t)syscall(SYS_clone3, &args, sizeof args) : -1;
+        .exit_signal = SIGCHLD, .set_tid = (uint64_t)(uintptr_t)&preferred_pid, .set_tid_size = 1};
+    pid_t child = preferred_pid > 1 ? (pid_t)syscall(SYS_clone3, &args, sizeof args) : -1;
     return child < 0 ? fork() : child;
 }
 
-void become_daemon(int kept) {
-    become_daemon_as(kept, 0);
+void daemonize(int kept_fd) {
+    daemonize_with_pid(kept_fd, 0);
 }
 
-void become_daemon_as(int kept, pid_t wanted) {
-    pid_t child = fork_as(wanted);
+void daemonize_with_pid(int kept_fd, pid_t preferred_pid) {
+    pid_t child = fork_with_pid(preferred_pid);
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (child > 0) _exit(0);
     setsid();
@@ -32,8 +32,8 @@ void become_daemon_as(int kept, pid_t wanted) {
     int null = open("/dev/null", O_RDWR);
     for (int fd = 0; fd <= 2; fd++)
         if (null >= 0) dup2(null, fd);
-    for (int fd = 3; fd < kept; fd++) close(fd);
-    syscall(SYS_close_range, kept + 1, ~0U, 0);
+    for (int fd = 3; fd < kept_fd; fd++) close(fd);
+    syscall(SYS_close_range, kept_fd + 1, ~0U, 0);
     if (chdir("/") != 0) return;
 }
 

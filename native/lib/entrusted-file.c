@@ -17,85 +17,86 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { OTHERS_WRITE = 022 };
+enum { GROUP_OTHER_WRITE_BITS = 022 };
 /* How it was made, and found: the rest says how it may be used. */
-static const int MADE_BY_OPEN = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_TMPFILE;
+static const int CREATION_FLAGS = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_TMPFILE;
 
 /* In a sticky directory others make files, but exchange none of root's. */
-static bool lets_root_alone(const struct stat *directory, const struct stat *next) {
+static bool only_root_can_replace(const struct stat *directory, const struct stat *next) {
     if (directory->st_uid != 0) return false;
-    return (directory->st_mode & OTHERS_WRITE) == 0 ||
+    return (directory->st_mode & GROUP_OTHER_WRITE_BITS) == 0 ||
            ((directory->st_mode & S_ISVTX) != 0 && next->st_uid == 0);
 }
 
-int find_for_root(int root, const char *path, bool *is_roots) {
+int resolve_as_root(int root, const char *path, bool *root_controlled) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_BENEATH};
     struct stat directory, next;
-    int at = openat(root, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    for (*is_roots = true; at >= 0 && *(path += strspn(path, "/")) != '\0';) {
+    int current_fd = openat(root, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    for (*root_controlled = true; current_fd >= 0 && *(path += strspn(path, "/")) != '\0';) {
         char name[NAME_MAX + 1];
         size_t length = strcspn(path, "/");
         snprintf(name, sizeof name, "%.*s", (int)length, path);
         path += length;
-        int found = (int)syscall(SYS_openat2, at, name, &how, sizeof how);
-        bool is_known = found >= 0 && fstat(at, &directory) == 0 && fstat(found, &next) == 0;
-        int failed = errno;
-        *is_roots = *is_roots && is_known && lets_root_alone(&directory, &next);
-        close(at);
-        errno = failed;
-        at = found;
+        int path_fd = (int)syscall(SYS_openat2, current_fd, name, &how, sizeof how);
+        bool has_stats = path_fd >= 0 && fstat(current_fd, &directory) == 0 && fstat(path_fd, &next) == 0;
+        int saved_errno = errno;
+        *root_controlled = *root_controlled && has_stats && only_root_can_replace(&directory, &next);
+        close(current_fd);
+        errno = saved_errno;
+        current_fd = path_fd;
     }
-    return at;
+    return current_fd;
 }
 
-static int open_found(int found, int flags, long long offset) {
+static int reopen_path_fd(int path_fd, int flags, long long offset) {
     char path[32];
-    snprintf(path, sizeof path, "/proc/self/fd/%d", found);
-    int fd = open(path, (flags & ~MADE_BY_OPEN) | O_NOCTTY | O_CLOEXEC);
+    snprintf(path, sizeof path, "/proc/self/fd/%d", path_fd);
+    int fd = open(path, (flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC);
     if (fd < 0 || offset == 0 || lseek(fd, (off_t)offset, SEEK_SET) >= 0) return fd;
     close(fd);
     return -1;
 }
 
 /* Without a moment in which nobody has the lock. */
-static int open_locked(const char *address, unsigned long number, int flags, long long offset) {
-    struct lock_copy lock = {.number = (uint32_t)number};
-    int fd = -1, room = connect_to_root(address);
-    if (room < 0 || ask_for_lock(room, &lock, &fd) != 0 || fd < 0) fail("its home has lost a lock on a file");
-    if (room >= 0) close(room);
+static int fetch_locked_file(const char *address, unsigned long lock_id, int flags, long long offset) {
+    struct lock_copy lock = {.id = (uint32_t)lock_id};
+    int fd = -1, homefs_fd = connect_to_root(address);
+    if (homefs_fd < 0 || request_lock_copy(homefs_fd, &lock, &fd) != 0 || fd < 0)
+        fail("its home has lost a lock on a file");
+    if (homefs_fd >= 0) close(homefs_fd);
     if (fd < 0) return -1;
     fcntl(fd, F_SETFL, flags);
     lseek(fd, (off_t)offset, SEEK_SET); /* else it is a directory */
     return fd;
 }
 
-int open_entrusted(const char *text, int *number) {
+int reopen_root_opened(const char *text, int *target_fd) {
     unsigned flags;
     long long offset;
     unsigned long device, inode;
     int used = 0;
-    struct stat facts;
-    bool is_roots;
-    if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", number, &flags, &offset, &device, &inode, &used) != 5 ||
+    struct stat file_stat;
+    bool root_controlled;
+    if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", target_fd, &flags, &offset, &device, &inode, &used) != 5 ||
         used == 0) {
         fail("entrusted=%s: wanted <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
         return -1;
     }
     const char *path = text + used;
-    if (*path == '@') return open_locked(path + 1, inode, (int)flags, offset);
+    if (*path == '@') return fetch_locked_file(path + 1, inode, (int)flags, offset);
     int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
-    int found = root < 0 ? -1 : find_for_root(root, path, &is_roots);
-    if (found < 0 || fstat(found, &facts) != 0) fail("cannot open %s: %s", path, strerror(errno));
-    else if (!is_roots || facts.st_dev != device || facts.st_ino != inode)
+    int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
+    if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
+    else if (!root_controlled || file_stat.st_dev != device || file_stat.st_ino != inode)
         fail("%s is another file than a moment ago", path);
-    else if ((fd = open_found(found, (int)flags, offset)) < 0)
+    else if ((fd = reopen_path_fd(path_fd, (int)flags, offset)) < 0)
         fail("cannot open %s: %s", path, strerror(errno));
-    if (found >= 0) close(found);
+    if (path_fd >= 0) close(path_fd);
     if (root >= 0) close(root);
     return fd;
 }
 
-pid_t fork_in_one_place(void) {
+pid_t fork_sharing_cwd(void) {
     struct clone_args args = {.flags = CLONE_FS, .exit_signal = SIGCHLD};
     return clone3(&args);
 }

@@ -7,49 +7,49 @@
 #include <stdlib.h>
 
 const char *program_name = "krg";
-int error_output = 2;
+int error_fd = 2;
 
-static void print_sentence(const char *format, va_list arguments) {
-    char sentence[1024];
-    vsnprintf(sentence, sizeof sentence, format, arguments);
+static void print_message(const char *format, va_list arguments) {
+    char message[1024];
+    vsnprintf(message, sizeof message, format, arguments);
     /* One write, so that lines of several processes do not mix. */
-    dprintf(error_output, "%s: %s\n", program_name, sentence);
+    dprintf(error_fd, "%s: %s\n", program_name, message);
 }
 
 void die(int code, const char *format, ...) {
     va_list arguments;
     va_start(arguments, format);
-    print_sentence(format, arguments);
+    print_message(format, arguments);
     va_end(arguments);
     exit(code);
 }
 
 void warn(const char *format, ...) {
-    int saved = errno;
+    int saved_errno = errno;
     va_list arguments;
     va_start(arguments, format);
-    print_sentence(format, arguments);
+    print_message(format, arguments);
     va_end(arguments);
-    errno = saved;
+    errno = saved_errno;
 }
 
 /* The first reason why a piece of work failed, kept while everything is put back. */
 
-static char sentence[1024];
+static char first_failure[1024];
 
 bool fail(const char *format, ...) {
     va_list arguments;
-    if (sentence[0] != '\0') return false;
+    if (first_failure[0] != '\0') return false;
     va_start(arguments, format);
-    vsnprintf(sentence, sizeof sentence, format, arguments);
+    vsnprintf(first_failure, sizeof first_failure, format, arguments);
     va_end(arguments);
     return false;
 }
 
 const char *failure(void) {
-    return sentence;
+    return first_failure;
 }
 
-void forget_failure(void) {
-    sentence[0] = '\0';
+void clear_failure(void) {
+    first_failure[0] = '\0';
 }

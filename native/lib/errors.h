@@ -12,7 +12,7 @@ enum exit_code { EXIT_REFUSED = 1, EXIT_USAGE = 2 };
 extern const char *program_name;
 
 /* Where sentences go: standard error, unless that is somebody else's. */
-extern int error_output;
+extern int error_fd;
 
 /* Prints "name: sentence" and exits with `code`. `%m` is the text of errno. */
 _Noreturn void die(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -30,4 +30,4 @@ bool fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 const char *failure(void);
 
 /* For who goes on with other work. */
-void forget_failure(void);
+void clear_failure(void);

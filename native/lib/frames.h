@@ -9,33 +9,33 @@
 
 /* Reads fields; past the end they are 0 and `good` turns false. */
 struct reader {
-    const unsigned char *at, *end;
-    bool good;
+    const unsigned char *pos, *end;
+    bool ok;
 };
 
 static inline struct reader make_reader(const unsigned char *data, size_t size) {
-    return (struct reader){.at = data, .end = data + size, .good = true};
+    return (struct reader){.pos = data, .end = data + size, .ok = true};
 }
 
 static inline size_t bytes_left(const struct reader *reader) {
-    return (size_t)(reader->end - reader->at);
+    return (size_t)(reader->end - reader->pos);
 }
 
 /* `size` raw bytes, or NULL. */
 static inline const unsigned char *read_bytes(struct reader *reader, size_t size) {
-    const unsigned char *bytes = reader->at;
+    const unsigned char *bytes = reader->pos;
     if (bytes_left(reader) < size) {
-        reader->good = false;
+        reader->ok = false;
         return NULL;
     }
-    reader->at += size;
+    reader->pos += size;
     return bytes;
 }
 
 /* A reader of the next `size` bytes alone. */
 static inline struct reader read_block(struct reader *reader, size_t size) {
     const unsigned char *bytes = read_bytes(reader, size);
-    return bytes == NULL ? (struct reader){.good = false} : make_reader(bytes, size);
+    return bytes == NULL ? (struct reader){.ok = false} : make_reader(bytes, size);
 }
 
 /* x86-64 is little-endian itself. */
@@ -100,7 +100,7 @@ enum frame_type {
     FRAME_EOF = 4,
     FRAME_HUP = 5,
     FRAME_SIGNAL = 6,
-    FRAME_SIGACK = 7,
+    FRAME_SIGNAL_ACK = 7,
     FRAME_TTY = 8,
     FRAME_STOPPED = 9,
     FRAME_CONTINUED = 10,
@@ -114,53 +114,53 @@ enum frame_type {
     FRAME_LINK = 32,
     FRAME_UNLINK = 33,
     FRAME_STATUS = 34,
-    FRAME_APPENDED = 35,
-    FRAME_WATCH = 36,
-    FRAME_ALONE = 37,
-    FRAME_SAVED = 38,
-    FRAME_FULL = 39,
+    FRAME_KEEP_APPEND = 35,
+    FRAME_WATCH_GROUP = 36,
+    FRAME_DEPUTY_KILLED = 37,
+    FRAME_CHECKPOINT = 38,
+    FRAME_REPLAY_FULL = 39,
     FRAME_START = 40,
-    FRAME_HELD = 41,
+    FRAME_PAUSED = 41,
     FRAME_FAILED = 42,
-    FRAME_GO = 43,
+    FRAME_RELEASE = 43,
     FRAME_ABORT = 44,
     FRAME_RUNNING = 45,
     FRAME_DETACH = 46,
     FRAME_STATE = 47,
-    FRAME_RESUME = 48,
-    FRAME_LEAVE = 49,
+    FRAME_REATTACH = 48,
+    FRAME_QUIT = 49,
     FRAME_PLAN = 50,
     FRAME_PROGRAM = 51,
     FRAME_PLANNED = 52,
     FRAME_LISTEN = 64,
     FRAME_LISTENING = 65,
     FRAME_CONNECT = 66,
-    FRAME_LINKED = 67,
-    FRAME_BROKEN = 68,
+    FRAME_CONNECTED = 67,
+    FRAME_DISCONNECTED = 68,
     FRAME_IMAGES = 69,
-    FRAME_ARRIVED = 70,
+    FRAME_IMAGES_RECEIVED = 70,
     FRAME_MEMORY = 71,
     FRAME_OPENED = 72,
     FRAME_EXPECT = 73,
-    FRAME_BEGIN = 74,
+    FRAME_BEGIN_FILL = 74,
     FRAME_PROGRESS = 75,
     FRAME_COMPLETE = 76,
-    FRAME_END = 77,
-    FRAME_BROKE = 78,
-    FRAME_ROOM = 79,
+    FRAME_SHUTDOWN = 77,
+    FRAME_FATAL = 78,
+    FRAME_SANDBOX = 79,
     FRAME_LOCKS = 85,
-    FRAME_COUNTS = 86,
-    FRAME_COMING = 87,
-    FRAME_CAME = 88,
+    FRAME_STATS = 86,
+    FRAME_MIGRATION_BEGIN = 87,
+    FRAME_MIGRATION_END = 88,
     FRAME_SPAWN = 89,
     FRAME_SPAWNED = 90,
-    FRAME_MARK = 91,
-    FRAME_CUT = 92,
-    FRAME_LEND = 93,
-    FRAME_UNDO = 94,
+    FRAME_SAVEPOINT = 91,
+    FRAME_FENCE = 92,
+    FRAME_EXPORT_PATHS = 93,
+    FRAME_ROLLBACK = 94,
 };
 
-enum { FRAME_MOST_BYTES = 1 << 20, FRAME_HEADER_BYTES = 5 };
+enum { FRAME_MAX_BYTES = 1 << 20, FRAME_HEADER_BYTES = 5 };
 
 struct frame {
     uint8_t type;
@@ -174,7 +174,7 @@ struct connection {
     size_t input_capacity, input_length;
     struct ring output;
     /* The other side has closed: nothing is sent any more, but there may be something to read. */
-    bool unheard;
+    bool peer_closed;
 };
 
 typedef void frame_handler(void *context, const struct frame *frame);
@@ -202,4 +202,4 @@ bool receive_frames(struct connection *connection, frame_handler *handle, void *
 
 /* Waits for a message without a type: u32 length, bytes. Returns them with a NUL behind, to be freed; NULL
  * with errno if none came or it is longer than `most`. */
-char *receive_message(int fd, size_t most, size_t *size);
+char *receive_message(int fd, size_t max_bytes, size_t *size);

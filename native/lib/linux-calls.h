@@ -38,6 +38,6 @@ static inline int close_from(unsigned first) {
 
 /* A session keyring that is nobody else's: an inherited one opens to a user what the agent can read. Where
  * there are no keys, or no right to any, there is nothing to keep back. */
-static inline void join_own_keyring(void) {
+static inline void join_new_keyring(void) {
     syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL);
 }

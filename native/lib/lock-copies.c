@@ -4,13 +4,13 @@
 #include "lib/passed-descriptor.h"
 
 int send_lock_copy(int socket, const struct lock_copy *copy, int fd) {
-    return pass_descriptor(socket, copy, sizeof *copy, fd);
+    return send_with_fd(socket, copy, sizeof *copy, fd);
 }
 
 int receive_lock_copy(int socket, struct lock_copy *copy, int *fd) {
-    return take_descriptor(socket, copy, sizeof *copy, fd);
+    return receive_with_fd(socket, copy, sizeof *copy, fd);
 }
 
-int ask_for_lock(int room, struct lock_copy *copy, int *fd) {
-    return send_lock_copy(room, copy, -1) == 0 ? receive_lock_copy(room, copy, fd) : -1;
+int request_lock_copy(int homefs_fd, struct lock_copy *copy, int *fd) {
+    return send_lock_copy(homefs_fd, copy, -1) == 0 ? receive_lock_copy(homefs_fd, copy, fd) : -1;
 }

@@ -5,6 +5,6 @@
 
 bool parse_mapping(const char *line, struct mapping *mapping) {
     mapping->name[0] = '\0';
-    return sscanf(line, "%lx-%lx %7s %*s %*s %lu %255s", &mapping->start, &mapping->end, mapping->rights,
+    return sscanf(line, "%lx-%lx %7s %*s %*s %lu %255s", &mapping->start, &mapping->end, mapping->permissions,
                   &mapping->inode, mapping->name) >= 4;
 }

@@ -4,7 +4,7 @@
 
 struct mapping {
     unsigned long start, end, inode;
-    char rights[8];
+    char permissions[8];
     char name[256];
 };
 

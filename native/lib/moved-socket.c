@@ -11,17 +11,17 @@
 #include <unistd.h>
 
 /* More than sockets hold on both sides, with all queues in between. */
-enum { MOST_BYTES = 64 << 20, LIMIT_MS = 1000 };
+enum { MAX_BUFFERED_BYTES = 64 << 20, IO_TIMEOUT_MS = 1000 };
 
-static bool move_bytes(int fd, unsigned char *bytes, size_t size, bool sends) {
+static bool transfer_bytes(int fd, unsigned char *bytes, size_t size, bool is_send) {
     for (size_t done = 0; done < size;) {
-        struct pollfd ready = {.fd = fd, .events = sends ? POLLOUT : POLLIN};
-        if (poll(&ready, 1, LIMIT_MS) == 0) {
+        struct pollfd ready = {.fd = fd, .events = is_send ? POLLOUT : POLLIN};
+        if (poll(&ready, 1, IO_TIMEOUT_MS) == 0) {
             errno = ETIMEDOUT;
             return false;
         }
-        ssize_t count = sends ? send(fd, bytes + done, size - done, MSG_NOSIGNAL | MSG_DONTWAIT)
-                              : recv(fd, bytes + done, size - done, MSG_DONTWAIT);
+        ssize_t count = is_send ? send(fd, bytes + done, size - done, MSG_NOSIGNAL | MSG_DONTWAIT)
+                                : recv(fd, bytes + done, size - done, MSG_DONTWAIT);
         if (count == 0) errno = ECONNRESET;
         if (count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR)) return false;
         if (count > 0) done += (size_t)count;
@@ -29,19 +29,19 @@ static bool move_bytes(int fd, unsigned char *bytes, size_t size, bool sends) {
     return true;
 }
 
-int send_moved_socket(int to, const struct moved_socket *socket, int fd, const void *bytes) {
+int send_migrated_socket(int to, const struct migrated_socket *socket, int fd, const void *bytes) {
     size_t size = (size_t)socket->unread + socket->unsent;
-    if (pass_descriptor(to, socket, sizeof *socket, fd) != 0) return -1;
-    return move_bytes(to, (unsigned char *)(uintptr_t)bytes, size, true) ? 0 : -1;
+    if (send_with_fd(to, socket, sizeof *socket, fd) != 0) return -1;
+    return transfer_bytes(to, (unsigned char *)(uintptr_t)bytes, size, true) ? 0 : -1;
 }
 
-int receive_moved_socket(int from, struct moved_socket *socket, int *fd, unsigned char **bytes) {
+int receive_migrated_socket(int from, struct migrated_socket *socket, int *fd, unsigned char **bytes) {
     *bytes = NULL;
-    if (take_descriptor(from, socket, sizeof *socket, fd) != 0) return -1;
+    if (receive_with_fd(from, socket, sizeof *socket, fd) != 0) return -1;
     size_t size = (size_t)socket->unread + socket->unsent;
     if (size == 0) return 0;
-    if (size <= MOST_BYTES) *bytes = malloc(size);
-    if (*bytes != NULL && move_bytes(from, *bytes, size, false)) return 0;
+    if (size <= MAX_BUFFERED_BYTES) *bytes = malloc(size);
+    if (*bytes != NULL && transfer_bytes(from, *bytes, size, false)) return 0;
     if (*bytes == NULL) errno = ENOMEM;
     free(*bytes);
     *bytes = NULL;
@@ -50,11 +50,11 @@ int receive_moved_socket(int from, struct moved_socket *socket, int *fd, unsigne
     return -1;
 }
 
-int answer_moved_socket(int to, int error) {
-    return pass_descriptor(to, &error, sizeof error, -1);
+int send_socket_result(int to, int error) {
+    return send_with_fd(to, &error, sizeof error, -1);
 }
 
-int await_moved_answer(int from) {
-    int error, none;
-    return take_descriptor(from, &error, sizeof error, &none) == 0 ? error : -1;
+int await_socket_result(int from) {
+    int error, unused_fd;
+    return receive_with_fd(from, &error, sizeof error, &unused_fd) == 0 ? error : -1;
 }

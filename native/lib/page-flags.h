@@ -23,7 +23,7 @@ struct krg_page_region {
 /* Flags of a scan: protects what it finds, to tell when it is written to; refuses (EPERM) where that cannot
  * be. */
 #define KRG_SCAN_PROTECT (1ULL << 0)
-#define KRG_SCAN_INSIST (1ULL << 1)
+#define KRG_SCAN_CHECK_WPASYNC (1ULL << 1)
 
 struct krg_page_scan {
     uint64_t size, flags, start, end, walk_end, vec, vec_len, max_pages;

@@ -8,7 +8,7 @@
 
 struct pairs make_pairs(const void *strings, size_t size) {
     char *text = malloc(size + 1);
-    if (text == NULL) give_up();
+    if (text == NULL) kill_self();
     memcpy(text, strings, size);
     text[size] = '\0';
     return (struct pairs){text, text, text + size};
@@ -19,11 +19,11 @@ void free_pairs(struct pairs *pairs) {
 }
 
 bool next_pair(struct pairs *pairs, char **key, char **value) {
-    if (pairs->at >= pairs->end) return false;
-    char *equals = strchr(pairs->at, '=');
-    *key = pairs->at;
-    pairs->at += strlen(pairs->at) + 1;
-    *value = equals != NULL ? equals + 1 : pairs->at - 1;
+    if (pairs->pos >= pairs->end) return false;
+    char *equals = strchr(pairs->pos, '=');
+    *key = pairs->pos;
+    pairs->pos += strlen(pairs->pos) + 1;
+    *value = equals != NULL ? equals + 1 : pairs->pos - 1;
     if (equals != NULL) *equals = '\0';
     return true;
 }

@@ -11,7 +11,7 @@ static inline const char *value_of(const char *pair, const char *key) {
 }
 
 struct pairs {
-    char *text, *at, *end;
+    char *text, *pos, *end;
 };
 
 /* A copy of the strings to walk through; free_pairs() when done, unless the values are kept. */

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { LIMIT_MS = 1000 };
+enum { IO_TIMEOUT_MS = 1000 };
 
 union control {
     struct cmsghdr head;
@@ -17,42 +17,42 @@ union control {
 };
 
 /* Whether to try again, what has just failed. */
-static bool wait_for(int socket, short events) {
+static bool wait_to_retry(int socket, short events) {
     int ready;
     if (errno == EINTR) return true;
     if (errno != EAGAIN) return false;
-    do ready = poll(&(struct pollfd){.fd = socket, .events = events}, 1, LIMIT_MS);
+    do ready = poll(&(struct pollfd){.fd = socket, .events = events}, 1, IO_TIMEOUT_MS);
     while (ready < 0 && errno == EINTR);
     if (ready == 0) errno = ETIMEDOUT;
     return ready > 0;
 }
 
-int pass_descriptor(int socket, const void *message, size_t size, int fd) {
+int send_with_fd(int socket, const void *message, size_t size, int fd) {
     union control control = {
         .head = {.cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS}};
     struct iovec part = {(void *)(uintptr_t)message, size};
-    struct msghdr whole = {.msg_iov = &part, .msg_iovlen = 1};
+    struct msghdr msg = {.msg_iov = &part, .msg_iovlen = 1};
     memcpy(CMSG_DATA(&control.head), &fd, sizeof fd);
     if (fd >= 0) {
-        whole.msg_control = &control;
-        whole.msg_controllen = sizeof control;
+        msg.msg_control = &control;
+        msg.msg_controllen = sizeof control;
     }
     ssize_t count;
-    do count = sendmsg(socket, &whole, MSG_NOSIGNAL | MSG_DONTWAIT);
-    while (count < 0 && wait_for(socket, POLLOUT));
+    do count = sendmsg(socket, &msg, MSG_NOSIGNAL | MSG_DONTWAIT);
+    while (count < 0 && wait_to_retry(socket, POLLOUT));
     return count == (ssize_t)size ? 0 : -1;
 }
 
-int take_descriptor(int socket, void *message, size_t size, int *fd) {
+int receive_with_fd(int socket, void *message, size_t size, int *fd) {
     union control control;
     struct iovec part = {message, size};
-    struct msghdr whole = {
+    struct msghdr msg = {
         .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
     *fd = -1;
     ssize_t count;
-    do count = recvmsg(socket, &whole, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
-    while (count < 0 && wait_for(socket, POLLIN));
-    const struct cmsghdr *head = count > 0 ? CMSG_FIRSTHDR(&whole) : NULL;
+    do count = recvmsg(socket, &msg, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);
+    while (count < 0 && wait_to_retry(socket, POLLIN));
+    const struct cmsghdr *head = count > 0 ? CMSG_FIRSTHDR(&msg) : NULL;
     if (head != NULL && head->cmsg_type == SCM_RIGHTS) memcpy(fd, CMSG_DATA(head), sizeof *fd);
     if (count == (ssize_t)size) return 0;
     if (*fd >= 0) close(*fd);

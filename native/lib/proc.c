@@ -18,7 +18,7 @@ const char *read_stat(pid_t pid, char *text, size_t size) {
     return end == NULL || end[1] != ' ' ? NULL : end + 2;
 }
 
-bool is_pending(pid_t pid, int signal_number) {
+bool is_signal_pending(pid_t pid, int signal_number) {
     char text[4096];
     const char *line = read_proc(pid, "status", text, sizeof text) <= 0 ? NULL : strstr(text, "\nShdPnd:");
     return line != NULL && (strtoull(line + strlen("\nShdPnd:"), NULL, 16) >> (signal_number - 1) & 1) != 0;

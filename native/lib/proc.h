@@ -12,7 +12,7 @@ long read_proc(pid_t pid, const char *file, char *text, size_t size);
 const char *read_stat(pid_t pid, char *text, size_t size);
 
 /* Whether a signal waits for the whole process. */
-bool is_pending(pid_t pid, int signal_number);
+bool is_signal_pending(pid_t pid, int signal_number);
 
 /* The flags with which it has a descriptor open, as open(2) takes them; 0: it has not. */
 int descriptor_flags(pid_t pid, int fd);

@@ -11,10 +11,10 @@ struct range {
 };
 
 struct ranges {
-    struct range *at;
+    struct range *items;
     size_t count, capacity;
     uint64_t bytes;
-    bool moved; /* some range is not where it was */
+    bool remapped; /* some range is not where it was */
 };
 
 /* Adds addresses that are their own source; what is there already stays. */
@@ -25,8 +25,8 @@ void ranges_append(struct ranges *ranges, uint64_t start, uint64_t end, uint64_t
 
 /* Adds all of `others`, keeps what is in `others` as well: of addresses that are their own source, in one
  * pass. */
-void ranges_unite(struct ranges *ranges, const struct ranges *others);
-void ranges_intersect(struct ranges *ranges, const struct ranges *others);
+void ranges_union(struct ranges *ranges, const struct ranges *other_set);
+void ranges_intersect(struct ranges *ranges, const struct ranges *other_set);
 
 /* Takes addresses out. */
 void ranges_remove(struct ranges *ranges, uint64_t start, uint64_t end);
@@ -38,10 +38,11 @@ void ranges_move(struct ranges *ranges, uint64_t from, uint64_t to, uint64_t len
 const struct range *ranges_find(const struct ranges *ranges, uint64_t address);
 
 /* Index of the first range that ends behind `address`. */
-size_t ranges_behind(const struct ranges *ranges, uint64_t address);
+size_t ranges_first_after(const struct ranges *ranges, uint64_t address);
 
 /* The first piece whose source lies in [source, source + length): sets where it is now and its length. */
-bool ranges_locate(const struct ranges *ranges, uint64_t source, uint64_t length, struct range *piece);
+bool ranges_find_by_source(const struct ranges *ranges, uint64_t source, uint64_t length,
+                           struct range *piece);
 
 void ranges_copy(struct ranges *to, const struct ranges *from);
 void ranges_clear(struct ranges *ranges);

@@ -12,42 +12,42 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static const struct sockaddr NOBODY = {.sa_family = AF_UNSPEC};
+static const struct sockaddr UNSPEC_ADDRESS = {.sa_family = AF_UNSPEC};
 
 /* Connected with nobody: under repair nothing is sent. */
-static bool connect_alone(int fd) {
+static bool connect_in_repair_mode(int fd) {
     const int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP;
-    const struct sockaddr_in four = {
+    const struct sockaddr_in ipv4 = {
         .sin_family = AF_INET, .sin_port = htons(9), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    const struct sockaddr_in6 six = {
+    const struct sockaddr_in6 ipv6 = {
         .sin6_family = AF_INET6, .sin6_port = htons(9), .sin6_addr = IN6ADDR_LOOPBACK_INIT};
     struct sockaddr_in6 mapped = {.sin6_family = AF_INET6, .sin6_port = htons(9)};
     memcpy(mapped.sin6_addr.s6_addr + 10, "\xff\xff\x7f\0\0\1", 6);
     if (setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) != 0) return false;
-    bool is_connected = connect(fd, (const void *)&six, sizeof six) == 0 ||
+    bool is_connected = connect(fd, (const void *)&ipv6, sizeof ipv6) == 0 ||
                         connect(fd, (const void *)&mapped, sizeof mapped) == 0 ||
-                        connect(fd, (const void *)&four, sizeof four) == 0;
+                        connect(fd, (const void *)&ipv4, sizeof ipv4) == 0;
     return setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &off, sizeof off) == 0 && is_connected;
 }
 
 static void reset_socket(int fd) {
-    int protocol = 0, shares = 0; /* the repair takes that away */
-    socklen_t size = sizeof protocol, shares_size = sizeof shares;
+    int protocol = 0, reuse_address = 0; /* the repair takes that away */
+    socklen_t size = sizeof protocol, reuse_size = sizeof reuse_address;
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0 || protocol != IPPROTO_TCP) return;
-    getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &shares, &shares_size);
-    connect(fd, &NOBODY, sizeof NOBODY); /* CRIU has shut it down */
+    getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_size);
+    connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS); /* CRIU has shut it down */
     /* To the kernel who parts from a connection that is open resets it, and it notes that for the next who
      * asks. */
-    if (connect_alone(fd)) connect(fd, &NOBODY, sizeof NOBODY);
+    if (connect_in_repair_mode(fd)) connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS);
     shutdown(fd, SHUT_RDWR);
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &shares, sizeof shares);
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address);
 }
 
-void reset_socket_of(const char *text) {
-    int pid, number;
-    int process = sscanf(text, "%d:%d", &pid, &number) == 2 ? pidfd_open(pid) : -1;
-    int fd = process < 0 ? -1 : pidfd_getfd(process, number);
+void reset_process_socket(const char *text) {
+    int pid, target_fd;
+    int pidfd = sscanf(text, "%d:%d", &pid, &target_fd) == 2 ? pidfd_open(pid) : -1;
+    int fd = pidfd < 0 ? -1 : pidfd_getfd(pidfd, target_fd);
     if (fd >= 0) reset_socket(fd);
     if (fd >= 0) close(fd);
-    if (process >= 0) close(process);
+    if (pidfd >= 0) close(pidfd);
 }

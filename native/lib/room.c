@@ -10,21 +10,22 @@
 #include <string.h>
 #include <unistd.h>
 
-bool open_room(const char *pid, int kinds[ROOM_KINDS]) {
-    static const char *const KINDS[ROOM_KINDS] = {"mnt", "uts", "net"};
+bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]) {
+    static const char *const NAMESPACE_NAMES[SANDBOX_NS_COUNT] = {"mnt", "uts", "net"};
     char path[64];
-    for (int i = 0; i < ROOM_KINDS; i++) {
-        snprintf(path, sizeof path, "/proc/%.12s/ns/%s", pid, KINDS[i]);
-        kinds[i] = open(path, O_RDONLY | O_CLOEXEC);
-        if (kinds[i] < 0) return false;
+    for (int i = 0; i < SANDBOX_NS_COUNT; i++) {
+        snprintf(path, sizeof path, "/proc/%.12s/ns/%s", pid, NAMESPACE_NAMES[i]);
+        namespace_fds[i] = open(path, O_RDONLY | O_CLOEXEC);
+        if (namespace_fds[i] < 0) return false;
     }
     return true;
 }
 
-bool enter_room(const char *pid) {
-    int kinds[ROOM_KINDS];
+bool enter_sandbox(const char *pid) {
+    int namespace_fds[SANDBOX_NS_COUNT];
     /* Its files last: from then on /proc is the room's. */
-    bool good = open_room(pid, kinds);
-    for (int i = ROOM_KINDS - 1; good && i >= 0; i--) good = setns(kinds[i], 0) == 0 && close(kinds[i]) == 0;
-    return good || fail("cannot enter the room of its home's files: %s", strerror(errno));
+    bool ok = open_sandbox_namespaces(pid, namespace_fds);
+    for (int i = SANDBOX_NS_COUNT - 1; ok && i >= 0; i--)
+        ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;
+    return ok || fail("cannot enter the room of its home's files: %s", strerror(errno));
 }

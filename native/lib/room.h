@@ -2,11 +2,11 @@
 #pragma once
 #include <stdbool.h>
 
-enum { ROOM_MOUNTS, ROOM_NAME, ROOM_NETWORK, ROOM_KINDS };
+enum { SANDBOX_NS_MOUNT, SANDBOX_NS_UTS, SANDBOX_NS_NET, SANDBOX_NS_COUNT };
 
 /* Opens its namespaces, closed at exec; where it has no network of its own that is the node's. Returns false
  * with errno. */
-bool open_room(const char *pid, int kinds[ROOM_KINDS]);
+bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]);
 
 /* For good; the working directory is `/` of the room then. Returns false after fail(). */
-bool enter_room(const char *pid);
+bool enter_sandbox(const char *pid);

@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-static bool write_address(struct sockaddr_un *address, const char *name) {
+static bool make_abstract_address(struct sockaddr_un *address, const char *name) {
     size_t length = name == NULL ? 0 : strlen(name);
     if (length == 0 || length >= sizeof address->sun_path) {
         errno = length == 0 ? EDESTADDRREQ : ENAMETOOLONG;
@@ -21,46 +21,47 @@ static bool write_address(struct sockaddr_un *address, const char *name) {
     return true;
 }
 
-static int open_at(const char *name, bool listens) {
+static int open_abstract_socket(const char *name, bool is_listener) {
     struct sockaddr_un address;
-    if (!write_address(&address, name)) return -1;
+    if (!make_abstract_address(&address, name)) return -1;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return -1;
-    const struct sockaddr *at = (struct sockaddr *)&address;
-    if (listens ? bind(fd, at, sizeof address) == 0 && listen(fd, 8) == 0
-                : connect(fd, at, sizeof address) == 0)
+    const struct sockaddr *generic_address = (struct sockaddr *)&address;
+    if (is_listener ? bind(fd, generic_address, sizeof address) == 0 && listen(fd, 8) == 0
+                    : connect(fd, generic_address, sizeof address) == 0)
         return fd;
-    int reason = errno;
+    int saved_errno = errno;
     close(fd);
-    errno = reason;
+    errno = saved_errno;
     return -1;
 }
 
 /* Two seconds in all. */
-static const int BIND_TRIES = 400, BIND_PAUSE_MS = 5;
+static const int BIND_ATTEMPTS = 400, BIND_RETRY_MS = 5;
 
 /* The one before may have ended: the agent hears of it, and starts the next, a moment before the kernel gives
  * up the address. */
-int listen_as_told(void) {
+int listen_at_env_address(void) {
     int fd;
-    for (int try = 0; (fd = listen_at(getenv("KRG_ADDRESS"))) < 0 && errno == EADDRINUSE && try < BIND_TRIES;
-         try++)
-        poll(NULL, 0, BIND_PAUSE_MS);
+    for (int attempt = 0;
+         (fd = listen_abstract(getenv("KRG_ADDRESS"))) < 0 && errno == EADDRINUSE && attempt < BIND_ATTEMPTS;
+         attempt++)
+        poll(NULL, 0, BIND_RETRY_MS);
     return fd;
 }
 
-int listen_at(const char *name) {
-    return open_at(name, true);
+int listen_abstract(const char *name) {
+    return open_abstract_socket(name, true);
 }
 
-int connect_to(const char *name) {
-    return open_at(name, false);
+int connect_abstract(const char *name) {
+    return open_abstract_socket(name, false);
 }
 
 int connect_to_root(const char *name) {
     struct ucred peer = {.uid = 1};
     socklen_t size = sizeof peer;
-    int fd = connect_to(name);
+    int fd = connect_abstract(name);
     if (fd < 0 || (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == 0)) return fd;
     close(fd);
     errno = ECONNREFUSED;

@@ -4,13 +4,13 @@
 
 /* Listens on the abstract address in KRG_ADDRESS, which only the agent knows until then: nobody can be there
  * first; for who may just be ending there it waits. Returns the descriptor or -1 with errno. */
-int listen_as_told(void);
+int listen_at_env_address(void);
 
 /* The same at the abstract address of that name. */
-int listen_at(const char *name);
+int listen_abstract(const char *name);
 
 /* Connects to such an address without ever waiting. Returns the descriptor or -1 with errno. */
-int connect_to(const char *name);
+int connect_abstract(const char *name);
 
 /* The same where root began to listen, and nobody who has taken its address since. */
 int connect_to_root(const char *name);

@@ -14,7 +14,7 @@
 
 static const long PIPEFS_MAGIC = 0x50495045; /* linux/magic.h */
 
-int open_again(int fd, int mode) {
+int reopen_nonblocking(int fd, int mode) {
     char path[40];
     int access = mode == FDIO_READ ? O_RDONLY : mode == FDIO_WRITE ? O_WRONLY : O_RDWR;
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
@@ -22,47 +22,47 @@ int open_again(int fd, int mode) {
 }
 
 static bool is_named_pipe(int fd, const struct stat *status) {
-    struct statfs system;
-    return S_ISFIFO(status->st_mode) && fstatfs(fd, &system) == 0 && system.f_type != PIPEFS_MAGIC;
+    struct statfs fs_stat;
+    return S_ISFIFO(status->st_mode) && fstatfs(fd, &fs_stat) == 0 && fs_stat.f_type != PIPEFS_MAGIC;
 }
 
 void fdio_open(struct fdio *io, int fd, int mode) {
     struct stat status;
-    *io = (struct fdio){.fd = fd, .own = -1};
+    *io = (struct fdio){.fd = fd, .private_fd = -1};
     if (fstat(fd, &status) != 0) return;
     io->socket = S_ISSOCK(status.st_mode);
-    io->named = is_named_pipe(fd, &status);
+    io->named_pipe = is_named_pipe(fd, &status);
     io->regular = S_ISREG(status.st_mode);
     io->terminal = S_ISCHR(status.st_mode) && isatty(fd);
     if (!S_ISFIFO(status.st_mode) && !io->terminal) return;
     /* A regular file must not be opened again: the offset is shared on purpose. */
-    io->own = open_again(fd, mode);
-    io->careful = io->own < 0;
+    io->private_fd = reopen_nonblocking(fd, mode);
+    io->poll_first = io->private_fd < 0;
 }
 
 void fdio_adopt(struct fdio *io, int fd) {
-    *io = (struct fdio){.fd = fd, .own = -1, .terminal = isatty(fd) == 1};
+    *io = (struct fdio){.fd = fd, .private_fd = -1, .terminal = isatty(fd) == 1};
     fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
 }
 
 int fdio_poll_fd(const struct fdio *io) {
     /* The kernel remembers with each description of a named pipe whether a writer had come by: the
      * program's own knows. */
-    return io->own >= 0 && !io->named ? io->own : io->fd;
+    return io->private_fd >= 0 && !io->named_pipe ? io->private_fd : io->fd;
 }
 
 static int working_fd(const struct fdio *io) {
-    return io->own >= 0 ? io->own : io->fd;
+    return io->private_fd >= 0 ? io->private_fd : io->fd;
 }
 
 static bool is_ready(int fd, short events) {
-    struct pollfd waiting = {.fd = fd, .events = events};
-    return poll(&waiting, 1, 0) == 1;
+    struct pollfd poll_entry = {.fd = fd, .events = events};
+    return poll(&poll_entry, 1, 0) == 1;
 }
 
 ssize_t fdio_read(struct fdio *io, void *buffer, size_t size) {
     if (io->socket) return recv(io->fd, buffer, size, MSG_DONTWAIT);
-    if (io->careful && !is_ready(io->fd, POLLIN)) {
+    if (io->poll_first && !is_ready(io->fd, POLLIN)) {
         errno = EAGAIN;
         return -1;
     }
@@ -71,26 +71,26 @@ ssize_t fdio_read(struct fdio *io, void *buffer, size_t size) {
 
 ssize_t fdio_write(struct fdio *io, const void *buffer, size_t size) {
     if (io->socket) return send(io->fd, buffer, size, MSG_DONTWAIT | MSG_NOSIGNAL);
-    if (io->careful) {
+    if (io->poll_first) {
         if (!is_ready(io->fd, POLLOUT)) {
             errno = EAGAIN;
             return -1;
         }
         /* POLLOUT on a pipe promises room for this much; a terminal promises less. */
-        size_t most = io->terminal ? 256 : PIPE_BUF;
-        if (size > most) size = most;
+        size_t max_bytes = io->terminal ? 256 : PIPE_BUF;
+        if (size > max_bytes) size = max_bytes;
     }
     return write(working_fd(io), buffer, size);
 }
 
 void fdio_close(struct fdio *io) {
-    if (io->own >= 0) close(io->own);
+    if (io->private_fd >= 0) close(io->private_fd);
     if (io->fd >= 0) close(io->fd);
-    io->own = io->fd = -1;
+    io->private_fd = io->fd = -1;
 }
 
-void refuse_descriptors(int socket) {
+void disable_fd_passing(int socket) {
     enum { PASS_RIGHTS = 83 }; /* SO_PASSRIGHTS */
-    static const int NO = 0;
-    setsockopt(socket, SOL_SOCKET, PASS_RIGHTS, &NO, sizeof NO);
+    static const int DISABLED = 0;
+    setsockopt(socket, SOL_SOCKET, PASS_RIGHTS, &DISABLED, sizeof DISABLED);
 }

@@ -8,17 +8,17 @@
 enum fdio_mode { FDIO_READ = 1, FDIO_WRITE = 2 };
 
 struct fdio {
-    int fd;  /* as given; -1 when closed */
-    int own; /* the same object opened again with O_NONBLOCK, or -1 */
+    int fd;         /* as given; -1 when closed */
+    int private_fd; /* the same object opened again with O_NONBLOCK, or -1 */
     bool socket;
     bool terminal;
     bool regular;
-    bool named;   /* a pipe with a name: who is at its other end may change */
-    bool careful; /* not opened again: ask poll first and write at most PIPE_BUF */
+    bool named_pipe; /* a pipe with a name: who is at its other end may change */
+    bool poll_first; /* not opened again: ask poll first and write at most PIPE_BUF */
 };
 
 /* Opens a pipe or terminal again, non-blocking, for `mode`; a pipe also at its other end. -1 with errno. */
-int open_again(int fd, int mode);
+int reopen_nonblocking(int fd, int mode);
 
 /* Prepares `fd` for the directions in `mode` (FDIO_READ | FDIO_WRITE). Cannot fail: without a second
  * description it is careful. */
@@ -40,4 +40,4 @@ void fdio_close(struct fdio *io);
 
 /* Whoever sends descriptors to this Unix socket, or to one that it accepts, hears EPERM (from Linux 6.16 on).
  */
-void refuse_descriptors(int socket);
+void disable_fd_passing(int socket);

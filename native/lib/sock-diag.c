@@ -10,26 +10,26 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-int open_diagnosis(void) {
+int open_sock_diag(void) {
     return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
 }
 
-static bool ask(int diagnosis, const void *wanted, size_t size) {
+static bool send_dump_request(int diag_fd, const void *request, size_t size) {
     struct nlmsghdr header = {.nlmsg_len = (uint32_t)NLMSG_LENGTH(size),
                               .nlmsg_type = SOCK_DIAG_BY_FAMILY,
                               .nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP};
-    struct iovec parts[] = {{&header, sizeof header}, {(void *)(uintptr_t)wanted, size}};
-    return writev(diagnosis, parts, 2) >= 0;
+    struct iovec parts[] = {{&header, sizeof header}, {(void *)(uintptr_t)request, size}};
+    return writev(diag_fd, parts, 2) >= 0;
 }
 
-bool dump_sockets(int diagnosis, const void *wanted, size_t size, diagnosis_handler *handle, void *context) {
-    static _Alignas(8) char answer[1 << 15];
-    if (!ask(diagnosis, wanted, size)) return false;
+bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context) {
+    static _Alignas(8) char response[1 << 15];
+    if (!send_dump_request(diag_fd, request, size)) return false;
     for (;;) {
-        ssize_t left = recv(diagnosis, answer, sizeof answer, 0);
-        if (left <= 0) return false;
-        for (const struct nlmsghdr *at = (const void *)answer; NLMSG_OK(at, (size_t)left);
-             at = NLMSG_NEXT(at, left)) {
+        ssize_t remaining = recv(diag_fd, response, sizeof response, 0);
+        if (remaining <= 0) return false;
+        for (const struct nlmsghdr *at = (const void *)response; NLMSG_OK(at, (size_t)remaining);
+             at = NLMSG_NEXT(at, remaining)) {
             if (at->nlmsg_type == NLMSG_DONE) return true;
             if (at->nlmsg_type == NLMSG_ERROR) {
                 errno = -((const struct nlmsgerr *)NLMSG_DATA(at))->error;
@@ -40,9 +40,9 @@ bool dump_sockets(int diagnosis, const void *wanted, size_t size, diagnosis_hand
     }
 }
 
-const void *find_attribute(const struct nlmsghdr *answer, size_t size, uint16_t type, size_t *length) {
-    const char *at = (const char *)NLMSG_DATA(answer) + NLMSG_ALIGN(size);
-    const char *end = (const char *)answer + answer->nlmsg_len;
+const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length) {
+    const char *at = (const char *)NLMSG_DATA(response) + NLMSG_ALIGN(size);
+    const char *end = (const char *)response + response->nlmsg_len;
     while (at + sizeof(struct nlattr) <= end) {
         const struct nlattr *attribute = (const void *)at;
         if (attribute->nla_len < sizeof *attribute || at + attribute->nla_len > end) return NULL;
@@ -58,31 +58,32 @@ struct listing {
     void *context;
 };
 
-static void take_unix_socket(void *context, const struct nlmsghdr *answer) {
+static void handle_unix_socket(void *context, const struct nlmsghdr *response) {
     const struct listing *listing = context;
-    const struct unix_diag_msg *message = NLMSG_DATA(answer);
+    const struct unix_diag_msg *message = NLMSG_DATA(response);
     struct unix_socket found = {.inode = message->udiag_ino,
                                 .type = message->udiag_type,
                                 .is_listening = message->udiag_state == TCP_LISTEN};
     size_t length;
-    const uint32_t *peer = find_attribute(answer, sizeof *message, UNIX_DIAG_PEER, &length);
+    const uint32_t *peer = find_attribute(response, sizeof *message, UNIX_DIAG_PEER, &length);
     if (peer != NULL && length >= sizeof *peer) found.peer = *peer;
-    const struct unix_diag_rqlen *queue = find_attribute(answer, sizeof *message, UNIX_DIAG_RQLEN, &length);
-    if (found.is_listening && queue != NULL && length >= sizeof *queue) found.waiting = queue->udiag_rqueue;
-    found.name = find_attribute(answer, sizeof *message, UNIX_DIAG_NAME, &found.name_size);
+    const struct unix_diag_rqlen *queue = find_attribute(response, sizeof *message, UNIX_DIAG_RQLEN, &length);
+    if (found.is_listening && queue != NULL && length >= sizeof *queue)
+        found.pending_connections = queue->udiag_rqueue;
+    found.name = find_attribute(response, sizeof *message, UNIX_DIAG_NAME, &found.name_size);
     if (found.name == NULL) found.name_size = 0;
     listing->handle(listing->context, &found);
 }
 
 bool list_unix_sockets(unix_socket_handler *handle, void *context) {
-    const struct unix_diag_req wanted = {.sdiag_family = AF_UNIX,
-                                         .udiag_states = ~0U,
-                                         .udiag_show = UDIAG_SHOW_NAME | UDIAG_SHOW_PEER | UDIAG_SHOW_RQLEN};
+    const struct unix_diag_req request = {.sdiag_family = AF_UNIX,
+                                          .udiag_states = ~0U,
+                                          .udiag_show = UDIAG_SHOW_NAME | UDIAG_SHOW_PEER | UDIAG_SHOW_RQLEN};
     struct listing listing = {handle, context};
-    int diagnosis = open_diagnosis();
-    bool told = diagnosis >= 0 && dump_sockets(diagnosis, &wanted, sizeof wanted, take_unix_socket, &listing);
+    int diag_fd = open_sock_diag();
+    bool ok = diag_fd >= 0 && dump_sockets(diag_fd, &request, sizeof request, handle_unix_socket, &listing);
     int error = errno;
-    if (diagnosis >= 0) close(diagnosis);
+    if (diag_fd >= 0) close(diag_fd);
     errno = error;
-    return told;
+    return ok;
 }

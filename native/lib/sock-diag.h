@@ -6,22 +6,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
-typedef void diagnosis_handler(void *context, const struct nlmsghdr *answer);
+typedef void sock_diag_handler(void *context, const struct nlmsghdr *response);
 
 /* -1 with errno. */
-int open_diagnosis(void);
+int open_sock_diag(void);
 
 /* `wanted` is what follows the header of the question. False with errno: not all was told. */
-bool dump_sockets(int diagnosis, const void *wanted, size_t size, diagnosis_handler *handle, void *context);
+bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
 
 /* The value of this attribute, behind a message of `size` bytes, and its length; NULL: there is none. */
-const void *find_attribute(const struct nlmsghdr *answer, size_t size, uint16_t type, size_t *length);
+const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length);
 
 struct unix_socket {
     uint32_t inode, peer; /* `peer`: 0: it has none */
     int type;
     bool is_listening;
-    uint32_t waiting; /* connections that it has not accepted yet */
+    uint32_t pending_connections; /* connections that it has not accepted yet */
     size_t name_size;
     const char *name; /* of an abstract one the first byte is NUL; another one ends with NUL */
 };

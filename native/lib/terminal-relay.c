@@ -18,9 +18,9 @@
  * more. */
 static const int PTY_SETTLE_MS = 20;
 /* After the command's end a pty is read no further than this: a grandchild may go on writing for ever. */
-static const long PTY_REST_BYTES = 65536;
+static const long PTY_MAX_TRAILING_BYTES = 65536;
 /* A shell brings a job that runs to the foreground without a word. */
-static const int FOREGROUND_LOOK_MS = 500;
+static const int FOREGROUND_POLL_INTERVAL_MS = 500;
 
 /* The terminal outside and the pty inside. */
 
@@ -82,7 +82,7 @@ struct stream *add_stream(struct terminal_relay *relay, const struct fdio *from,
     stream->from = *from;
     stream->to = *to;
     stream->open = true;
-    stream->left = -1;
+    stream->remaining_bytes = -1;
     return stream;
 }
 
@@ -96,7 +96,7 @@ static void finish_if_done(struct stream *stream) {
     if (!stream->open && stream->start == stream->end) fdio_close(&stream->to);
 }
 
-static void handle_end(struct stream *stream) {
+static void handle_eof(struct stream *stream) {
     if (stream->to_pty && stream->start == stream->end) {
         stream->buffer[0] = end_of_input_character(fdio_poll_fd(&stream->to));
         stream->start = 0;
@@ -105,21 +105,22 @@ static void handle_end(struct stream *stream) {
     stop_reading(stream);
 }
 
-static void fetch(struct stream *stream) {
-    size_t most = sizeof stream->buffer;
-    if (stream->left >= 0 && (size_t)stream->left < most) most = (size_t)stream->left;
-    ssize_t count = fdio_read(&stream->from, stream->buffer, most);
+static void fill_buffer(struct stream *stream) {
+    size_t max_bytes = sizeof stream->buffer;
+    if (stream->remaining_bytes >= 0 && (size_t)stream->remaining_bytes < max_bytes)
+        max_bytes = (size_t)stream->remaining_bytes;
+    ssize_t count = fdio_read(&stream->from, stream->buffer, max_bytes);
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (count <= 0) {
-        handle_end(stream);
+        handle_eof(stream);
         return;
     }
     stream->start = 0;
     stream->end = (size_t)count;
-    if (stream->left >= 0 && (stream->left -= count) == 0) stop_reading(stream);
+    if (stream->remaining_bytes >= 0 && (stream->remaining_bytes -= count) == 0) stop_reading(stream);
 }
 
-static void deliver(struct stream *stream) {
+static void flush_buffer(struct stream *stream) {
     ssize_t count = fdio_write(&stream->to, stream->buffer + stream->start, stream->end - stream->start);
     if (count >= 0) {
         stream->start += (size_t)count;
@@ -130,39 +131,38 @@ static void deliver(struct stream *stream) {
     }
 }
 
-static void move_bytes(struct stream *stream, const struct pollfd *from, const struct pollfd *to) {
+static void pump_stream(struct stream *stream, const struct pollfd *from, const struct pollfd *to) {
     if (stream->start == stream->end && (to->revents & (POLLERR | POLLHUP | POLLNVAL)) != 0)
         stop_reading(stream);
-    if (stream->open && from->revents != 0) fetch(stream);
-    if (stream->start < stream->end) deliver(stream);
+    if (stream->open && from->revents != 0) fill_buffer(stream);
+    if (stream->start < stream->end) flush_buffer(stream);
     finish_if_done(stream);
 }
 
 /* Whoever is in the background gets no keys, and leaves the terminal as it is. */
-static void look_at_foreground(struct terminal_relay *relay) {
-    bool before = relay->foreground;
+static void update_foreground(struct terminal_relay *relay) {
+    bool was_foreground = relay->foreground;
     relay->foreground = relay->outer_terminal && is_in_foreground();
-    if (relay->foreground && !before) make_terminal_raw();
+    if (relay->foreground && !was_foreground) make_terminal_raw();
 }
 
-static void relay_signal(struct terminal_relay *relay, const struct signalfd_siginfo *arrived) {
-    if (arrived->ssi_signo == SIGWINCH) {
+static void relay_signal(struct terminal_relay *relay, const struct signalfd_siginfo *info) {
+    if (info->ssi_signo == SIGWINCH) {
         if (relay->master >= 0) copy_window_size(relay->master);
         return;
     }
-    if (arrived->ssi_signo != SIGCHLD) relay->pass_signal(relay, arrived);
+    if (info->ssi_signo != SIGCHLD) relay->forward_signal(relay, info);
     /* Whoever continued us may have changed the terminal meanwhile: a shell does. */
-    if (arrived->ssi_signo == SIGCONT) relay->foreground = false;
+    if (info->ssi_signo == SIGCONT) relay->foreground = false;
 }
 
 static void relay_signals(struct terminal_relay *relay) {
-    struct signalfd_siginfo arrived;
-    while (read(relay->signals, &arrived, sizeof arrived) == (ssize_t)sizeof arrived)
-        relay_signal(relay, &arrived);
+    struct signalfd_siginfo info;
+    while (read(relay->signals, &info, sizeof info) == (ssize_t)sizeof info) relay_signal(relay, &info);
 }
 
 /* With the command gone a signal that ends programs ends the wait for a reader that does not read. */
-static bool is_told_to_end(struct terminal_relay *relay) {
+static bool received_termination_signal(struct terminal_relay *relay) {
     struct signalfd_siginfo info;
     while (read(relay->signals, &info, sizeof info) == (ssize_t)sizeof info)
         if (info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM || info.ssi_signo == SIGHUP ||
@@ -176,17 +176,17 @@ static void limit_streams(struct terminal_relay *relay) {
     for (int i = 0; i < relay->stream_count; i++) {
         struct stream *stream = &relay->streams[i];
         int unread = 0;
-        if (!stream->open && !stream->inward) continue;
-        if (stream->inward) {
+        if (!stream->open && !stream->is_input) continue;
+        if (stream->is_input) {
             stream->start = stream->end = 0;
             stop_reading(stream);
             fdio_close(&stream->to);
         } else if (stream->from.terminal) {
-            stream->left = PTY_REST_BYTES;
+            stream->remaining_bytes = PTY_MAX_TRAILING_BYTES;
         } else if (ioctl(stream->from.fd, FIONREAD, &unread) != 0 || unread == 0) {
             stop_reading(stream);
         } else {
-            stream->left = unread;
+            stream->remaining_bytes = unread;
         }
         finish_if_done(stream);
     }
@@ -198,50 +198,50 @@ static bool is_busy(const struct terminal_relay *relay) {
     return false;
 }
 
-static void stop_silent_ptys(struct terminal_relay *relay) {
+static void stop_idle_ptys(struct terminal_relay *relay) {
     for (int i = 0; i < relay->stream_count; i++) {
         struct stream *stream = &relay->streams[i];
-        if (stream->left < 0 || !stream->from.terminal || stream->start < stream->end) continue;
+        if (stream->remaining_bytes < 0 || !stream->from.terminal || stream->start < stream->end) continue;
         stop_reading(stream);
         finish_if_done(stream);
     }
 }
 
-static int wait_for_work(struct terminal_relay *relay, struct pollfd *waiting, int timeout_ms) {
+static int wait_for_work(struct terminal_relay *relay, struct pollfd *pollfds, int timeout_ms) {
     for (int i = 0; i < relay->stream_count; i++) {
         struct stream *stream = &relay->streams[i];
         bool empty = stream->start == stream->end;
-        waiting[2 * i] =
+        pollfds[2 * i] =
             (struct pollfd){.fd = stream->open && empty ? fdio_poll_fd(&stream->from) : -1, .events = POLLIN};
-        waiting[2 * i + 1] = (struct pollfd){.fd = stream->to.fd < 0 ? -1 : fdio_poll_fd(&stream->to),
+        pollfds[2 * i + 1] = (struct pollfd){.fd = stream->to.fd < 0 ? -1 : fdio_poll_fd(&stream->to),
                                              .events = empty ? 0 : POLLOUT};
-        if (stream->to_pty && relay->outer_terminal && !relay->foreground) waiting[2 * i].fd = -1;
+        if (stream->to_pty && relay->outer_terminal && !relay->foreground) pollfds[2 * i].fd = -1;
         /* A pty without an open slave is POLLHUP for ever on the writing side; reading it tells. */
-        if (stream->to_pty && empty) waiting[2 * i + 1].fd = -1;
+        if (stream->to_pty && empty) pollfds[2 * i + 1].fd = -1;
     }
-    waiting[2 * MOST_STREAMS] = (struct pollfd){.fd = relay->signals, .events = POLLIN};
-    waiting[2 * MOST_STREAMS + 1] = (struct pollfd){.fd = relay->news, .events = POLLIN};
-    for (int i = 2 * relay->stream_count; i < 2 * MOST_STREAMS; i++) waiting[i] = (struct pollfd){.fd = -1};
-    return poll(waiting, 2 * MOST_STREAMS + 2, timeout_ms);
+    pollfds[2 * MAX_STREAMS] = (struct pollfd){.fd = relay->signals, .events = POLLIN};
+    pollfds[2 * MAX_STREAMS + 1] = (struct pollfd){.fd = relay->wakeup_fd, .events = POLLIN};
+    for (int i = 2 * relay->stream_count; i < 2 * MAX_STREAMS; i++) pollfds[i] = (struct pollfd){.fd = -1};
+    return poll(pollfds, 2 * MAX_STREAMS + 2, timeout_ms);
 }
 
 int run_relay(struct terminal_relay *relay) {
-    struct pollfd waiting[2 * MOST_STREAMS + 2];
-    bool ended = false;
+    struct pollfd pollfds[2 * MAX_STREAMS + 2];
+    bool exited = false;
     int status = 0;
-    while (!ended || is_busy(relay)) {
-        look_at_foreground(relay);
-        int timeout_ms = relay->outer_terminal && !relay->foreground ? FOREGROUND_LOOK_MS : -1;
-        int ready = wait_for_work(relay, waiting, ended && relay->master >= 0 ? PTY_SETTLE_MS : timeout_ms);
-        if (ready == 0) stop_silent_ptys(relay);
+    while (!exited || is_busy(relay)) {
+        update_foreground(relay);
+        int timeout_ms = relay->outer_terminal && !relay->foreground ? FOREGROUND_POLL_INTERVAL_MS : -1;
+        int ready = wait_for_work(relay, pollfds, exited && relay->master >= 0 ? PTY_SETTLE_MS : timeout_ms);
+        if (ready == 0) stop_idle_ptys(relay);
         for (int i = 0; ready > 0 && i < relay->stream_count; i++)
-            move_bytes(&relay->streams[i], &waiting[2 * i], &waiting[2 * i + 1]);
-        if (ended && is_told_to_end(relay)) break;
-        if (ended) continue;
+            pump_stream(&relay->streams[i], &pollfds[2 * i], &pollfds[2 * i + 1]);
+        if (exited && received_termination_signal(relay)) break;
+        if (exited) continue;
         relay_signals(relay);
-        ended = relay->has_ended(relay, &status);
-        if (!ended) continue;
-        relay->news = -1;
+        exited = relay->has_exited(relay, &status);
+        if (!exited) continue;
+        relay->wakeup_fd = -1;
         limit_streams(relay);
     }
     return status;

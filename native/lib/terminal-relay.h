@@ -7,30 +7,30 @@
 #include <sys/signalfd.h>
 #include <sys/types.h>
 
-enum { STREAM_BUFFER_BYTES = 65536, MOST_STREAMS = 4 };
+enum { STREAM_BUFFER_BYTES = 65536, MAX_STREAMS = 4 };
 
 struct stream {
     struct fdio from, to;
-    bool open;   /* more may come from `from` */
-    bool inward; /* ends with the command, undelivered or not */
-    bool to_pty; /* the end of input is typed, not closed */
-    long left;   /* after the command ended: bytes still to fetch; -1: no limit yet */
+    bool open;            /* more may come from `from` */
+    bool is_input;        /* ends with the command, undelivered or not */
+    bool to_pty;          /* the end of input is typed, not closed */
+    long remaining_bytes; /* after the command ended: bytes still to fetch; -1: no limit yet */
     size_t start, end;
     char buffer[STREAM_BUFFER_BYTES];
 };
 
 struct terminal_relay {
     int signals;         /* signalfd */
-    int news;            /* what makes it worth while to ask `has_ended`, beside SIGCHLD; -1: nothing */
+    int wakeup_fd;       /* what makes it worth while to ask `has_ended`, beside SIGCHLD; -1: nothing */
     int master;          /* of the pty, or -1 */
     bool outer_terminal; /* descriptor 0 is a terminal, in raw mode while this is in its foreground */
     bool foreground;
     /* Passes a signal on to the command. */
-    void (*pass_signal)(struct terminal_relay *relay, const struct signalfd_siginfo *arrived);
+    void (*forward_signal)(struct terminal_relay *relay, const struct signalfd_siginfo *info);
     /* Whether the command has, with its wait status. */
-    bool (*has_ended)(struct terminal_relay *relay, int *status);
+    bool (*has_exited)(struct terminal_relay *relay, int *status);
     int stream_count;
-    struct stream streams[MOST_STREAMS];
+    struct stream streams[MAX_STREAMS];
 };
 
 /* Adds a stream; both ends are prepared already. */

@@ -31,9 +31,9 @@ long read_text(const char *path, char *buffer, size_t size) {
 static int write_and_close(int fd, const char *text) {
     size_t length = strlen(text);
     ssize_t count = write(fd, text, length);
-    int saved = errno;
+    int saved_errno = errno;
     if (close(fd) != 0 && count >= 0) return -1;
-    errno = count < 0 ? saved : EIO;
+    errno = count < 0 ? saved_errno : EIO;
     return count == (ssize_t)length ? 0 : -1;
 }
 
@@ -52,9 +52,9 @@ int replace_file(const char *path, const char *text) {
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
     if (fd < 0) return -1;
     if (write_and_close(fd, text) != 0 || rename(temporary, path) != 0) {
-        int saved = errno;
+        int saved_errno = errno;
         unlink(temporary);
-        errno = saved;
+        errno = saved_errno;
         return -1;
     }
     return 0;

@@ -18,11 +18,11 @@
 
 /* A seccomp filter of the program must not judge the exec that replaces it. Needs root; without it the
  * filter does judge. */
-static const long OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
+static const long TRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const uint64_t ALL_SIGNALS = ~0ULL;
 static const unsigned long CODE_SEGMENT_64 = 0x33;
 /* A deputy makes some fifty calls before it listens, each with two stops. */
-static const int MOST_STARTUP_CALLS = 1000;
+static const int MAX_STARTUP_CALLS = 1000;
 
 static long trace(int request, pid_t tid, unsigned long address, const void *data) {
     return ptrace(request, tid, (void *)address, (void *)data);
@@ -36,7 +36,7 @@ static bool is_event(int status, int event) {
  * A signal caught on its way to the thread: back into the queue, from where the program's successor gets it.
  * The kernel lets nobody forge the origin of a kill(2), so that then becomes ours.
  */
-static void queue_again(pid_t pid, pid_t tid, int signal_number) {
+static void requeue_signal(pid_t pid, pid_t tid, int signal_number) {
     siginfo_t info;
     memset(&info, 0, sizeof info);
     if (trace(PTRACE_GETSIGINFO, tid, 0, &info) == 0 && info.si_code < 0 &&
@@ -62,7 +62,7 @@ static bool wait_for_stop(pid_t pid, pid_t tid, uint64_t *mask, bool *stopped) {
         }
         if (trace(PTRACE_SETSIGMASK, tid, sizeof ALL_SIGNALS, &ALL_SIGNALS) != 0)
             return fail("cannot block signals in thread %d: %m", tid);
-        if (WSTOPSIG(status) != SIGTRAP) queue_again(pid, tid, WSTOPSIG(status));
+        if (WSTOPSIG(status) != SIGTRAP) requeue_signal(pid, tid, WSTOPSIG(status));
         if (trace(PTRACE_CONT, tid, 0, NULL) != 0) return fail("cannot continue thread %d: %m", tid);
     }
 }
@@ -81,9 +81,9 @@ static struct thread *add_thread(struct tracee *tracee, pid_t tid) {
 }
 
 static bool attach(pid_t tid) {
-    if (trace(PTRACE_SEIZE, tid, 0, (void *)(OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) == 0) return true;
+    if (trace(PTRACE_SEIZE, tid, 0, (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) == 0) return true;
     if (errno != EPERM && errno != EINVAL) return false;
-    return trace(PTRACE_SEIZE, tid, 0, (void *)OPTIONS) == 0;
+    return trace(PTRACE_SEIZE, tid, 0, (void *)TRACE_OPTIONS) == 0;
 }
 
 static bool seize_thread(struct tracee *tracee, pid_t tid) {
@@ -98,45 +98,46 @@ static bool seize_thread(struct tracee *tracee, pid_t tid) {
     return true;
 }
 
-static bool is_known(const struct tracee *tracee, pid_t tid) {
+static bool is_seized(const struct tracee *tracee, pid_t tid) {
     for (int i = 0; i < tracee->count; i++)
         if (tracee->threads[i].tid == tid) return true;
     return false;
 }
 
 /* One pass over /proc/PID/task. `found` counts threads that were new. */
-static bool seize_pass(struct tracee *tracee, int *found) {
+static bool seize_pass(struct tracee *tracee, int *new_threads) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/task", tracee->pid);
     DIR *tasks = opendir(path);
     if (tasks == NULL) return fail("there is no process %d", tracee->pid);
-    bool good = true;
-    for (struct dirent *entry; good && (entry = readdir(tasks)) != NULL;) {
+    bool ok = true;
+    for (struct dirent *entry; ok && (entry = readdir(tasks)) != NULL;) {
         pid_t tid = atoi(entry->d_name);
-        if (tid <= 0 || is_known(tracee, tid)) continue;
-        good = seize_thread(tracee, tid);
-        (*found)++;
+        if (tid <= 0 || is_seized(tracee, tid)) continue;
+        ok = seize_thread(tracee, tid);
+        (*new_threads)++;
     }
     closedir(tasks);
-    return good;
+    return ok;
 }
 
-bool set_options(pid_t tid, long more) {
-    if (trace(PTRACE_SETOPTIONS, tid, 0, (void *)(OPTIONS | PTRACE_O_SUSPEND_SECCOMP | more)) == 0)
+bool set_trace_options(pid_t tid, long extra_options) {
+    if (trace(PTRACE_SETOPTIONS, tid, 0,
+              (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP | extra_options)) == 0)
         return true;
-    return trace(PTRACE_SETOPTIONS, tid, 0, (void *)(OPTIONS | more)) == 0 ||
+    return trace(PTRACE_SETOPTIONS, tid, 0, (void *)(TRACE_OPTIONS | extra_options)) == 0 ||
            fail("cannot trace thread %d: %m", tid);
 }
 
 bool seize_all(struct tracee *tracee, pid_t pid) {
-    int found = 0;
+    int new_threads = 0;
     *tracee = (struct tracee){.pid = pid};
     if (!seize_thread(tracee, pid)) return false;
     /* A thread may start another until it is stopped itself: until a pass finds nothing new. */
     do {
-        found = 0;
-        if (!seize_pass(tracee, &found)) return false;
-    } while (found > 0);
+        new_threads = 0;
+        if (!seize_pass(tracee, &new_threads)) return false;
+    } while (new_threads > 0);
     return true;
 }
 
@@ -159,12 +160,12 @@ bool stop_again(pid_t pid, pid_t tid) {
     return wait_for_stop(pid, tid, NULL, &ignored);
 }
 
-static bool is_in_call(pid_t pid, unsigned long call) {
+static bool is_in_syscall(pid_t pid, unsigned long syscall_number) {
     struct user_regs_struct registers;
-    return trace(PTRACE_GETREGS, pid, 0, &registers) == 0 && registers.orig_rax == call;
+    return trace(PTRACE_GETREGS, pid, 0, &registers) == 0 && registers.orig_rax == syscall_number;
 }
 
-enum outcome run_leader(const struct tracee *tracee, bool *stop_wanted) {
+enum outcome run_leader(const struct tracee *tracee, bool *stop_pending) {
     pid_t pid = tracee->pid;
     for (;;) {
         int status;
@@ -184,33 +185,33 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_wanted) {
             return OUTCOME_LOST;
         }
         if (is_event(status, PTRACE_EVENT_EXEC)) return OUTCOME_EXECUTED;
-        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_call(pid, SYS_pause))
+        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_syscall(pid, SYS_pause))
             return stop_again(pid, pid) ? OUTCOME_IDLE : OUTCOME_LOST;
-        if (WSTOPSIG(status) == SIGSTOP && status >> 16 == 0) *stop_wanted = true;
+        if (WSTOPSIG(status) == SIGSTOP && status >> 16 == 0) *stop_pending = true;
     }
 }
 
-void run_until_ppoll(const struct tracee *tracee, bool *stop_wanted) {
+void run_until_ppoll(const struct tracee *tracee, bool *stop_pending) {
     pid_t pid = tracee->pid;
     int status;
-    for (int calls = 0; calls < MOST_STARTUP_CALLS; calls++) {
+    for (int calls = 0; calls < MAX_STARTUP_CALLS; calls++) {
         if (trace(PTRACE_SYSCALL, pid, 0, NULL) != 0 || waitpid(pid, &status, __WALL) != pid ||
             !WIFSTOPPED(status))
             return;
-        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_call(pid, SYS_ppoll)) return;
-        if (WSTOPSIG(status) == SIGSTOP && status >> 16 == 0) *stop_wanted = true;
+        if (WSTOPSIG(status) == (SIGTRAP | 0x80) && is_in_syscall(pid, SYS_ppoll)) return;
+        if (WSTOPSIG(status) == SIGSTOP && status >> 16 == 0) *stop_pending = true;
     }
 }
 
 bool restore_threads(const struct tracee *tracee) {
-    bool good = true;
+    bool ok = true;
     for (int i = 0; i < tracee->count; i++) {
         const struct thread *thread = &tracee->threads[i];
         if (thread->registers.cs == 0) continue; /* not read, so not changed */
-        good &= set_registers(thread->tid, &thread->registers);
-        good &= trace(PTRACE_SETSIGMASK, thread->tid, sizeof thread->mask, &thread->mask) == 0;
+        ok &= set_registers(thread->tid, &thread->registers);
+        ok &= trace(PTRACE_SETSIGMASK, thread->tid, sizeof thread->mask, &thread->mask) == 0;
     }
-    return good;
+    return ok;
 }
 
 void detach_all(const struct tracee *tracee) {
@@ -230,21 +231,22 @@ int open_memory(pid_t pid) {
 }
 
 /* Keeps what is there, proving at once that the place can be read and written. */
-static bool borrow(int memory, unsigned long address, size_t size, const void *data, struct loan *loan) {
-    unsigned char *before = malloc(size);
-    if (before == NULL) return false;
-    if (pread(memory, before, size, (off_t)address) != (ssize_t)size ||
-        pwrite(memory, data == NULL ? before : data, size, (off_t)address) != (ssize_t)size) {
-        free(before);
+static bool patch_memory(int memory, unsigned long address, size_t size, const void *data,
+                         struct memory_patch *patch) {
+    unsigned char *original = malloc(size);
+    if (original == NULL) return false;
+    if (pread(memory, original, size, (off_t)address) != (ssize_t)size ||
+        pwrite(memory, data == NULL ? original : data, size, (off_t)address) != (ssize_t)size) {
+        free(original);
         return false;
     }
-    *loan = (struct loan){.address = address, .size = size, .before = before};
+    *patch = (struct memory_patch){.address = address, .size = size, .original = original};
     return true;
 }
 
 /* Borrows the beginning of the first mapping that is wanted, large enough and obliging. */
-static bool borrow_from(int memory, pid_t pid, mapping_filter *wanted, const void *data, size_t size,
-                        struct loan *loan) {
+static bool patch_first_mapping(int memory, pid_t pid, mapping_filter *filter, const void *data, size_t size,
+                                struct memory_patch *patch) {
     char path[64], line[4608];
     struct mapping mapping;
     bool done = false;
@@ -252,9 +254,9 @@ static bool borrow_from(int memory, pid_t pid, mapping_filter *wanted, const voi
     FILE *maps = fopen(path, "re");
     if (maps == NULL) return false;
     while (!done && fgets(line, sizeof line, maps) != NULL) {
-        if (!parse_mapping(line, &mapping) || !wanted(&mapping) || mapping.end - mapping.start < size)
+        if (!parse_mapping(line, &mapping) || !filter(&mapping) || mapping.end - mapping.start < size)
             continue;
-        done = borrow(memory, mapping.start, size, data, loan);
+        done = patch_memory(memory, mapping.start, size, data, patch);
     }
     fclose(maps);
     return done;
@@ -262,56 +264,57 @@ static bool borrow_from(int memory, pid_t pid, mapping_filter *wanted, const voi
 
 /* Preferred: such pages are never read by whoever copies the program's own memory meanwhile. */
 static bool is_file_code(const struct mapping *mapping) {
-    return mapping->inode != 0 && strcmp(mapping->rights, "r-xp") == 0 && mapping->name[0] != '[';
+    return mapping->inode != 0 && strcmp(mapping->permissions, "r-xp") == 0 && mapping->name[0] != '[';
 }
 
 static bool is_code(const struct mapping *mapping) {
-    return strcmp(mapping->rights, "r-xp") == 0 && mapping->name[0] != '[';
+    return strcmp(mapping->permissions, "r-xp") == 0 && mapping->name[0] != '[';
 }
 
 static bool is_any_code(const struct mapping *mapping) {
-    return mapping->rights[2] == 'x' && mapping->rights[3] == 'p' && strcmp(mapping->name, "[vsyscall]") != 0;
+    return mapping->permissions[2] == 'x' && mapping->permissions[3] == 'p' &&
+           strcmp(mapping->name, "[vsyscall]") != 0;
 }
 
 static bool is_stack(const struct mapping *mapping) {
-    return strcmp(mapping->rights, "rw-p") == 0 && strcmp(mapping->name, "[stack]") == 0;
+    return strcmp(mapping->permissions, "rw-p") == 0 && strcmp(mapping->name, "[stack]") == 0;
 }
 
 static bool is_heap(const struct mapping *mapping) {
-    return strcmp(mapping->rights, "rw-p") == 0 && strcmp(mapping->name, "[heap]") == 0;
+    return strcmp(mapping->permissions, "rw-p") == 0 && strcmp(mapping->name, "[heap]") == 0;
 }
 
 static bool is_anonymous(const struct mapping *mapping) {
-    return strcmp(mapping->rights, "rw-p") == 0 && mapping->inode == 0 && mapping->name[0] != '[';
+    return strcmp(mapping->permissions, "rw-p") == 0 && mapping->inode == 0 && mapping->name[0] != '[';
 }
 
 static bool is_writable(const struct mapping *mapping) {
-    return strncmp(mapping->rights, "rw", 2) == 0 && mapping->rights[3] == 'p';
+    return strncmp(mapping->permissions, "rw", 2) == 0 && mapping->permissions[3] == 'p';
 }
 
-bool borrow_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct loan *loan) {
+bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct memory_patch *patch) {
     static mapping_filter *const preferred[] = {is_file_code, is_code, is_any_code};
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
-        if (borrow_from(memory, pid, preferred[i], code, size, loan)) return true;
+        if (patch_first_mapping(memory, pid, preferred[i], code, size, patch)) return true;
     return fail("process %d has no private code to borrow", pid);
 }
 
-bool borrow_data(int memory, pid_t pid, size_t size, struct loan *loan) {
+bool reserve_data_patch(int memory, pid_t pid, size_t size, struct memory_patch *patch) {
     static mapping_filter *const preferred[] = {is_stack, is_heap, is_anonymous, is_writable};
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
-        if (borrow_from(memory, pid, preferred[i], NULL, size, loan)) return true;
+        if (patch_first_mapping(memory, pid, preferred[i], NULL, size, patch)) return true;
     return fail("process %d has no %zu bytes of writable memory in one piece", pid, size);
 }
 
-bool write_loan(int memory, const struct loan *loan, const void *data) {
-    if (pwrite(memory, data, loan->size, (off_t)loan->address) == (ssize_t)loan->size) return true;
+bool write_patch(int memory, const struct memory_patch *patch, const void *data) {
+    if (pwrite(memory, data, patch->size, (off_t)patch->address) == (ssize_t)patch->size) return true;
     return fail("cannot write into the program's memory: %m");
 }
 
-bool return_loan(int memory, struct loan *loan) {
-    if (loan->before == NULL) return true;
-    bool good = pwrite(memory, loan->before, loan->size, (off_t)loan->address) == (ssize_t)loan->size;
-    free(loan->before);
-    loan->before = NULL;
-    return good;
+bool revert_patch(int memory, struct memory_patch *patch) {
+    if (patch->original == NULL) return true;
+    bool ok = pwrite(memory, patch->original, patch->size, (off_t)patch->address) == (ssize_t)patch->size;
+    free(patch->original);
+    patch->original = NULL;
+    return ok;
 }

@@ -28,25 +28,28 @@
 /* Threads of a program lose them one after the other at the end of a restore, and its user may write into the
  * memory of all as soon as the first has: he can come to whatever stands here. So never one that opens or
  * changes what is not his, like SETPCAP: root does before and after what takes more. */
-static const int WANTED[] = {
+static const int CRIU_CAPABILITIES[] = {
     CAP_CHECKPOINT_RESTORE, /* PIDs, /proc/PID/exe */
     CAP_WAKE_ALARM,         /* systemd gives it to everybody who sits at a machine */
     CAP_SYS_ADMIN,          /* this and the next until it is in its room, before it has read anything there */
     CAP_SYS_CHROOT,
 };
-enum { WANTED_COUNT = sizeof WANTED / sizeof WANTED[0], WANTED_OUTSIDE = WANTED_COUNT - 2 };
+enum {
+    CRIU_CAPABILITY_COUNT = sizeof CRIU_CAPABILITIES / sizeof CRIU_CAPABILITIES[0],
+    CRIU_CAPABILITY_COUNT_NO_SANDBOX = CRIU_CAPABILITY_COUNT - 2
+};
 
-bool parse_user_rights(const char *text, struct user_rights *rights) {
-    rights->group_count = 0;
-    if (!read_id(&text, &rights->uid) || rights->uid == 0 || *text++ != ':') return false;
-    if (!read_id(&text, &rights->gid) || *text++ != ':') return false;
+bool parse_user_credentials(const char *text, struct user_credentials *credentials) {
+    credentials->group_count = 0;
+    if (!read_id(&text, &credentials->uid) || credentials->uid == 0 || *text++ != ':') return false;
+    if (!read_id(&text, &credentials->gid) || *text++ != ':') return false;
     char *end;
-    rights->bounding = strtoull(text, &end, 16);
+    credentials->bounding = strtoull(text, &end, 16);
     if (end == text || *end != ':') return false;
     text = end + 1;
     while (*text != '\0') {
-        if (rights->group_count == MOST_GROUPS) return false;
-        if (!read_id(&text, &rights->groups[rights->group_count++])) return false;
+        if (credentials->group_count == MAX_GROUPS) return false;
+        if (!read_id(&text, &credentials->groups[credentials->group_count++])) return false;
         if (*text == ',') text++;
     }
     return true;
@@ -54,26 +57,26 @@ bool parse_user_rights(const char *text, struct user_rights *rights) {
 
 /* CRIU would have to be root to take these away from the program: its images say that it has them all
  * (agent/criu/user-images.ts). */
-static bool drop_bounding(uint64_t kept) {
+static bool drop_bounding_set(uint64_t kept_mask) {
     for (int i = 0; i < 64 && prctl(PR_CAPBSET_READ, i) >= 0; i++)
-        if ((kept >> i & 1) == 0 && prctl(PR_CAPBSET_READ, i) == 1 && prctl(PR_CAPBSET_DROP, i) != 0)
+        if ((kept_mask >> i & 1) == 0 && prctl(PR_CAPBSET_READ, i) == 1 && prctl(PR_CAPBSET_DROP, i) != 0)
             return false;
     return true;
 }
 
 /* A user may lower these, as CRIU does to those of the program. Root of a container cannot raise them. */
 static void raise_hard_limits(void) {
-    char most_files[32] = "";
+    char max_files[32] = "";
     struct rlimit limit;
-    read_text("/proc/sys/fs/nr_open", most_files, sizeof most_files);
+    read_text("/proc/sys/fs/nr_open", max_files, sizeof max_files);
     for (int i = 0; i < RLIM_NLIMITS; i++) {
         if (getrlimit(i, &limit) != 0) continue;
-        limit.rlim_max = i == RLIMIT_NOFILE ? strtoul(most_files, NULL, 10) : RLIM_INFINITY;
+        limit.rlim_max = i == RLIMIT_NOFILE ? strtoul(max_files, NULL, 10) : RLIM_INFINITY;
         setrlimit(i, &limit);
     }
 }
 
-void give_rank(const char *text) {
+void apply_sched_attributes(const char *text) {
     struct sched_param schedule = {0};
     char path[48], score[16];
     int tid, nice, policy, oom;
@@ -85,39 +88,41 @@ void give_rank(const char *text) {
     if (oom < 0) write_text(path, score);
 }
 
-bool become_user(const struct user_rights *rights) {
-    return setgroups(rights->group_count, rights->groups) == 0 &&
-           setresgid(rights->gid, rights->gid, rights->gid) == 0 &&
-           setresuid(rights->uid, rights->uid, rights->uid) == 0;
+bool switch_to_user(const struct user_credentials *credentials) {
+    return setgroups(credentials->group_count, credentials->groups) == 0 &&
+           setresgid(credentials->gid, credentials->gid, credentials->gid) == 0 &&
+           setresuid(credentials->uid, credentials->uid, credentials->uid) == 0;
 }
 
-bool take_user_rights(const struct user_rights *rights, bool enters_room) {
-    int count = enters_room ? WANTED_COUNT : WANTED_OUTSIDE;
+bool switch_to_criu_user(const struct user_credentials *credentials, bool enters_sandbox) {
+    int count = enters_sandbox ? CRIU_CAPABILITY_COUNT : CRIU_CAPABILITY_COUNT_NO_SANDBOX;
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct had[2], halves[2] = {{0}};
-    if (syscall(SYS_capget, &head, had) != 0) return false;
+    struct __user_cap_data_struct current[2], desired[2] = {{0}};
+    if (syscall(SYS_capget, &head, current) != 0) return false;
     for (int i = 0; i < count; i++) {
         /* Root of a container has not all. */
-        int half = WANTED[i] / 32;
-        uint32_t bit = (1U << (WANTED[i] % 32)) & had[half].permitted;
-        halves[half] = (struct __user_cap_data_struct){
-            halves[half].effective | bit, halves[half].permitted | bit, halves[half].inheritable | bit};
-        had[half].inheritable |= bit; /* while it is in the bounding set */
+        int half = CRIU_CAPABILITIES[i] / 32;
+        uint32_t bit = (1U << (CRIU_CAPABILITIES[i] % 32)) & current[half].permitted;
+        desired[half] = (struct __user_cap_data_struct){
+            desired[half].effective | bit, desired[half].permitted | bit, desired[half].inheritable | bit};
+        current[half].inheritable |= bit; /* while it is in the bounding set */
     }
-    if (syscall(SYS_capset, &head, had) != 0 || !drop_bounding(rights->bounding) ||
-        setgroups(rights->group_count, rights->groups) != 0 ||
-        setresgid(rights->gid, rights->gid, rights->gid) != 0 || prctl(PR_SET_KEEPCAPS, 1) != 0 ||
-        setresuid(rights->uid, rights->uid, rights->uid) != 0 || syscall(SYS_capset, &head, halves) != 0)
+    if (syscall(SYS_capset, &head, current) != 0 || !drop_bounding_set(credentials->bounding) ||
+        setgroups(credentials->group_count, credentials->groups) != 0 ||
+        setresgid(credentials->gid, credentials->gid, credentials->gid) != 0 ||
+        prctl(PR_SET_KEEPCAPS, 1) != 0 ||
+        setresuid(credentials->uid, credentials->uid, credentials->uid) != 0 ||
+        syscall(SYS_capset, &head, desired) != 0)
         return false;
     for (int i = 0; i < count; i++)
-        if ((halves[WANTED[i] / 32].permitted >> (WANTED[i] % 32) & 1) != 0 &&
-            prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, WANTED[i], 0, 0) != 0)
+        if ((desired[CRIU_CAPABILITIES[i] / 32].permitted >> (CRIU_CAPABILITIES[i] % 32) & 1) != 0 &&
+            prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CRIU_CAPABILITIES[i], 0, 0) != 0)
             return false;
     return true;
 }
 
 /* CRIU sets the clocks of what it restores as root only: here it finds them set. */
-static bool set_clocks(const char *offsets) {
+static bool set_clock_offsets(const char *offsets) {
     enum { US_PER_S = 1000000, NS_PER_US = 1000 };
     static const char *const CLOCKS[] = {"monotonic", "boottime"};
     long long us[2];
@@ -132,7 +137,7 @@ static bool set_clocks(const char *offsets) {
     return write_text("/proc/self/timens_offsets", text) == 0;
 }
 
-static void tell_criu(void) {
+static void set_criu_environment(void) {
     char pid[16];
     snprintf(pid, sizeof pid, "%d", getpid());
     setenv("KRG_CRIU", pid, 1);
@@ -140,34 +145,38 @@ static void tell_criu(void) {
 }
 
 /* CRIU enters once it has loaded all it needs from this node: in a room that would be somebody else's. */
-static bool find_room(const char *pid) {
-    char numbers[64];
-    int kinds[ROOM_KINDS], here = open(".", O_PATH | O_DIRECTORY);
-    if (here < 0 || !open_room(pid, kinds)) return false;
-    for (int i = 0; i < ROOM_KINDS; i++) fcntl(kinds[i], F_SETFD, 0);
-    snprintf(numbers, sizeof numbers, "%d:%d:%d:%d", kinds[ROOM_NETWORK], kinds[ROOM_NAME],
-             kinds[ROOM_MOUNTS], here);
-    return setenv("KRG_ROOM", numbers, 1) == 0;
+static bool export_sandbox_fds(const char *pid) {
+    char fd_list[64];
+    int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
+    if (images_fd < 0 || !open_sandbox_namespaces(pid, namespace_fds)) return false;
+    for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
+    snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
+             namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
+    return setenv("KRG_ROOM", fd_list, 1) == 0;
 }
 
 /* What root does before it takes the rights of a user. */
-static const char *prepare_user(const struct user_criu *criu) {
-    if (criu->clocks != NULL && !set_clocks(criu->clocks)) return "cannot set its clocks";
-    tell_criu();
+static const char *prepare_user(const struct criu_context *criu) {
+    if (criu->clock_offsets != NULL && !set_clock_offsets(criu->clock_offsets))
+        return "cannot set its clocks";
+    set_criu_environment();
     write_text("/proc/self/loginuid", "4294967295"); /* a user can set it once; there may be none */
     raise_hard_limits();
     setpriority(PRIO_PROCESS, 0, 0); /* nor can he go below what it is now */
-    if (criu->filter) filter_calls();
+    if (criu->seccomp_filter) install_seccomp_filter();
     return NULL;
 }
 
-const char *become_user_criu(const struct user_criu *criu) {
-    static struct user_rights rights;
-    if (criu->user != NULL && !parse_user_rights(criu->user, &rights)) return "there is no such user";
-    if (criu->place == NULL || chdir(criu->place) != 0) return "cannot go to the images";
-    if (criu->room != NULL && !find_room(criu->room)) return "cannot find its room";
+const char *enter_criu_context(const struct criu_context *criu) {
+    static struct user_credentials credentials;
+    if (criu->user != NULL && !parse_user_credentials(criu->user, &credentials))
+        return "there is no such user";
+    if (criu->images_dir == NULL || chdir(criu->images_dir) != 0) return "cannot go to the images";
+    if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find its room";
     if (criu->user == NULL) return NULL;
-    const char *trouble = prepare_user(criu);
-    if (trouble != NULL) return trouble;
-    return take_user_rights(&rights, criu->room != NULL) ? NULL : "cannot take the rights of its user";
+    const char *problem = prepare_user(criu);
+    if (problem != NULL) return problem;
+    return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)
+               ? NULL
+               : "cannot take the rights of its user";
 }

@@ -5,11 +5,11 @@
 #include <stddef.h>
 
 /* In the network namespace to ask about. */
-bool prepare_heard_ports(void);
+bool init_listening_ports(void);
 
 /* Whether more or fewer sockets have a port than at the last call. Cheaper than a list; of one
  * that has taken the place of another it says nothing. */
 bool have_ports_changed(void);
 
 /* Fills in those that there are in a room; returns how many. */
-size_t list_heard_ports(struct port *ports, size_t most);
+size_t list_listening_ports(struct port *ports, size_t max);

@@ -8,14 +8,14 @@
 struct link {
     int fd; /* -1: there is none */
     SSL *session;
-    bool is_shaken;     /* hands */
-    bool is_greeted;    /* by the other end */
-    bool has_unhandled; /* messages may have come that nothing was done with */
+    bool is_established; /* hands */
+    bool has_hello;      /* by the other end */
+    bool has_unhandled;  /* messages may have come that nothing was done with */
     bool keeps_descriptor;
     short events; /* of poll(2), to wait for */
     struct ring output;
     unsigned char *input;
-    size_t length;
+    size_t input_length;
 };
 
 /* Of a message: its type, its flow, and the rest. */
@@ -28,14 +28,14 @@ void link_open(struct link *link, SSL_CTX *context, int fd, bool server);
 void link_close(struct link *link);
 
 /* Goes on with the handshake; what breaks is closed. */
-enum tls_result link_shake(struct link *link);
+enum tls_result link_handshake(struct link *link);
 
 /* Sends what was said, and receives if poll(2) has found it ready. False: it broke and is closed. */
-bool link_work(struct link *link, bool is_ready, message_handler *handle);
+bool link_transfer(struct link *link, bool is_ready, message_handler *handle);
 
 /* Without a link it goes nowhere. */
-void link_say(struct link *link, enum message type, uint32_t flow, const void *head, size_t head_size,
-              const void *data, size_t size);
+void link_send(struct link *link, enum message type, uint32_t flow, const void *head, size_t head_size,
+               const void *data, size_t size);
 
 /* Whether more data shall be queued: queues stay short, so that what is due first goes first. */
-bool link_has_room(const struct link *link);
+bool link_has_capacity(const struct link *link);

@@ -5,22 +5,22 @@
 
 /* Returns what to give to epoll(7): a struct watched behind each descriptor. `message` gets what the other
  * end says, `frame` what the agent does. */
-int make_loop(message_handler *message, frame_handler *frame);
+int create_loop(message_handler *message, frame_handler *frame);
 
 /* `tick` returns after how many milliseconds it is called again; NULL: never. */
 _Noreturn void run_loop(int (*tick)(void));
 
 /* Whatever the agent said first is done first: it and what it sets in motion come over different sockets. */
-void catch_up_with_agent(void);
+void drain_agent_frames(void);
 
 /* How often something has happened so far. */
-unsigned loop_rounds(void);
+unsigned loop_iterations(void);
 
 /* It is called at once. */
-void hurry_loop(void);
+void schedule_tick_now(void);
 
 /* Nobody needs this end any more: it exits when all that programs have sent is delivered. */
-void leave_loop(void);
+void exit_when_drained(void);
 
 /* There is another link. */
 void watch_link(void);

@@ -9,7 +9,7 @@
 /* By its ID the next agent knows whose it is. */
 int main(int argc, char **argv) {
     program_name = "krg-network";
-    if (argc == 3 && strcmp(argv[1], "home") == 0) home_run();
-    if (argc == 3 && strcmp(argv[1], "host") == 0) host_run();
+    if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
+    if (argc == 3 && strcmp(argv[1], "host") == 0) run_remote();
     die(EXIT_USAGE, "wanted: krg-network home ID, or krg-network host ID");
 }

@@ -12,9 +12,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { MOST_BYTES = 4096 };
+enum { MAX_LINE_BYTES = 4096 };
 
-static int connect_to(const char *path) {
+static int connect_notify_socket(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     size_t length = strlen(path);
     if ((path[0] != '/' && path[0] != '@') || length < 2 || length >= sizeof address.sun_path)
@@ -29,7 +29,7 @@ static int connect_to(const char *path) {
     return fd;
 }
 
-static void tell(int fd, char *line, size_t length) {
+static void send_notification(int fd, char *line, size_t length) {
     for (size_t at = 0; at < length; at++)
         if (line[at] == '\t') line[at] = '\n';
     while (send(fd, line, length, MSG_NOSIGNAL) < 0) /* The agent starts another one. */
@@ -42,13 +42,13 @@ int main(int argc, char **argv) {
     if (argc > 1) die(EXIT_USAGE, "%s: there are no arguments", argv[1]);
     if (path == NULL)
         die(EXIT_USAGE, "NOTIFY_SOCKET is not set: only a service manager that wants to be told sets it");
-    int fd = connect_to(path);
-    char line[MOST_BYTES];
+    int fd = connect_notify_socket(path);
+    char line[MAX_LINE_BYTES];
     while (fgets(line, sizeof line, stdin) != NULL) {
         size_t length = strcspn(line, "\n");
         if (line[length] != '\n')
-            die(EXIT_USAGE, "a line is longer than %d bytes, or has no end", MOST_BYTES - 2);
-        if (length > 0) tell(fd, line, length);
+            die(EXIT_USAGE, "a line is longer than %d bytes, or has no end", MAX_LINE_BYTES - 2);
+        if (length > 0) send_notification(fd, line, length);
     }
     return 0;
 }

@@ -12,121 +12,126 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-static const long long LIMIT_MS = 5000;
+static const long long HANDSHAKE_TIMEOUT_MS = 5000;
 /* As much as serve lets be on the way. */
 static const int BUFFER_BYTES = 1 << 21; /* the kernel doubles it */
 
-static bool listen_on(struct door *door, const struct sockaddr *address, socklen_t size) {
+static bool listen_on(struct acceptor *acceptor, const struct sockaddr *address, socklen_t size) {
     int yes = 1;
     struct sockaddr_in6 bound;
     socklen_t bound_size = sizeof bound;
-    door->listener = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (door->listener < 0) return fail("cannot make a socket: %m");
-    setsockopt(door->listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
-    if (setsockopt(door->listener, SOL_SOCKET, SO_RCVBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES) != 0)
-        setsockopt(door->listener, SOL_SOCKET, SO_RCVBUF, &BUFFER_BYTES, sizeof BUFFER_BYTES);
-    if (bind(door->listener, address, size) != 0 || listen(door->listener, MOST_GUESTS) != 0)
+    acceptor->listener = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (acceptor->listener < 0) return fail("cannot make a socket: %m");
+    setsockopt(acceptor->listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+    if (setsockopt(acceptor->listener, SOL_SOCKET, SO_RCVBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES) != 0)
+        setsockopt(acceptor->listener, SOL_SOCKET, SO_RCVBUF, &BUFFER_BYTES, sizeof BUFFER_BYTES);
+    if (bind(acceptor->listener, address, size) != 0 || listen(acceptor->listener, MAX_PENDING_CLIENTS) != 0)
         return fail("cannot listen: %m");
-    if (getsockname(door->listener, (struct sockaddr *)&bound, &bound_size) != 0)
+    if (getsockname(acceptor->listener, (struct sockaddr *)&bound, &bound_size) != 0)
         return fail("cannot listen: %m");
-    door->port = ntohs(bound.sin6_port); /* at the same place in both families */
+    acceptor->port = ntohs(bound.sin6_port); /* at the same place in both families */
     return true;
 }
 
-bool door_open(struct door *door, const struct meeting *meeting) {
-    struct sockaddr_in four = {.sin_family = AF_INET, .sin_port = htons((uint16_t)meeting->port)};
-    struct sockaddr_in6 six = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)meeting->port)};
-    if (!is_meeting_whole(meeting)) return false;
-    door->meeting = *meeting;
-    door->context = tls_context(&meeting->credentials, true);
-    if (door->context == NULL) return false;
-    if (meeting->host == NULL || inet_pton(AF_INET, meeting->host, &four.sin_addr) == 1)
-        return listen_on(door, (struct sockaddr *)&four, sizeof four);
-    if (inet_pton(AF_INET6, meeting->host, &six.sin6_addr) == 1)
-        return listen_on(door, (struct sockaddr *)&six, sizeof six);
-    return fail("address=%.64s is not numeric", meeting->host);
+bool acceptor_open(struct acceptor *acceptor, const struct endpoint *endpoint) {
+    struct sockaddr_in ipv4 = {.sin_family = AF_INET, .sin_port = htons((uint16_t)endpoint->port)};
+    struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)endpoint->port)};
+    if (!is_endpoint_complete(endpoint)) return false;
+    acceptor->endpoint = *endpoint;
+    acceptor->context = tls_context(&endpoint->credentials, true);
+    if (acceptor->context == NULL) return false;
+    if (endpoint->host == NULL || inet_pton(AF_INET, endpoint->host, &ipv4.sin_addr) == 1)
+        return listen_on(acceptor, (struct sockaddr *)&ipv4, sizeof ipv4);
+    if (inet_pton(AF_INET6, endpoint->host, &ipv6.sin6_addr) == 1)
+        return listen_on(acceptor, (struct sockaddr *)&ipv6, sizeof ipv6);
+    return fail("address=%.64s is not numeric", endpoint->host);
 }
 
 /* A free place, or that of whoever has been silent for longest; NULL while all have shown the right
  * certificate. */
-static const struct guest *find_place(const struct door *door) {
-    const struct guest *found = NULL;
-    for (const struct guest *guest = door->guests; guest < door->guests + MOST_GUESTS; guest++) {
-        if (guest->fd < 0) return guest;
-        if (!guest->shaken && (found == NULL || guest->deadline_ms < found->deadline_ms)) found = guest;
+static const struct pending_client *find_slot(const struct acceptor *acceptor) {
+    const struct pending_client *found = NULL;
+    for (const struct pending_client *client = acceptor->clients;
+         client < acceptor->clients + MAX_PENDING_CLIENTS; client++) {
+        if (client->fd < 0) return client;
+        if (!client->handshake_done && (found == NULL || client->deadline_ms < found->deadline_ms))
+            found = client;
     }
     return found;
 }
 
-void door_watch(const struct door *door, struct pollfd *waiting) {
-    int listener = find_place(door) == NULL ? -1 : door->listener;
-    *waiting++ = (struct pollfd){.fd = listener, .events = POLLIN};
-    for (int i = 0; i < MOST_GUESTS; i++)
-        *waiting++ = (struct pollfd){.fd = door->guests[i].fd, .events = door->guests[i].events};
+void acceptor_watch(const struct acceptor *acceptor, struct pollfd *pollfds) {
+    int listener = find_slot(acceptor) == NULL ? -1 : acceptor->listener;
+    *pollfds++ = (struct pollfd){.fd = listener, .events = POLLIN};
+    for (int i = 0; i < MAX_PENDING_CLIENTS; i++)
+        *pollfds++ = (struct pollfd){.fd = acceptor->clients[i].fd, .events = acceptor->clients[i].events};
 }
 
-static void send_away(struct guest *guest) {
-    SSL_free(guest->session);
-    close(guest->fd);
-    *guest = (struct guest){.fd = -1};
+static void reject_client(struct pending_client *client) {
+    SSL_free(client->session);
+    close(client->fd);
+    *client = (struct pending_client){.fd = -1};
 }
 
-static void let_in(struct door *door, long long now) {
+static void accept_clients(struct acceptor *acceptor, long long now) {
     int yes = 1;
-    const struct guest *place;
-    for (int i = 0; i < MOST_GUESTS && (place = find_place(door)) != NULL; i++) {
-        struct guest *guest = &door->guests[place - door->guests];
-        int fd = accept4(door->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    const struct pending_client *slot;
+    for (int i = 0; i < MAX_PENDING_CLIENTS && (slot = find_slot(acceptor)) != NULL; i++) {
+        struct pending_client *client = &acceptor->clients[slot - acceptor->clients];
+        int fd = accept4(acceptor->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0) return;
-        if (guest->fd >= 0) send_away(guest);
+        if (client->fd >= 0) reject_client(client);
         setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-        *guest = (struct guest){.fd = fd,
-                                .session = tls_session(door->context, fd, true),
-                                .events = POLLIN,
-                                .deadline_ms = now + LIMIT_MS};
+        *client = (struct pending_client){.fd = fd,
+                                          .session = tls_session(acceptor->context, fd, true),
+                                          .events = POLLIN,
+                                          .deadline_ms = now + HANDSHAKE_TIMEOUT_MS};
     }
 }
 
-static bool is_right(const struct guest *guest, const unsigned char *token) {
+static bool has_valid_token(const struct pending_client *client, const unsigned char *token) {
     struct message message;
-    memcpy(&message, guest->hello, sizeof message);
+    memcpy(&message, client->hello, sizeof message);
     bool hello =
         message.type == MESSAGE_HELLO && message.version == PROTOCOL_VERSION && message.size == TOKEN_BYTES;
-    return hello && CRYPTO_memcmp(guest->hello + sizeof message, token, TOKEN_BYTES) == 0;
+    return hello && CRYPTO_memcmp(client->hello + sizeof message, token, TOKEN_BYTES) == 0;
 }
 
 /* True when the guest has said who it is. */
-static bool listen_to(struct guest *guest, const char *peer) {
-    if (!guest->shaken) {
-        enum tls_result result = tls_shake(guest->session, peer, &guest->events);
-        if (result == TLS_BROKEN) send_away(guest);
+static bool advance_handshake(struct pending_client *client, const char *peer) {
+    if (!client->handshake_done) {
+        enum tls_result result = tls_handshake(client->session, peer, &client->events);
+        if (result == TLS_BROKEN) reject_client(client);
         if (result != TLS_DONE) return false;
-        guest->shaken = true;
-        guest->events = POLLIN;
+        client->handshake_done = true;
+        client->events = POLLIN;
     }
-    while (guest->heard < sizeof guest->hello) {
-        ssize_t count =
-            tls_read(guest->session, guest->hello + guest->heard, sizeof guest->hello - guest->heard);
-        if (count < 0) send_away(guest);
+    while (client->hello_length < sizeof client->hello) {
+        ssize_t count = tls_read(client->session, client->hello + client->hello_length,
+                                 sizeof client->hello - client->hello_length);
+        if (count < 0) reject_client(client);
         if (count <= 0) return false;
-        guest->heard += (size_t)count;
+        client->hello_length += (size_t)count;
     }
     return true;
 }
 
-bool door_work(struct door *door, const struct pollfd *waiting, struct link *link, long long now) {
+bool acceptor_work(struct acceptor *acceptor, const struct pollfd *pollfds, struct link *link,
+                   long long now) {
     bool opened = false;
-    if (door->listener < 0) return false;
-    if (waiting[0].revents != 0) let_in(door, now);
-    for (int i = 0; i < MOST_GUESTS; i++) {
-        struct guest *guest = &door->guests[i];
-        if (guest->fd < 0) continue;
-        if (listen_to(guest, door->meeting.credentials.peer) && is_right(guest, door->meeting.token)) {
-            link_open(link, guest->session, guest->fd);
-            *guest = (struct guest){.fd = -1};
+    if (acceptor->listener < 0) return false;
+    if (pollfds[0].revents != 0) accept_clients(acceptor, now);
+    for (int i = 0; i < MAX_PENDING_CLIENTS; i++) {
+        struct pending_client *client = &acceptor->clients[i];
+        if (client->fd < 0) continue;
+        if (advance_handshake(client, acceptor->endpoint.credentials.peer) &&
+            has_valid_token(client, acceptor->endpoint.token)) {
+            link_open(link, client->session, client->fd);
+            *client = (struct pending_client){.fd = -1};
             opened = true;
-        } else if (guest->fd >= 0 && (now > guest->deadline_ms || guest->heard == sizeof guest->hello)) {
-            send_away(guest);
+        } else if (client->fd >= 0 &&
+                   (now > client->deadline_ms || client->hello_length == sizeof client->hello)) {
+            reject_client(client);
         }
     }
     return opened;

@@ -7,31 +7,31 @@
 #include <poll.h>
 #include <stdbool.h>
 
-enum { MOST_GUESTS = 16, DOOR_POLLS = 1 + MOST_GUESTS };
+enum { MAX_PENDING_CLIENTS = 16, ACCEPTOR_POLLS = 1 + MAX_PENDING_CLIENTS };
 
-struct guest {
+struct pending_client {
     int fd; /* -1: none */
     SSL *session;
     short events;
-    bool shaken;
+    bool handshake_done;
     long long deadline_ms;
     unsigned char hello[sizeof(struct message) + TOKEN_BYTES];
-    size_t heard;
+    size_t hello_length;
 };
 
-struct door {
-    struct meeting meeting;
+struct acceptor {
+    struct endpoint endpoint;
     SSL_CTX *context;
     int listener; /* -1: not open yet */
     long port;
-    struct guest guests[MOST_GUESTS];
+    struct pending_client clients[MAX_PENDING_CLIENTS];
 };
 
 /* Listens. False with failure(). */
-bool door_open(struct door *door, const struct meeting *meeting);
+bool acceptor_open(struct acceptor *acceptor, const struct endpoint *endpoint);
 
-void door_watch(const struct door *door, struct pollfd *waiting);
+void acceptor_watch(const struct acceptor *acceptor, struct pollfd *pollfds);
 
 /* Goes on with those who knock, after poll(2) over what door_watch filled in; true when the link has been
  * opened to the right one. */
-bool door_work(struct door *door, const struct pollfd *waiting, struct link *link, long long now);
+bool acceptor_work(struct acceptor *acceptor, const struct pollfd *pollfds, struct link *link, long long now);

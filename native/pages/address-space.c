@@ -15,76 +15,77 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-struct space *spaces_add(struct spaces *spaces, uint32_t member) {
+struct space *spaces_add(struct spaces *spaces, uint32_t image_pid) {
     struct space *space = calloc(1, sizeof *space);
-    spaces->at = realloc(spaces->at, (size_t)(spaces->count + 1) * sizeof(struct space *));
-    if (space == NULL || spaces->at == NULL) give_up();
-    space->member = member;
+    spaces->items = realloc(spaces->items, (size_t)(spaces->count + 1) * sizeof(struct space *));
+    if (space == NULL || spaces->items == NULL) kill_self();
+    space->image_pid = image_pid;
     space->uffd = -1;
-    spaces->at[spaces->count++] = space;
+    spaces->items[spaces->count++] = space;
     return space;
 }
 
-struct space *spaces_first_of(struct spaces *spaces, uint32_t member) {
+struct space *spaces_find_or_add(struct spaces *spaces, uint32_t image_pid) {
     for (int i = 0; i < spaces->count; i++)
-        if (spaces->at[i]->member == member) return spaces->at[i];
-    return spaces_add(spaces, member);
+        if (spaces->items[i]->image_pid == image_pid) return spaces->items[i];
+    return spaces_add(spaces, image_pid);
 }
 
-uint64_t spaces_missing(const struct spaces *spaces) {
+uint64_t spaces_missing_bytes(const struct spaces *spaces) {
     uint64_t bytes = 0;
-    for (int i = 0; i < spaces->count; i++) bytes += spaces->at[i]->missing.bytes;
+    for (int i = 0; i < spaces->count; i++) bytes += spaces->items[i]->missing.bytes;
     return bytes;
 }
 
-bool spaces_miss(const struct spaces *spaces, uint32_t member, uint64_t source) {
+bool spaces_is_missing(const struct spaces *spaces, uint32_t image_pid, uint64_t source) {
     struct range piece;
     for (int i = 0; i < spaces->count; i++)
-        if (spaces->at[i]->member == member && ranges_locate(&spaces->at[i]->missing, source, 1, &piece))
+        if (spaces->items[i]->image_pid == image_pid &&
+            ranges_find_by_source(&spaces->items[i]->missing, source, 1, &piece))
             return true;
     return false;
 }
 
-void space_end(struct space *space) {
-    space->gone = true;
-    space->waiting_count = 0;
+void space_mark_exited(struct space *space) {
+    space->exited = true;
+    space->pending_count = 0;
     ranges_clear(&space->missing);
     if (space->uffd >= 0) close(space->uffd);
     space->uffd = -1;
 }
 
-void spaces_forget_ended(struct spaces *spaces) {
-    int left = 0;
+void spaces_remove_exited(struct spaces *spaces) {
+    int live_count = 0;
     for (int i = 0; i < spaces->count; i++) {
-        if (spaces->at[i]->gone) free(spaces->at[i]);
-        else spaces->at[left++] = spaces->at[i];
+        if (spaces->items[i]->exited) free(spaces->items[i]);
+        else spaces->items[live_count++] = spaces->items[i];
     }
-    spaces->ended += spaces->count - left;
-    spaces->count = left;
+    spaces->removed_count += spaces->count - live_count;
+    spaces->count = live_count;
 }
 
 /* Until the kernel has let go of an address space, whoever touches memory there tries again at once and,
  * where the kernel preempts nobody, keeps its CPU: the rest may have to be done on another one. */
-static void run_anywhere(void) {
+static void clear_cpu_affinity(void) {
     cpu_set_t all;
     memset(&all, 0xff, sizeof all);
     sched_setaffinity(0, sizeof all, &all); /* of those that this may use */
 }
 
 void spaces_release(struct spaces *spaces) {
-    run_anywhere();
+    clear_cpu_affinity();
     for (int i = 0; i < spaces->count; i++) {
-        if (spaces->at[i]->uffd >= 0) close(spaces->at[i]->uffd);
-        spaces->at[i]->uffd = -1;
+        if (spaces->items[i]->uffd >= 0) close(spaces->items[i]->uffd);
+        spaces->items[i]->uffd = -1;
     }
 }
 
 /* What the kernel says about an address space: faults, and what the program does to its own memory. */
 
 /* A place at the very end of user memory where nothing is ever registered. */
-static const uint64_t NOWHERE = 0x7fffffffe000;
+static const uint64_t PROBE_ADDRESS = 0x7fffffffe000;
 
-enum { MESSAGES = 32 };
+enum { UFFD_BATCH = 32 };
 
 void space_wake(const struct space *space, uint64_t start, uint64_t length) {
     struct uffdio_range range = {.start = start, .len = length};
@@ -92,65 +93,65 @@ void space_wake(const struct space *space, uint64_t start, uint64_t length) {
     if (space->uffd >= 0 && ioctl(space->uffd, UFFDIO_WAKE, &range) != 0) return;
 }
 
-void space_check(struct space *space) {
-    struct uffdio_zeropage probe = {.range = {.start = NOWHERE, .len = KRG_PAGE_BYTES}};
+void space_check_alive(struct space *space) {
+    struct uffdio_zeropage probe = {.range = {.start = PROBE_ADDRESS, .len = KRG_PAGE_BYTES}};
     if (space->uffd >= 0 && ioctl(space->uffd, UFFDIO_ZEROPAGE, &probe) != 0 && errno == ESRCH)
-        space_end(space);
+        space_mark_exited(space);
 }
 
-static void take_fault(struct spaces *spaces, struct space *space, uint64_t address) {
+static void handle_fault(struct spaces *spaces, struct space *space, uint64_t address) {
     uint64_t page = address & ~(KRG_PAGE_BYTES - 1);
     spaces->faults++;
-    for (int i = 0; i < space->waiting_count; i++)
-        if (space->waiting[i] == page) return;
+    for (int i = 0; i < space->pending_count; i++)
+        if (space->pending_faults[i] == page) return;
     /* With so many at once the thread asks again when its page is woken. */
-    if (space->waiting_count == MOST_WAITING) space_wake(space, page, KRG_PAGE_BYTES);
-    else space->waiting[space->waiting_count++] = page;
+    if (space->pending_count == MAX_PENDING_FAULTS) space_wake(space, page, KRG_PAGE_BYTES);
+    else space->pending_faults[space->pending_count++] = page;
 }
 
 /* The child misses what the parent missed at that moment. */
-static void take_fork(struct spaces *spaces, const struct space *parent, int uffd) {
-    struct space *child = spaces_add(spaces, parent->member);
+static void handle_fork(struct spaces *spaces, const struct space *parent, int uffd) {
+    struct space *child = spaces_add(spaces, parent->image_pid);
     child->uffd = uffd;
     ranges_copy(&child->missing, &parent->missing);
 }
 
 /* Threads that wait in a range whose meaning has changed look again, for their answer may be another one
  * now. */
-static void take_removal(struct space *space, uint64_t start, uint64_t end) {
+static void handle_removal(struct space *space, uint64_t start, uint64_t end) {
     ranges_remove(&space->missing, start, end);
     space_wake(space, start, end - start);
 }
 
-static void take_message(struct spaces *spaces, struct space *space, const struct uffd_msg *message) {
+static void handle_uffd_event(struct spaces *spaces, struct space *space, const struct uffd_msg *message) {
     switch (message->event) {
-    case UFFD_EVENT_PAGEFAULT: take_fault(spaces, space, message->arg.pagefault.address); break;
-    case UFFD_EVENT_FORK: take_fork(spaces, space, (int)message->arg.fork.ufd); break;
+    case UFFD_EVENT_PAGEFAULT: handle_fault(spaces, space, message->arg.pagefault.address); break;
+    case UFFD_EVENT_FORK: handle_fork(spaces, space, (int)message->arg.fork.ufd); break;
     case UFFD_EVENT_REMAP:
         ranges_move(&space->missing, message->arg.remap.from, message->arg.remap.to, message->arg.remap.len);
         space_wake(space, message->arg.remap.from, message->arg.remap.len);
         break;
     case UFFD_EVENT_REMOVE:
-    case UFFD_EVENT_UNMAP: take_removal(space, message->arg.remove.start, message->arg.remove.end); break;
+    case UFFD_EVENT_UNMAP: handle_removal(space, message->arg.remove.start, message->arg.remove.end); break;
     default: break;
     }
 }
 
-void space_read(struct spaces *spaces, struct space *space) {
-    struct uffd_msg messages[MESSAGES];
+void space_read_events(struct spaces *spaces, struct space *space) {
+    struct uffd_msg messages[UFFD_BATCH];
     while (space->uffd >= 0) {
         ssize_t count = read(space->uffd, messages, sizeof messages);
         if (count <= 0) return;
-        int whole = (int)((size_t)count / sizeof *messages);
-        for (int i = 0; i < whole; i++) take_message(spaces, space, &messages[i]);
-        if (whole < MESSAGES) return;
+        int message_count = (int)((size_t)count / sizeof *messages);
+        for (int i = 0; i < message_count; i++) handle_uffd_event(spaces, space, &messages[i]);
+        if (message_count < UFFD_BATCH) return;
     }
 }
 
 /* Puts pages into address spaces where they are still missing. */
 
 /* A program that changes its memory makes us wait for as long as its system call takes; so long none does. */
-static const long long PATIENCE_MS = 30000;
+static const long long FILL_TIMEOUT_MS = 30000;
 
 /* Tries to fill a piece. Returns the bytes at its beginning that are settled; 0 with errno. */
 static uint64_t copy(const struct space *space, const struct range *piece, const unsigned char *bytes) {
@@ -162,55 +163,55 @@ static uint64_t copy(const struct space *space, const struct range *piece, const
     return 0;
 }
 
-static void settle(struct spaces *spaces, struct space *space, const struct range *piece, uint64_t length,
-                   bool filled) {
+static void resolve_range(struct spaces *spaces, struct space *space, const struct range *piece,
+                          uint64_t length, bool filled) {
     ranges_remove(&space->missing, piece->start, piece->start + length);
     if (filled) spaces->filled_bytes += length;
     else space_wake(space, piece->start, length);
 }
 
 /* One step of filling a piece. False with failure(). */
-static bool fill(struct spaces *spaces, struct space *space, const struct range *piece,
-                 const unsigned char *bytes) {
+static bool fill_piece(struct spaces *spaces, struct space *space, const struct range *piece,
+                       const unsigned char *bytes) {
     struct range first = {piece->start, piece->start + KRG_PAGE_BYTES, piece->source};
     uint64_t done = copy(space, piece, bytes);
     /* A piece may lie in several mappings, which the kernel wants one by one. */
     if (done == 0 && errno == ENOENT && piece->end > first.end) done = copy(space, &first, bytes);
     if (done > 0) {
-        settle(spaces, space, piece, done, true);
+        resolve_range(spaces, space, piece, done, true);
         return true;
     }
     switch (errno) {
     case EAGAIN: /* the program is changing its memory: first hear how */
         poll(&(struct pollfd){.fd = space->uffd, .events = POLLIN}, 1, 1);
-        space_read(spaces, space);
+        space_read_events(spaces, space);
         return true;
     case EEXIST: /* somebody has put a page there */
-        settle(spaces, space, piece, KRG_PAGE_BYTES, false);
+        resolve_range(spaces, space, piece, KRG_PAGE_BYTES, false);
         return true;
     case ENOENT: /* nothing is mapped there any more, or nothing of ours */
         spaces->unplaced_pages++;
-        settle(spaces, space, piece, KRG_PAGE_BYTES, false);
+        resolve_range(spaces, space, piece, KRG_PAGE_BYTES, false);
         return true;
-    case ESRCH: space_end(space); return true;
+    case ESRCH: space_mark_exited(space); return true;
     default: return fail("cannot fill memory at %llx: %m", (unsigned long long)piece->start);
     }
 }
 
-bool place_pages(struct spaces *spaces, uint32_t member, uint64_t source, const unsigned char *bytes,
-                 uint64_t length) {
+bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, const unsigned char *bytes,
+                   uint64_t length) {
     struct range piece;
-    long long begun = 0;
+    long long stalled_since_ms = 0;
     /* Spaces may be added on the way: a child that was forked while its parent is being filled. */
     for (int i = 0; i < spaces->count; i++) {
-        struct space *space = spaces->at[i];
-        if (space->member != member || space->uffd < 0) continue;
-        while (ranges_locate(&space->missing, source, length, &piece)) {
-            uint64_t before = space->missing.bytes;
-            if (!fill(spaces, space, &piece, bytes + (piece.source - source))) return false;
-            if (space->missing.bytes != before) begun = 0;
-            else if (begun == 0) begun = now_ms();
-            else if (now_ms() - begun > PATIENCE_MS)
+        struct space *space = spaces->items[i];
+        if (space->image_pid != image_pid || space->uffd < 0) continue;
+        while (ranges_find_by_source(&space->missing, source, length, &piece)) {
+            uint64_t missing_before = space->missing.bytes;
+            if (!fill_piece(spaces, space, &piece, bytes + (piece.source - source))) return false;
+            if (space->missing.bytes != missing_before) stalled_since_ms = 0;
+            else if (stalled_since_ms == 0) stalled_since_ms = now_ms();
+            else if (now_ms() - stalled_since_ms > FILL_TIMEOUT_MS)
                 return fail("the kernel does not let memory at %llx be filled",
                             (unsigned long long)piece.start);
         }
@@ -218,21 +219,21 @@ bool place_pages(struct spaces *spaces, uint32_t member, uint64_t source, const 
     return true;
 }
 
-void place_absent(struct spaces *spaces, uint32_t member, uint64_t source, uint64_t length) {
+void mark_absent(struct spaces *spaces, uint32_t image_pid, uint64_t source, uint64_t length) {
     struct range piece;
     for (int i = 0; i < spaces->count; i++) {
-        struct space *space = spaces->at[i];
-        if (space->member != member) continue;
-        while (ranges_locate(&space->missing, source, length, &piece))
-            settle(spaces, space, &piece, piece.end - piece.start, false);
+        struct space *space = spaces->items[i];
+        if (space->image_pid != image_pid) continue;
+        while (ranges_find_by_source(&space->missing, source, length, &piece))
+            resolve_range(spaces, space, &piece, piece.end - piece.start, false);
     }
 }
 
-bool place_zero(struct space *space, uint64_t page) {
+bool install_zero_page(struct space *space, uint64_t page) {
     struct uffdio_zeropage zero = {.range = {.start = page, .len = KRG_PAGE_BYTES}};
     if (ioctl(space->uffd, UFFDIO_ZEROPAGE, &zero) == 0) return true;
     if (errno == EAGAIN) return false;
-    if (errno == ESRCH) space_end(space);
+    if (errno == ESRCH) space_mark_exited(space);
     else space_wake(space, page, KRG_PAGE_BYTES); /* there is a page, or no mapping: the thread will see */
     return true;
 }

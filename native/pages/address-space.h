@@ -5,40 +5,40 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { MOST_WAITING = 1024 };
+enum { MAX_PENDING_FAULTS = 1024 };
 
 struct space {
-    uint32_t member; /* whose memory it is made of; a forked child's is its parent's */
-    int uffd;        /* -1: not here yet */
-    bool gone;       /* the process has ended or become another program */
+    uint32_t image_pid; /* whose memory it is made of; a forked child's is its parent's */
+    int uffd;           /* -1: not here yet */
+    bool exited;        /* the process has ended or become another program */
     struct ranges missing;
-    uint64_t waiting[MOST_WAITING]; /* pages whose fault is not answered yet */
-    int waiting_count;
+    uint64_t pending_faults[MAX_PENDING_FAULTS]; /* pages whose fault is not answered yet */
+    int pending_count;
 };
 
 struct spaces {
-    struct space **at;
+    struct space **items;
     int count;
-    int ended; /* how many have been forgotten */
+    int removed_count; /* how many have been forgotten */
     uint64_t faults, filled_bytes, unplaced_pages;
 };
 
 /* A new one, which belongs to `member`. */
-struct space *spaces_add(struct spaces *spaces, uint32_t member);
+struct space *spaces_add(struct spaces *spaces, uint32_t image_pid);
 
 /* The one that CRIU's task of this PID will have. */
-struct space *spaces_first_of(struct spaces *spaces, uint32_t member);
+struct space *spaces_find_or_add(struct spaces *spaces, uint32_t image_pid);
 
-uint64_t spaces_missing(const struct spaces *spaces);
+uint64_t spaces_missing_bytes(const struct spaces *spaces);
 
 /* Whether any of `member` still misses the page that is at `source` there. */
-bool spaces_miss(const struct spaces *spaces, uint32_t member, uint64_t source);
+bool spaces_is_missing(const struct spaces *spaces, uint32_t image_pid, uint64_t source);
 
 /* The process is no more: forgets what it missed. */
-void space_end(struct space *space);
+void space_mark_exited(struct space *space);
 
 /* Frees those whose process is no more: a program may fork many times. */
-void spaces_forget_ended(struct spaces *spaces);
+void spaces_remove_exited(struct spaces *spaces);
 
 /* Closes every descriptor, which lets the kernel fill what is absent from now on. */
 void spaces_release(struct spaces *spaces);
@@ -47,10 +47,10 @@ void spaces_release(struct spaces *spaces);
 
 /* Reads what there is: faults join the waiting ones, other events take effect at once; fork may add a
  * space. */
-void space_read(struct spaces *spaces, struct space *space);
+void space_read_events(struct spaces *spaces, struct space *space);
 
 /* Whether the process is still there; ends the space if not. */
-void space_check(struct space *space);
+void space_check_alive(struct space *space);
 
 /* Lets threads that wait for a page of the range look again. */
 void space_wake(const struct space *space, uint64_t start, uint64_t length);
@@ -58,12 +58,12 @@ void space_wake(const struct space *space, uint64_t start, uint64_t length);
 /* Puts pages into address spaces where they are still missing. */
 
 /* Puts `length` bytes that were at `source` in `member` wherever they are missing. False with failure(). */
-bool place_pages(struct spaces *spaces, uint32_t member, uint64_t source, const unsigned char *bytes,
-                 uint64_t length);
+bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, const unsigned char *bytes,
+                   uint64_t length);
 
 /* The same for pages that are absent at the source: nothing is put there, and a thread that waits gets a
  * zero page. */
-void place_absent(struct spaces *spaces, uint32_t member, uint64_t source, uint64_t length);
+void mark_absent(struct spaces *spaces, uint32_t image_pid, uint64_t source, uint64_t length);
 
 /* Puts a zero page to a page that is not missing. False: the kernel wants its events read first. */
-bool place_zero(struct space *space, uint64_t page);
+bool install_zero_page(struct space *space, uint64_t page);

@@ -6,7 +6,7 @@
 #include <poll.h>
 #include <stdbool.h>
 
-struct criu {
+struct criu_socket {
     int listener, connection; /* -1: none */
     bool connected;           /* criu has come */
     bool finished;            /* it has said so */
@@ -16,9 +16,9 @@ struct criu {
 enum { CRIU_POLLS = 2 };
 
 /* Listens at lazy-pages.socket in that directory. False with failure(). */
-bool criu_listen(struct criu *criu, int directory);
+bool criu_listen(struct criu_socket *criu, int directory);
 
-void criu_watch(const struct criu *criu, struct pollfd *waiting);
+void criu_watch(const struct criu_socket *criu, struct pollfd *pollfds);
 
 /* Takes what has come, after poll(2) over what criu_watch filled in; descriptors go to their spaces. */
-void criu_work(struct criu *criu, const struct pollfd *waiting, struct spaces *spaces);
+void criu_work(struct criu_socket *criu, const struct pollfd *pollfds, struct spaces *spaces);

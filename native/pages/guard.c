@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 /* By descriptor: another attempt to bring the body here makes a cgroup of the same name. */
-static const char *path_of(const struct guard *guard, const char *file) {
+static const char *cgroup_file_path(const struct guard *guard, const char *file) {
     static char path[64];
     snprintf(path, sizeof path, "/proc/self/fd/%d/%s", guard->cgroup, file);
     return path;
@@ -26,21 +26,22 @@ static const char *path_of(const struct guard *guard, const char *file) {
 
 static bool is_populated(const struct guard *guard) {
     char text[256];
-    return read_text(path_of(guard, "cgroup.events"), text, sizeof text) >= 0 &&
+    return read_text(cgroup_file_path(guard, "cgroup.events"), text, sizeof text) >= 0 &&
            strstr(text, "populated 1") != NULL;
 }
 
 /* A killed process may still read its memory inside a system call: only when none is left may the
  * descriptors go. */
-static void kill_body(const struct guard *guard) {
+static void kill_guest(const struct guard *guard) {
     if (guard->cgroup < 0) return;
     do {
-        if (write_text(path_of(guard, "cgroup.kill"), "1") != 0) return; /* it is gone, and so is the body */
+        if (write_text(cgroup_file_path(guard, "cgroup.kill"), "1") != 0)
+            return; /* it is gone, and so is the body */
         poll(NULL, 0, 5);
     } while (is_populated(guard));
 }
 
-static void spare_from_oom(void) {
+static void disable_oom_kill(void) {
     /* Not every root may; then the kernel chooses as for others. */
     if (write_text("/proc/self/oom_score_adj", "-1000") != 0) return;
 }
@@ -50,16 +51,16 @@ struct guard *guard_prepare(void) {
         mmap(NULL, sizeof *guard, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (guard == MAP_FAILED) die(EXIT_REFUSED, "no memory");
     guard->cgroup = -1;
-    spare_from_oom();
+    disable_oom_kill();
     /* As fork, but with one table of descriptors for both. */
     pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
     if (worker < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker == 0) return guard;
     for (int status; waitpid(worker, &status, 0) < 0 && errno == EINTR;) continue;
-    if (guard->armed) kill_body(guard);
+    if (guard->armed) kill_guest(guard);
     _exit(0);
 }
 
-void guard_name(struct guard *guard, const char *cgroup) {
+void guard_set_cgroup(struct guard *guard, const char *cgroup) {
     if (guard->cgroup < 0) guard->cgroup = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
 }

@@ -12,4 +12,4 @@ struct guard {
 struct guard *guard_prepare(void);
 
 /* Remembers the cgroup, which must be there. */
-void guard_name(struct guard *guard, const char *cgroup);
+void guard_set_cgroup(struct guard *guard, const char *cgroup);

@@ -13,61 +13,61 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { BLOCK_BYTES = 1 << 16, SPARE_BYTES = 64 << 20, SPARE_PART = 16 };
+enum { BLOCK_BYTES = 1 << 16, RESERVED_DISK_BYTES = 64 << 20, RESERVED_DISK_DIVISOR = 16 };
 
 void images_begin(struct images *images, const char *directory) {
     free(images->directory);
     free(images->files);
-    if (images->payload == NULL) images->payload = malloc(MOST_PAYLOAD_BYTES);
+    if (images->payload == NULL) images->payload = malloc(MAX_PAYLOAD_BYTES);
     *images = (struct images){.directory = strdup(directory), .payload = images->payload};
-    if (images->directory == NULL || images->payload == NULL) give_up();
+    if (images->directory == NULL || images->payload == NULL) kill_self();
 }
 
 void images_end(struct images *images) {
-    images->ended = true;
-    images_look(images);
+    images->dump_finished = true;
+    images_scan(images);
 }
 
-void images_rewind(struct images *images, bool all_there) {
-    images->end_sent = all_there;
+void images_rewind(struct images *images, bool all_received) {
+    images->end_sent = all_received;
     for (uint32_t i = 0; i < images->count; i++) {
-        images->files[i].sent = all_there ? images->files[i].size : 0;
-        images->files[i].begun = all_there;
+        images->files[i].sent = all_received ? images->files[i].size : 0;
+        images->files[i].started = all_received;
     }
 }
 
-static bool has_ending(const char *name, const char *ending) {
-    size_t length = strlen(name), tail = strlen(ending);
-    return length >= tail && strcmp(name + length - tail, ending) == 0;
+static bool has_suffix(const char *name, const char *suffix) {
+    size_t length = strlen(name), tail = strlen(suffix);
+    return length >= tail && strcmp(name + length - tail, suffix) == 0;
 }
 
 /* Before the end only what is appended to and never changed otherwise may go. */
-static bool may_go(const struct images *images, const char *name) {
-    if (images->ended) return !has_ending(name, ".log");
-    return strncmp(name, "pages-", 6) == 0 && has_ending(name, ".img");
+static bool is_sendable(const struct images *images, const char *name) {
+    if (images->dump_finished) return !has_suffix(name, ".log");
+    return strncmp(name, "pages-", 6) == 0 && has_suffix(name, ".img");
 }
 
-static struct image *image_of(struct images *images, const char *name) {
+static struct image *find_or_add_image(struct images *images, const char *name) {
     for (uint32_t i = 0; i < images->count; i++)
         if (strcmp(images->files[i].name, name) == 0) return &images->files[i];
     images->files = realloc(images->files, (images->count + 1) * sizeof *images->files);
-    if (images->files == NULL) give_up();
+    if (images->files == NULL) kill_self();
     struct image *image = &images->files[images->count++];
     *image = (struct image){.size = 0};
     strcpy(image->name, name);
     return image;
 }
 
-void images_look(struct images *images) {
+void images_scan(struct images *images) {
     struct stat status;
     DIR *directory = images->directory != NULL && !images->end_sent ? opendir(images->directory) : NULL;
     if (directory == NULL) return;
     for (struct dirent *entry; (entry = readdir(directory)) != NULL;) {
-        if (!may_go(images, entry->d_name) || strlen(entry->d_name) >= MOST_NAME_BYTES) continue;
+        if (!is_sendable(images, entry->d_name) || strlen(entry->d_name) >= MAX_NAME_BYTES) continue;
         if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
             !S_ISREG(status.st_mode))
             continue;
-        image_of(images, entry->d_name)->size = (uint64_t)status.st_size;
+        find_or_add_image(images, entry->d_name)->size = (uint64_t)status.st_size;
     }
     closedir(directory);
 }
@@ -77,10 +77,10 @@ static ssize_t read_block(struct images *images, const struct image *image, unsi
     char path[4096];
     snprintf(path, sizeof path, "%s/%s", images->directory, image->name);
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    size_t wanted =
+    size_t block_size =
         image->size - image->sent < BLOCK_BYTES ? (size_t)(image->size - image->sent) : BLOCK_BYTES;
-    ssize_t count = fd >= 0 ? pread(fd, into, wanted, (off_t)image->sent) : -1;
-    if (count != (ssize_t)wanted) {
+    ssize_t count = fd >= 0 ? pread(fd, into, block_size, (off_t)image->sent) : -1;
+    if (count != (ssize_t)block_size) {
         fail("cannot read %s: %s", path, count < 0 ? strerror(errno) : "it became shorter");
         count = -1;
     }
@@ -88,7 +88,7 @@ static ssize_t read_block(struct images *images, const struct image *image, unsi
     return count;
 }
 
-static int put_block(struct images *images, struct link *link, struct image *image) {
+static int queue_block(struct images *images, struct link *link, struct image *image) {
     uint16_t length = (uint16_t)strlen(image->name);
     memcpy(images->payload, &length, sizeof length);
     memcpy(images->payload + sizeof length, image->name, length);
@@ -97,18 +97,18 @@ static int put_block(struct images *images, struct link *link, struct image *ima
     images->header =
         (struct message){.type = MESSAGE_FILE, .version = PROTOCOL_VERSION, .address = image->sent};
     images->header.size = (uint32_t)sizeof length + length + (uint32_t)count;
-    link_put(link, &images->header, sizeof images->header);
-    link_put(link, images->payload, images->header.size);
+    link_queue_bulk(link, &images->header, sizeof images->header);
+    link_queue_bulk(link, images->payload, images->header.size);
     image->sent += (uint64_t)count;
-    image->begun = true;
+    image->started = true;
     return 1;
 }
 
-static int put_end(struct images *images, struct link *link) {
+static int queue_end(struct images *images, struct link *link) {
     images->header =
         (struct message){.type = MESSAGE_END_IMAGES, .version = PROTOCOL_VERSION, .index = images->count};
     for (uint32_t i = 0; i < images->count; i++) images->header.length += images->files[i].size;
-    link_put(link, &images->header, sizeof images->header);
+    link_queue_bulk(link, &images->header, sizeof images->header);
     images->end_sent = true;
     return 1;
 }
@@ -116,9 +116,9 @@ static int put_end(struct images *images, struct link *link) {
 int images_fill(struct images *images, struct link *link) {
     if (images->directory == NULL || images->end_sent) return 0;
     for (uint32_t i = 0; i < images->count; i++)
-        if (!images->files[i].begun || images->files[i].sent < images->files[i].size)
-            return put_block(images, link, &images->files[i]);
-    return images->ended ? put_end(images, link) : 0;
+        if (!images->files[i].started || images->files[i].sent < images->files[i].size)
+            return queue_block(images, link, &images->files[i]);
+    return images->dump_finished ? queue_end(images, link) : 0;
 }
 
 /* Image files that arrive are written into one directory. Refuses names that lead out of it. */
@@ -128,47 +128,50 @@ bool store_open(struct store *store, const char *directory) {
     return store->directory >= 0 || fail("cannot open %s: %m", directory);
 }
 
-static bool is_plain(const char *name, size_t length) {
-    return length > 0 && length < MOST_NAME_BYTES && name[0] != '.' && memchr(name, '/', length) == NULL &&
+static bool is_safe_name(const char *name, size_t length) {
+    return length > 0 && length < MAX_NAME_BYTES && name[0] != '.' && memchr(name, '/', length) == NULL &&
            memchr(name, '\0', length) == NULL;
 }
 
-static bool turn_to(struct store *store, const char *name, size_t length, bool anew) {
-    if (!anew && store->file >= 0 && strlen(store->name) == length && memcmp(store->name, name, length) == 0)
+static bool switch_file(struct store *store, const char *name, size_t length, bool from_start) {
+    if (!from_start && store->file >= 0 && strlen(store->name) == length &&
+        memcmp(store->name, name, length) == 0)
         return true;
     if (store->file >= 0) close(store->file);
     memcpy(store->name, name, length);
     store->name[length] = '\0';
     store->file = openat(store->directory, store->name,
-                         O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC | (anew ? O_TRUNC : 0), 0600);
+                         O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC | (from_start ? O_TRUNC : 0), 0600);
     return store->file >= 0 || fail("cannot write %s: %m", store->name);
 }
 
 /* A file costs a block, however empty, and none has a hole that makes it look larger than what came. */
-static bool has_room_for(struct store *store, const struct message *message) {
+static bool charge_quota(struct store *store, const struct message *message) {
     static const uint64_t BLOCK = 4096;
-    if (store->most == 0) return true;
-    store->taken += message->size + (message->address == 0 ? BLOCK : 0);
-    return !store->whole && store->taken <= store->most && message->address <= store->taken;
+    if (store->quota_bytes == 0) return true;
+    store->used_bytes += message->size + (message->address == 0 ? BLOCK : 0);
+    return !store->complete && store->used_bytes <= store->quota_bytes &&
+           message->address <= store->used_bytes;
 }
 
 /* As a rule it is all of /run, and whoever sends images may be anybody. */
-static bool leaves_others_some(int directory) {
+static bool has_disk_reserve(int directory) {
     struct statvfs disk;
     if (fstatvfs(directory, &disk) != 0) return true;
-    uint64_t part = (uint64_t)disk.f_blocks * disk.f_frsize / SPARE_PART;
-    return (uint64_t)disk.f_bavail * disk.f_frsize >= (part < SPARE_BYTES ? part : SPARE_BYTES);
+    uint64_t reserve = (uint64_t)disk.f_blocks * disk.f_frsize / RESERVED_DISK_DIVISOR;
+    return (uint64_t)disk.f_bavail * disk.f_frsize >=
+           (reserve < RESERVED_DISK_BYTES ? reserve : RESERVED_DISK_BYTES);
 }
 
-bool store_take(struct store *store, const struct message *message, const unsigned char *payload) {
+bool store_write(struct store *store, const struct message *message, const unsigned char *payload) {
     uint16_t length = 0;
     if (message->size >= sizeof length) memcpy(&length, payload, sizeof length);
     const char *name = (const char *)payload + sizeof length;
-    if (message->size < sizeof length + (size_t)length || !is_plain(name, length))
+    if (message->size < sizeof length + (size_t)length || !is_safe_name(name, length))
         return fail("an image has a name that cannot be");
-    if (!has_room_for(store, message)) return fail("it is larger than there is room for");
-    if (!leaves_others_some(store->directory)) return fail("its images would fill the disk");
-    if (!turn_to(store, name, length, message->address == 0)) return false;
+    if (!charge_quota(store, message)) return fail("it is larger than there is room for");
+    if (!has_disk_reserve(store->directory)) return fail("its images would fill the disk");
+    if (!switch_file(store, name, length, message->address == 0)) return false;
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;
     for (size_t done = 0; done < size;) {
@@ -183,7 +186,7 @@ bool store_take(struct store *store, const struct message *message, const unsign
 void store_end(struct store *store, const struct message *message) {
     if (store->file >= 0) close(store->file);
     store->file = -1;
-    store->whole = true;
+    store->complete = true;
     store->files = message->index;
     store->bytes = message->length;
 }

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-struct meeting {
+struct endpoint {
     struct credentials credentials;
     const char *host;
     long port;
@@ -14,7 +14,7 @@ struct meeting {
 };
 
 /* Takes the pair if it is one of these. False: it is, and makes no sense (failure() is set). */
-bool parse_meeting(struct meeting *meeting, const char *key, const char *value);
+bool parse_endpoint(struct endpoint *endpoint, const char *key, const char *value);
 
 /* Whether everything is there that a connection needs. */
-bool is_meeting_whole(const struct meeting *meeting);
+bool is_endpoint_complete(const struct endpoint *endpoint);

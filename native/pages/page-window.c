@@ -11,7 +11,7 @@
 void window_prepare(struct window *window) {
     void *pages =
         mmap(NULL, WINDOW_PAGES * KRG_PAGE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (pages == MAP_FAILED) give_up();
+    if (pages == MAP_FAILED) kill_self();
     madvise(pages, WINDOW_PAGES * KRG_PAGE_BYTES, MADV_HUGEPAGE);
     window->pages = pages;
     window_reset(window);
@@ -22,7 +22,7 @@ void window_reset(struct window *window) {
     window->next = 0;
 }
 
-uint32_t window_take(struct window *window, int count) {
+uint32_t window_allocate(struct window *window, int count) {
     uint32_t first = window->next + (uint32_t)count <= WINDOW_PAGES ? window->next : 0;
     memset(window->literal + first, 0, (size_t)count * sizeof *window->literal);
     window->next = first + (uint32_t)count;
@@ -40,7 +40,7 @@ bool is_zero_page(const unsigned char *page) {
 }
 
 /* A few words from all over the page. */
-static uint64_t sample(const unsigned char *page) {
+static uint64_t sample_hash(const unsigned char *page) {
     const uint64_t *words = (const uint64_t *)(const void *)page;
     uint64_t hash = 0;
     for (size_t i = 3; i < KRG_PAGE_BYTES / sizeof *words; i += 61)
@@ -48,12 +48,12 @@ static uint64_t sample(const unsigned char *page) {
     return hash ^ hash >> 29;
 }
 
-int window_find(struct window *window, uint32_t slot) {
+int window_find_duplicate(struct window *window, uint32_t slot) {
     const unsigned char *page = window_page(window, slot);
-    uint16_t *entry = &window->slot_of[sample(page) % (WINDOW_PAGES * 2)];
-    uint32_t known = *entry;
-    if (window->literal[known] && memcmp(window_page(window, known), page, KRG_PAGE_BYTES) == 0)
-        return (int)known;
+    uint16_t *entry = &window->slot_by_hash[sample_hash(page) % (WINDOW_PAGES * 2)];
+    uint32_t candidate = *entry;
+    if (window->literal[candidate] && memcmp(window_page(window, candidate), page, KRG_PAGE_BYTES) == 0)
+        return (int)candidate;
     *entry = (uint16_t)slot;
     window->literal[slot] = true;
     return -1;
@@ -63,63 +63,65 @@ int window_find(struct window *window, uint32_t slot) {
  * Refuses what makes no sense. */
 
 /* The words that a run takes: its own, and a slot a page if it is a copy. */
-static uint32_t words_of(uint32_t run) {
+static uint32_t run_words(uint32_t run) {
     return RUN_KIND(run) == RUN_COPY ? 1 + RUN_COUNT(run) : 1;
 }
 
-static bool is_sound(const struct arrival *arrival) {
+static bool is_valid_chunk(const struct chunk_decoder *decoder) {
     uint64_t pages = 0;
-    for (uint32_t word = 0; word < arrival->words; word += words_of(arrival->runs[word])) {
-        uint32_t run = arrival->runs[word];
+    for (uint32_t word = 0; word < decoder->word_count; word += run_words(decoder->runs[word])) {
+        uint32_t run = decoder->runs[word];
         if (RUN_KIND(run) > RUN_LITERAL || RUN_COUNT(run) == 0 || RUN_COUNT(run) > CHUNK_PAGES ||
-            word + words_of(run) > arrival->words)
+            word + run_words(run) > decoder->word_count)
             return false;
-        for (uint32_t i = 1; i < words_of(run); i++)
-            if (arrival->runs[word + i] >= WINDOW_PAGES) return false;
+        for (uint32_t i = 1; i < run_words(run); i++)
+            if (decoder->runs[word + i] >= WINDOW_PAGES) return false;
         pages += RUN_COUNT(run);
     }
-    return pages * KRG_PAGE_BYTES == arrival->chunk.length && pages <= CHUNK_PAGES &&
-           arrival->chunk.index + pages <= WINDOW_PAGES && arrival->chunk.address % KRG_PAGE_BYTES == 0;
+    return pages * KRG_PAGE_BYTES == decoder->chunk.length && pages <= CHUNK_PAGES &&
+           decoder->chunk.index + pages <= WINDOW_PAGES && decoder->chunk.address % KRG_PAGE_BYTES == 0;
 }
 
-bool arrival_begin(struct arrival *arrival, const struct message *message, const unsigned char *payload) {
-    if (message->size > sizeof arrival->runs || message->size % sizeof *arrival->runs != 0) return false;
-    arrival->chunk = *message;
-    arrival->words = message->size / (uint32_t)sizeof *arrival->runs;
-    arrival->word = arrival->page = 0;
-    memcpy(arrival->runs, payload, message->size);
-    return is_sound(arrival);
+bool decoder_begin(struct chunk_decoder *decoder, const struct message *message,
+                   const unsigned char *payload) {
+    if (message->size > sizeof decoder->runs || message->size % sizeof *decoder->runs != 0) return false;
+    decoder->chunk = *message;
+    decoder->word_count = message->size / (uint32_t)sizeof *decoder->runs;
+    decoder->next_word = decoder->next_page = 0;
+    memcpy(decoder->runs, payload, message->size);
+    return is_valid_chunk(decoder);
 }
 
-bool arrival_next(struct arrival *arrival, void **into, size_t *size) {
-    while (arrival->word < arrival->words) {
-        uint32_t run = arrival->runs[arrival->word], page = arrival->page;
-        arrival->word += words_of(run);
-        arrival->page += RUN_COUNT(run);
+bool decoder_next_literal(struct chunk_decoder *decoder, void **into, size_t *size) {
+    while (decoder->next_word < decoder->word_count) {
+        uint32_t run = decoder->runs[decoder->next_word], page = decoder->next_page;
+        decoder->next_word += run_words(run);
+        decoder->next_page += RUN_COUNT(run);
         if (RUN_KIND(run) != RUN_LITERAL) continue;
-        *into = window_page(&arrival->window, arrival->chunk.index + page);
+        *into = window_page(&decoder->window, decoder->chunk.index + page);
         *size = (size_t)RUN_COUNT(run) * KRG_PAGE_BYTES;
         return true;
     }
     return false;
 }
 
-bool arrival_place(struct arrival *arrival, struct spaces *spaces) {
-    const struct message *chunk = &arrival->chunk;
+bool decoder_install(struct chunk_decoder *decoder, struct spaces *spaces) {
+    const struct message *chunk = &decoder->chunk;
     uint64_t address = chunk->address;
-    bool good = true;
-    for (uint32_t word = 0; word < arrival->words && good; word += words_of(arrival->runs[word])) {
-        uint32_t run = arrival->runs[word];
+    bool ok = true;
+    for (uint32_t word = 0; word < decoder->word_count && ok; word += run_words(decoder->runs[word])) {
+        uint32_t run = decoder->runs[word];
         uint64_t length = RUN_COUNT(run) * KRG_PAGE_BYTES;
         uint32_t slot = chunk->index + (uint32_t)((address - chunk->address) / KRG_PAGE_BYTES);
-        if (RUN_KIND(run) == RUN_ABSENT) place_absent(spaces, chunk->member, address, length);
+        if (RUN_KIND(run) == RUN_ABSENT) mark_absent(spaces, chunk->image_pid, address, length);
         if (RUN_KIND(run) == RUN_LITERAL)
-            good = place_pages(spaces, chunk->member, address, window_page(&arrival->window, slot), length);
-        for (uint32_t i = 0; RUN_KIND(run) == RUN_COPY && i < RUN_COUNT(run) && good; i++) {
-            const unsigned char *page = window_page(&arrival->window, arrival->runs[word + 1 + i]);
-            good = place_pages(spaces, chunk->member, address + i * KRG_PAGE_BYTES, page, KRG_PAGE_BYTES);
+            ok =
+                install_pages(spaces, chunk->image_pid, address, window_page(&decoder->window, slot), length);
+        for (uint32_t i = 0; RUN_KIND(run) == RUN_COPY && i < RUN_COUNT(run) && ok; i++) {
+            const unsigned char *page = window_page(&decoder->window, decoder->runs[word + 1 + i]);
+            ok = install_pages(spaces, chunk->image_pid, address + i * KRG_PAGE_BYTES, page, KRG_PAGE_BYTES);
         }
         address += length;
     }
-    return good;
+    return ok;
 }

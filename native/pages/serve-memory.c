@@ -17,11 +17,11 @@ enum { ENTRIES = 512 };
 
 static bool can_scan = true; /* PAGEMAP_SCAN, Linux 6.7 */
 
-void memory_scan_nothing(void) {
+void memory_disable_scan(void) {
     can_scan = false;
 }
 
-static int open_of(long pid, const char *file) {
+static int open_proc_file(long pid, const char *file) {
     char path[48];
     snprintf(path, sizeof path, "/proc/%ld/%s", pid, file);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -30,15 +30,15 @@ static int open_of(long pid, const char *file) {
 }
 
 bool memory_open(struct memory *memory, long pid) {
-    int contents = open_of(pid, "mem"), pagemap = open_of(pid, "pagemap");
+    int contents = open_proc_file(pid, "mem"), pagemap = open_proc_file(pid, "pagemap");
     if (contents < 0 || pagemap < 0) {
         if (contents >= 0) close(contents);
         if (pagemap >= 0) close(pagemap);
         return false;
     }
-    if (memory->contents >= 0) close(memory->contents);
+    if (memory->mem_fd >= 0) close(memory->mem_fd);
     if (memory->pagemap >= 0) close(memory->pagemap);
-    memory->contents = contents;
+    memory->mem_fd = contents;
     memory->pagemap = pagemap;
     return true;
 }
@@ -46,8 +46,8 @@ bool memory_open(struct memory *memory, long pid) {
 /* What is in RAM or swap, but for zero pages, which are as good as absent, and guard pages, which nobody
  * can read. */
 static long scan(const struct memory *memory, uint64_t start, uint64_t end, struct krg_page_region *regions,
-                 size_t count, uint64_t most_pages, uint64_t *walk_end) {
-    static uint64_t unwanted = KRG_PAGE_ZERO | KRG_PAGE_FILE | KRG_PAGE_GUARD;
+                 size_t count, uint64_t max_pages, uint64_t *walk_end) {
+    static uint64_t excluded = KRG_PAGE_ZERO | KRG_PAGE_FILE | KRG_PAGE_GUARD;
     for (;;) {
         struct krg_page_scan arguments = {
             .size = sizeof arguments,
@@ -55,16 +55,16 @@ static long scan(const struct memory *memory, uint64_t start, uint64_t end, stru
             .end = end,
             .vec = (uintptr_t)regions,
             .vec_len = count,
-            .max_pages = most_pages,
-            .category_inverted = unwanted,
-            .category_mask = unwanted,
+            .max_pages = max_pages,
+            .category_inverted = excluded,
+            .category_mask = excluded,
             .category_anyof_mask = KRG_PAGE_PRESENT | KRG_PAGE_SWAPPED,
             .return_mask = KRG_PAGE_PRESENT,
         };
         long found = ioctl(memory->pagemap, KRG_PAGEMAP_SCAN, &arguments);
         *walk_end = arguments.walk_end;
-        if (found >= 0 || errno != EINVAL || (unwanted & KRG_PAGE_GUARD) == 0) return found;
-        unwanted &= ~KRG_PAGE_GUARD; /* before Linux 6.15 */
+        if (found >= 0 || errno != EINVAL || (excluded & KRG_PAGE_GUARD) == 0) return found;
+        excluded &= ~KRG_PAGE_GUARD; /* before Linux 6.15 */
     }
 }
 
@@ -72,9 +72,10 @@ static long scan(const struct memory *memory, uint64_t start, uint64_t end, stru
 static int read_entries(const struct memory *memory, uint64_t address, int pages, bool *present) {
     uint64_t entries[ENTRIES];
     int count = 0;
-    ssize_t wanted = (ssize_t)sizeof *entries * pages;
-    if (pread(memory->pagemap, entries, (size_t)wanted, (off_t)(address / KRG_PAGE_BYTES * 8)) != wanted) {
-        fail("cannot read the page table of %u: %s", memory->member,
+    ssize_t byte_count = (ssize_t)sizeof *entries * pages;
+    if (pread(memory->pagemap, entries, (size_t)byte_count, (off_t)(address / KRG_PAGE_BYTES * 8)) !=
+        byte_count) {
+        fail("cannot read the page table of %u: %s", memory->image_pid,
              errno != 0 ? strerror(errno) : "it is gone");
         return -1;
     }
@@ -97,7 +98,7 @@ int memory_present(struct memory *memory, uint64_t address, int pages, bool *pre
         return read_entries(memory, address, pages, present);
     }
     if (found < 0) {
-        fail("cannot scan the memory of %u: %m", memory->member);
+        fail("cannot scan the memory of %u: %m", memory->image_pid);
         return -1;
     }
     int count = 0;
@@ -111,8 +112,8 @@ int memory_present(struct memory *memory, uint64_t address, int pages, bool *pre
 static uint64_t next_in_entries(const struct memory *memory, uint64_t address, uint64_t end) {
     bool present[ENTRIES];
     for (uint64_t at = address; at < end; at += ENTRIES * KRG_PAGE_BYTES) {
-        uint64_t left = (end - at) / KRG_PAGE_BYTES;
-        int pages = left < ENTRIES ? (int)left : ENTRIES;
+        uint64_t remaining_pages = (end - at) / KRG_PAGE_BYTES;
+        int pages = remaining_pages < ENTRIES ? (int)remaining_pages : ENTRIES;
         int count = read_entries(memory, at, pages, present);
         if (count < 0) return UINT64_MAX;
         for (int i = 0; i < pages && count > 0; i++)
@@ -130,7 +131,7 @@ uint64_t memory_next_present(struct memory *memory, uint64_t address, uint64_t e
         long found = scan(memory, at, end, &region, 1, 1, &walk_end);
         if (found > 0) return region.start;
         if (found == 0 && walk_end > at) continue;
-        fail("cannot scan the memory of %u: %m", memory->member);
+        fail("cannot scan the memory of %u: %m", memory->image_pid);
         return UINT64_MAX;
     }
     return end;
@@ -139,10 +140,10 @@ uint64_t memory_next_present(struct memory *memory, uint64_t address, uint64_t e
 bool memory_read(struct memory *memory, uint64_t address, void *into, size_t size) {
     for (size_t done = 0; done < size;) {
         errno = 0;
-        ssize_t count = pread(memory->contents, (char *)into + done, size - done, (off_t)(address + done));
+        ssize_t count = pread(memory->mem_fd, (char *)into + done, size - done, (off_t)(address + done));
         if (count > 0) done += (size_t)count;
         else if (count == 0 || errno != EINTR)
-            return fail("cannot read the memory of %u at %llx: %s", memory->member,
+            return fail("cannot read the memory of %u at %llx: %s", memory->image_pid,
                         (unsigned long long)(address + done),
                         count < 0 ? strerror(errno) : "nobody holds it any more");
     }
@@ -158,73 +159,74 @@ void source_prepare(struct source *source) {
 void source_reset(struct source *source) {
     window_reset(&source->window);
     source->urgent_count = 0;
-    source->put_bytes = source->settled_bytes = 0;
+    source->queued_bytes = source->acked_bytes = 0;
     source->current = 0;
     source->cursor = 0;
     for (int i = 0; i < source->count; i++) {
-        ranges_clear(&source->memories[i].wanted);
-        source->memories[i].asked = false;
+        ranges_clear(&source->memories[i].requested);
+        source->memories[i].has_requests = false;
     }
 }
 
-struct memory *source_memory(struct source *source, uint32_t member) {
+struct memory *source_memory(struct source *source, uint32_t image_pid) {
     for (int i = 0; i < source->count; i++)
-        if (source->memories[i].member == member) return &source->memories[i];
+        if (source->memories[i].image_pid == image_pid) return &source->memories[i];
     source->memories = realloc(source->memories, (size_t)(source->count + 1) * sizeof *source->memories);
-    if (source->memories == NULL) give_up();
+    if (source->memories == NULL) kill_self();
     struct memory *memory = &source->memories[source->count++];
-    *memory = (struct memory){.member = member, .contents = -1, .pagemap = -1};
+    *memory = (struct memory){.image_pid = image_pid, .mem_fd = -1, .pagemap = -1};
     return memory;
 }
 
-void source_want(struct source *source, uint32_t member, const struct wire_range *ranges, size_t count) {
-    struct memory *memory = source_memory(source, member);
+void source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges,
+                    size_t count) {
+    struct memory *memory = source_memory(source, image_pid);
     if (source->first_ms == 0) source->first_ms = now_ms();
-    memory->asked = true;
-    for (size_t i = 0; i < count; i++) ranges_add(&memory->wanted, ranges[i].start, ranges[i].end);
+    memory->has_requests = true;
+    for (size_t i = 0; i < count; i++) ranges_add(&memory->requested, ranges[i].start, ranges[i].end);
 }
 
-void source_hurry(struct source *source, uint32_t member, uint64_t address) {
-    source_memory(source, member);
-    source->hurried_ms = now_ms();
-    if (source->first_ms == 0) source->first_ms = source->hurried_ms;
-    if (source->urgent_count == MOST_URGENT) { /* the oldest will come in its turn */
-        source->urgent_first = (source->urgent_first + 1) % MOST_URGENT;
+void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address) {
+    source_memory(source, image_pid);
+    source->last_fault_ms = now_ms();
+    if (source->first_ms == 0) source->first_ms = source->last_fault_ms;
+    if (source->urgent_count == MAX_URGENT) { /* the oldest will come in its turn */
+        source->urgent_first = (source->urgent_first + 1) % MAX_URGENT;
         source->urgent_count--;
     }
-    unsigned at = (source->urgent_first + source->urgent_count++) % MOST_URGENT;
-    source->urgent[at] = (struct urgent){member, address};
+    unsigned at = (source->urgent_first + source->urgent_count++) % MAX_URGENT;
+    source->urgent[at] = (struct urgent){image_pid, address};
 }
 
 /* So long after a fault the next one is expected, and is not to wait behind too much; without faults the
  * line is kept full. */
-static const long long HURRY_MS = 50;
-static const uint64_t MOST_ON_THE_WAY = 1 << 22, MOST_BEFORE_A_FAULT = 1 << 20;
+static const long long FAULT_WINDOW_MS = 50;
+static const uint64_t MAX_IN_FLIGHT_BYTES = 1 << 22, MAX_IN_FLIGHT_FAULTING_BYTES = 1 << 20;
 
-static bool is_hurried(const struct source *source) {
-    return now_ms() - source->hurried_ms < HURRY_MS;
+static bool had_recent_fault(const struct source *source) {
+    return now_ms() - source->last_fault_ms < FAULT_WINDOW_MS;
 }
 
-void source_settle(struct source *source, uint64_t bytes) {
-    source->settled_bytes = bytes;
+void source_acknowledge(struct source *source, uint64_t bytes) {
+    source->acked_bytes = bytes;
 }
 
-static bool can_hurry(struct source *source) {
+static bool has_urgent_work(struct source *source) {
     return source->urgent_count > 0 &&
-           source_memory(source, source->urgent[source->urgent_first].member)->contents >= 0;
+           source_memory(source, source->urgent[source->urgent_first].image_pid)->mem_fd >= 0;
 }
 
 /* Whether more may be on the way that nobody waits for. */
-static bool has_room(const struct source *source) {
-    return source->put_bytes - source->settled_bytes <
-           (is_hurried(source) ? MOST_BEFORE_A_FAULT : MOST_ON_THE_WAY);
+static bool has_send_window(const struct source *source) {
+    return source->queued_bytes - source->acked_bytes <
+           (had_recent_fault(source) ? MAX_IN_FLIGHT_FAULTING_BYTES : MAX_IN_FLIGHT_BYTES);
 }
 
 bool source_has_work(struct source *source) {
-    if (can_hurry(source)) return true;
+    if (has_urgent_work(source)) return true;
     for (int i = 0; i < source->count; i++)
-        if (source->memories[i].wanted.count > 0 && source->memories[i].contents >= 0)
-            return has_room(source);
+        if (source->memories[i].requested.count > 0 && source->memories[i].mem_fd >= 0)
+            return has_send_window(source);
     return false;
 }
 
@@ -244,74 +246,76 @@ static bool read_present(struct memory *memory, struct window *window, uint32_t 
 }
 
 /* The form in which a page goes; for a copy, the slot it is like. */
-static enum run_kind classify(struct source *source, uint32_t slot, bool present, uint32_t *like) {
-    int known;
+static enum run_kind classify(struct source *source, uint32_t slot, bool present, uint32_t *duplicate_slot) {
+    int match;
     if (!present || is_zero_page(window_page(&source->window, slot))) {
         source->absent_pages++;
         return RUN_ABSENT;
     }
-    known = window_find(&source->window, slot);
-    if (known < 0) {
+    match = window_find_duplicate(&source->window, slot);
+    if (match < 0) {
         source->literal_pages++;
         return RUN_LITERAL;
     }
-    source->copied_pages++;
-    *like = (uint32_t)known;
+    source->duplicate_pages++;
+    *duplicate_slot = (uint32_t)match;
     return RUN_COPY;
 }
 
 /* Puts the pages into runs and the literal ones into the outbox. */
-static void put_chunk(struct source *source, struct link *link, uint32_t slot, const bool *present,
-                      int pages) {
-    uint32_t words = 0, run = 0, like = 0;
+static void queue_chunk(struct source *source, struct link *link, uint32_t slot, const bool *present,
+                        int pages) {
+    uint32_t word_count = 0, run = 0, duplicate_slot = 0;
     struct outbox *outbox = &link->outbox;
-    link_put(link, &source->header, sizeof source->header);
-    link_put(link, source->runs, sizeof *source->runs);
+    link_queue_bulk(link, &source->header, sizeof source->header);
+    link_queue_bulk(link, source->runs, sizeof *source->runs);
     for (int i = 0; i < pages; i++) {
         uint32_t page = slot + (uint32_t)i;
-        enum run_kind kind = classify(source, page, present[i], &like);
+        enum run_kind kind = classify(source, page, present[i], &duplicate_slot);
         bool same = i > 0 && RUN_KIND(source->runs[run]) == kind;
         if (!same) {
-            run = words++;
+            run = word_count++;
             source->runs[run] = (uint32_t)kind << RUN_SHIFT;
         }
         source->runs[run]++;
-        if (kind == RUN_COPY) source->runs[words++] = like;
+        if (kind == RUN_COPY) source->runs[word_count++] = duplicate_slot;
         if (kind != RUN_LITERAL) continue;
         if (same) outbox->pieces[outbox->count - 1].iov_len += KRG_PAGE_BYTES;
-        else link_put(link, window_page(&source->window, page), KRG_PAGE_BYTES);
+        else link_queue_bulk(link, window_page(&source->window, page), KRG_PAGE_BYTES);
     }
-    source->header.size = words * (uint32_t)sizeof *source->runs;
+    source->header.size = word_count * (uint32_t)sizeof *source->runs;
     outbox->pieces[1].iov_len = source->header.size;
 }
 
 /* Pages of `memory` from `address` on, at most `most` and not beyond `end`, or the hole that is there. */
-static int put_pages(struct source *source, struct link *link, struct memory *memory, uint64_t address,
-                     uint64_t end, int most) {
+static int queue_pages(struct source *source, struct link *link, struct memory *memory, uint64_t address,
+                       uint64_t end, int max_pages) {
     bool present[CHUNK_PAGES];
-    uint64_t left = (end - address) / KRG_PAGE_BYTES;
-    int pages = left < (uint64_t)most ? (int)left : most;
+    uint64_t remaining_pages = (end - address) / KRG_PAGE_BYTES;
+    int pages = remaining_pages < (uint64_t)max_pages ? (int)remaining_pages : max_pages;
     int found = memory_present(memory, address, pages, present);
     if (found < 0) return -1;
-    source->header = (struct message){
-        .type = MESSAGE_CHUNK, .version = PROTOCOL_VERSION, .member = memory->member, .address = address};
+    source->header = (struct message){.type = MESSAGE_CHUNK,
+                                      .version = PROTOCOL_VERSION,
+                                      .image_pid = memory->image_pid,
+                                      .address = address};
     if (found == 0) {
         uint64_t next = memory_next_present(memory, address, end);
         if (next == UINT64_MAX) return -1;
         source->header.type = MESSAGE_GAP;
         source->header.length = next - address;
         source->absent_pages += source->header.length / KRG_PAGE_BYTES;
-        link_put(link, &source->header, sizeof source->header);
+        link_queue_bulk(link, &source->header, sizeof source->header);
     } else {
-        source->header.index = window_take(&source->window, pages);
+        source->header.index = window_allocate(&source->window, pages);
         source->header.length = (uint64_t)pages * KRG_PAGE_BYTES;
-        source->put_bytes += source->header.length;
+        source->queued_bytes += source->header.length;
         if (!read_present(memory, &source->window, source->header.index, address, present, pages)) return -1;
-        put_chunk(source, link, source->header.index, present, pages);
+        queue_chunk(source, link, source->header.index, present, pages);
     }
-    source->answered_bytes += source->header.length;
+    source->served_bytes += source->header.length;
     source->cursor = address + source->header.length;
-    ranges_remove(&memory->wanted, address, source->cursor);
+    ranges_remove(&memory->requested, address, source->cursor);
     source->last_ms = now_ms();
     return 1;
 }
@@ -319,34 +323,34 @@ static int put_pages(struct source *source, struct link *link, struct memory *me
 /* An urgent page that was sent already is on its way; before anything is asked for in bulk, one page is
  * all that may be sent. */
 static int fill_urgent(struct source *source, struct link *link) {
-    while (can_hurry(source)) {
+    while (has_urgent_work(source)) {
         struct urgent urgent = source->urgent[source->urgent_first];
-        struct memory *memory = source_memory(source, urgent.member);
-        source->urgent_first = (source->urgent_first + 1) % MOST_URGENT;
+        struct memory *memory = source_memory(source, urgent.image_pid);
+        source->urgent_first = (source->urgent_first + 1) % MAX_URGENT;
         source->urgent_count--;
-        const struct range *range = ranges_find(&memory->wanted, urgent.address);
-        if (range == NULL && memory->asked) continue;
+        const struct range *range = ranges_find(&memory->requested, urgent.address);
+        if (range == NULL && memory->has_requests) continue;
         source->current = (int)(memory - source->memories);
         uint64_t end = range != NULL ? range->end : urgent.address + KRG_PAGE_BYTES;
-        return put_pages(source, link, memory, urgent.address, end, URGENT_PAGES);
+        return queue_pages(source, link, memory, urgent.address, end, URGENT_PAGES);
     }
     return 0;
 }
 
 int source_fill(struct source *source, struct link *link) {
     int result = fill_urgent(source, link);
-    if (result != 0 || !has_room(source)) return result;
-    for (int turn = 0; turn < source->count;
-         turn++, source->current = (source->current + 1) % source->count, source->cursor = 0) {
+    if (result != 0 || !has_send_window(source)) return result;
+    for (int visited = 0; visited < source->count;
+         visited++, source->current = (source->current + 1) % source->count, source->cursor = 0) {
         struct memory *memory = &source->memories[source->current];
-        if (memory->contents < 0 || memory->wanted.count == 0) continue;
-        size_t index = ranges_behind(&memory->wanted, source->cursor);
-        if (index == memory->wanted.count) index = 0;
-        const struct range *range = &memory->wanted.at[index];
+        if (memory->mem_fd < 0 || memory->requested.count == 0) continue;
+        size_t index = ranges_first_after(&memory->requested, source->cursor);
+        if (index == memory->requested.count) index = 0;
+        const struct range *range = &memory->requested.items[index];
         uint64_t from =
             range->start > source->cursor || source->cursor >= range->end ? range->start : source->cursor;
-        return put_pages(source, link, memory, from, range->end,
-                         is_hurried(source) ? URGENT_PAGES : CHUNK_PAGES);
+        return queue_pages(source, link, memory, from, range->end,
+                           had_recent_fault(source) ? URGENT_PAGES : CHUNK_PAGES);
     }
     return 0;
 }

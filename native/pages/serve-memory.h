@@ -11,14 +11,14 @@
 #include <sys/types.h>
 
 struct memory {
-    uint32_t member;       /* PID in the images */
-    int contents, pagemap; /* /proc/PID/mem and /proc/PID/pagemap; -1: not open yet */
-    struct ranges wanted;  /* asked for and not yet put on the way */
-    bool asked;            /* whether anything was asked for over this connection */
+    uint32_t image_pid;      /* PID in the images */
+    int mem_fd, pagemap;     /* /proc/PID/mem and /proc/PID/pagemap; -1: not open yet */
+    struct ranges requested; /* asked for and not yet put on the way */
+    bool has_requests;       /* whether anything was asked for over this connection */
 };
 
 /* From now on the way of older kernels, without PAGEMAP_SCAN. */
-void memory_scan_nothing(void);
+void memory_disable_scan(void);
 
 /* Opens (or opens again) the memory of `pid`. False with failure(). */
 bool memory_open(struct memory *memory, long pid);
@@ -34,10 +34,10 @@ bool memory_read(struct memory *memory, uint64_t address, void *into, size_t siz
 
 /* The source's pages on their way: which come next, and in what form. */
 
-enum { MOST_URGENT = 256 };
+enum { MAX_URGENT = 256 };
 
 struct urgent {
-    uint32_t member;
+    uint32_t image_pid;
     uint64_t address;
 };
 
@@ -45,15 +45,15 @@ struct source {
     struct memory *memories;
     int count;
     struct window window;
-    struct urgent urgent[MOST_URGENT]; /* a ring; the oldest goes first */
+    struct urgent urgent[MAX_URGENT]; /* a ring; the oldest goes first */
     unsigned urgent_first, urgent_count;
     int current;           /* the memory that goes in the background, */
     uint64_t cursor;       /* and from where on */
     struct message header; /* of what is in the outbox */
     uint32_t runs[CHUNK_PAGES * 2];
-    uint64_t put_bytes, settled_bytes; /* of chunks over this connection */
-    uint64_t answered_bytes, absent_pages, copied_pages, literal_pages;
-    long long first_ms, last_ms, hurried_ms;
+    uint64_t queued_bytes, acked_bytes; /* of chunks over this connection */
+    uint64_t served_bytes, absent_pages, duplicate_pages, literal_pages;
+    long long first_ms, last_ms, last_fault_ms;
 };
 
 void source_prepare(struct source *source);
@@ -62,14 +62,14 @@ void source_prepare(struct source *source);
 void source_reset(struct source *source);
 
 /* The memory of a member; it is made if there is none yet. */
-struct memory *source_memory(struct source *source, uint32_t member);
+struct memory *source_memory(struct source *source, uint32_t image_pid);
 
 /* WANT and URGENT. */
-void source_want(struct source *source, uint32_t member, const struct wire_range *ranges, size_t count);
-void source_hurry(struct source *source, uint32_t member, uint64_t address);
+void source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges, size_t count);
+void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address);
 
 /* SETTLED. */
-void source_settle(struct source *source, uint64_t bytes);
+void source_acknowledge(struct source *source, uint64_t bytes);
 
 /* Whether there is something that may be sent now. */
 bool source_has_work(struct source *source);

@@ -20,9 +20,9 @@
 #include <unistd.h>
 
 /* Whoever starts it connects and says where to at once, or is dead. */
-static const long long IDLE_MS = 10000, AFTER_COMPLETE_MS = 600000;
+static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000;
 /* How often growing images are looked at. */
-static const long long LOOK_MS = 1;
+static const long long IMAGE_POLL_INTERVAL_MS = 1;
 
 enum { POLL_LINK = AGENT_POLLS, POLL_DIAL, POLLS };
 
@@ -37,22 +37,22 @@ struct serve {
     long long deadline_ms;
 };
 
-static _Noreturn void give_in(struct serve *serve) {
-    agent_say_last(&serve->agent, FRAME_BROKE, failure());
+static _Noreturn void exit_with_error(struct serve *serve) {
+    agent_send_final(&serve->agent, FRAME_FATAL, failure());
     exit(1);
 }
 
-static void take_connect(struct serve *serve, const struct frame *frame) {
+static void handle_connect(struct serve *serve, const struct frame *frame) {
     char *key, *value;
-    struct meeting meeting = {0};
+    struct endpoint endpoint = {0};
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* the meeting keeps its strings */
     while (next_pair(&pairs, &key, &value))
-        if (!parse_meeting(&meeting, key, value)) give_in(serve);
-    if (!dial_prepare(&serve->dial, &meeting)) give_in(serve);
+        if (!parse_endpoint(&endpoint, key, value)) exit_with_error(serve);
+    if (!dial_prepare(&serve->dial, &endpoint)) exit_with_error(serve);
     serve->deadline_ms = 0;
 }
 
-static void take_images(struct serve *serve, const struct frame *frame) {
+static void handle_images(struct serve *serve, const struct frame *frame) {
     char *key, *value, *directory = NULL;
     bool ended = false;
     struct pairs pairs = make_pairs(frame->payload, frame->size);
@@ -67,87 +67,90 @@ static void take_images(struct serve *serve, const struct frame *frame) {
     free_pairs(&pairs);
 }
 
-static void take_memory(struct serve *serve, const struct frame *frame) {
+static void handle_memory(struct serve *serve, const struct frame *frame) {
     char *key, *value;
     struct pairs pairs = make_pairs(frame->payload, frame->size);
     while (next_pair(&pairs, &key, &value)) {
-        unsigned member;
+        unsigned image_pid;
         long pid;
         if (strcmp(key, "member") != 0) continue;
-        if (sscanf(value, "%u:%ld", &member, &pid) != 2) fail("member=%.40s is not PID:HOSTPID", value);
-        else if (memory_open(source_memory(&serve->source, member), pid)) continue;
-        give_in(serve);
+        if (sscanf(value, "%u:%ld", &image_pid, &pid) != 2) fail("member=%.40s is not PID:HOSTPID", value);
+        else if (memory_open(source_memory(&serve->source, image_pid), pid)) continue;
+        exit_with_error(serve);
     }
     serve->opened = true;
-    agent_say(&serve->agent, FRAME_OPENED, NULL, 0);
+    agent_queue(&serve->agent, FRAME_OPENED, NULL, 0);
     free_pairs(&pairs);
 }
 
-static void take_frame(void *context, const struct frame *frame) {
+static void handle_frame(void *context, const struct frame *frame) {
     struct serve *serve = context;
-    if (frame->type == FRAME_CONNECT) take_connect(serve, frame);
-    if (frame->type == FRAME_IMAGES) take_images(serve, frame);
-    if (frame->type == FRAME_MEMORY) take_memory(serve, frame);
-    if (frame->type == FRAME_END) exit(0);
+    if (frame->type == FRAME_CONNECT) handle_connect(serve, frame);
+    if (frame->type == FRAME_IMAGES) handle_images(serve, frame);
+    if (frame->type == FRAME_MEMORY) handle_memory(serve, frame);
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
 }
 
-static void tell_complete(struct serve *serve) {
+static void report_complete(struct serve *serve) {
     unsigned char payload[64], *end = write_u8(payload, serve->outcome);
     const struct source *source = &serve->source;
-    end = write_u64(write_u64(end, source->answered_bytes), serve->link.sent_bytes);
-    end = write_u64(write_u64(write_u64(end, source->absent_pages), source->copied_pages),
+    end = write_u64(write_u64(end, source->served_bytes), serve->link.sent_bytes);
+    end = write_u64(write_u64(write_u64(end, source->absent_pages), source->duplicate_pages),
                     source->literal_pages);
     end = write_u64(end, (uint64_t)(source->first_ms == 0 ? 0 : source->last_ms - source->first_ms));
-    agent_say(&serve->agent, FRAME_COMPLETE, payload, (size_t)(end - payload));
+    agent_queue(&serve->agent, FRAME_COMPLETE, payload, (size_t)(end - payload));
 }
 
-static void tell_all(struct serve *serve) {
-    if (serve->welcome) agent_say(&serve->agent, FRAME_LINKED, NULL, 0);
-    else if (serve->link.broken != NULL) agent_say_text(&serve->agent, FRAME_BROKEN, serve->link.broken);
-    if (serve->opened) agent_say(&serve->agent, FRAME_OPENED, NULL, 0);
-    if (serve->complete) tell_complete(serve);
+static void report_state(struct serve *serve) {
+    if (serve->welcome) agent_queue(&serve->agent, FRAME_CONNECTED, NULL, 0);
+    else if (serve->link.close_reason != NULL)
+        agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->link.close_reason);
+    if (serve->opened) agent_queue(&serve->agent, FRAME_OPENED, NULL, 0);
+    if (serve->complete) report_complete(serve);
 }
 
-static bool take_message(void *context, const struct message *message, const unsigned char *payload) {
+static bool handle_message(void *context, const struct message *message, const unsigned char *payload) {
     struct serve *serve = context;
     switch (message->type) {
     case MESSAGE_WELCOME:
         serve->welcome = true;
         images_rewind(&serve->images, message->index == 1);
         source_reset(&serve->source);
-        agent_say(&serve->agent, FRAME_LINKED, NULL, 0);
+        agent_queue(&serve->agent, FRAME_CONNECTED, NULL, 0);
         return true;
-    case MESSAGE_WANT:
-        source_want(&serve->source, message->member, (const struct wire_range *)(const void *)payload,
-                    message->size / sizeof(struct wire_range));
+    case MESSAGE_REQUEST:
+        source_request(&serve->source, message->image_pid, (const struct wire_range *)(const void *)payload,
+                       message->size / sizeof(struct wire_range));
         return true;
-    case MESSAGE_URGENT: source_hurry(&serve->source, message->member, message->address); return true;
-    case MESSAGE_SETTLED: source_settle(&serve->source, message->length); return true;
+    case MESSAGE_URGENT:
+        source_request_urgent(&serve->source, message->image_pid, message->address);
+        return true;
+    case MESSAGE_ACK: source_acknowledge(&serve->source, message->length); return true;
     case MESSAGE_COMPLETE:
         serve->outcome = (uint8_t)message->index;
         serve->complete = true;
-        serve->deadline_ms = now_ms() + AFTER_COMPLETE_MS;
-        tell_complete(serve);
+        serve->deadline_ms = now_ms() + LINGER_TIMEOUT_MS;
+        report_complete(serve);
         return true;
     default: return true;
     }
 }
 
-static void lost(struct serve *serve) {
+static void handle_link_lost(struct serve *serve) {
     serve->welcome = false;
     serve->dial.next_ms = 0;
-    if (!serve->complete) agent_say_text(&serve->agent, FRAME_BROKEN, serve->link.broken);
+    if (!serve->complete) agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->link.close_reason);
 }
 
 static void fill_and_send(struct serve *serve) {
     /* As long as the socket takes it, but the other side wants to be heard in between. */
     for (int round = 0; round < 4 && serve->welcome; round++) {
-        if (may_fill(&serve->link) && !serve->complete) {
+        if (can_fill_outbox(&serve->link) && !serve->complete) {
             int filled = images_fill(&serve->images, &serve->link);
             if (filled == 0) filled = source_fill(&serve->source, &serve->link);
-            if (filled < 0) give_in(serve);
+            if (filled < 0) exit_with_error(serve);
         }
-        if (!link_send(&serve->link)) return lost(serve);
+        if (!link_send(&serve->link)) return handle_link_lost(serve);
         if (!is_outbox_free(&serve->link) || serve->link.flushing) return;
     }
 }
@@ -156,159 +159,161 @@ static bool has_work(struct serve *serve) {
     if (!serve->welcome || serve->complete) return false;
     if (source_has_work(&serve->source)) return true;
     for (uint32_t i = 0; i < serve->images.count; i++)
-        if (!serve->images.files[i].begun || serve->images.files[i].sent < serve->images.files[i].size)
+        if (!serve->images.files[i].started || serve->images.files[i].sent < serve->images.files[i].size)
             return true;
-    return serve->images.ended && !serve->images.end_sent;
+    return serve->images.dump_finished && !serve->images.end_sent;
 }
 
-static int timeout_of(const struct serve *serve) {
-    if (serve->welcome && serve->images.directory != NULL && !serve->images.ended) return (int)LOOK_MS;
+static int poll_timeout_ms(const struct serve *serve) {
+    if (serve->welcome && serve->images.directory != NULL && !serve->images.dump_finished)
+        return (int)IMAGE_POLL_INTERVAL_MS;
     if (serve->dial.context != NULL && !is_linked(&serve->link)) return 50;
     return 500;
 }
 
-static void wait(struct serve *serve, struct pollfd *waiting) {
-    agent_watch(&serve->agent, waiting);
+static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
+    agent_watch(&serve->agent, pollfds);
     short events = is_linked(&serve->link) ? link_events(&serve->link) : 0;
     if (has_work(serve)) events |= POLLOUT;
-    waiting[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
-    dial_watch(&serve->dial, &waiting[POLL_DIAL]);
-    poll(waiting, POLLS, timeout_of(serve));
+    pollfds[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
+    dial_watch(&serve->dial, &pollfds[POLL_DIAL]);
+    poll(pollfds, POLLS, poll_timeout_ms(serve));
 }
 
-static void work(struct serve *serve, const struct pollfd *waiting) {
-    static const struct intake INTAKE = {.message = take_message};
+static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
+    static const struct link_handlers HANDLERS = {.message = handle_message};
     long long now = now_ms();
     int received;
-    if (agent_receive(&serve->agent, waiting, take_frame, serve)) tell_all(serve);
+    if (agent_receive(&serve->agent, pollfds, handle_frame, serve)) report_state(serve);
     if (serve->deadline_ms != 0 && now > serve->deadline_ms) exit(0);
-    if (serve->dial.context == NULL && has_agent_left(&serve->agent)) exit(0);
+    if (serve->dial.context == NULL && has_agent_disconnected(&serve->agent)) exit(0);
     if (!serve->complete && dial_work(&serve->dial, &serve->link, now) && !link_send(&serve->link))
-        lost(serve);
-    if (serve->dial.trouble != NULL) {
-        agent_say_text(&serve->agent, FRAME_BROKEN, serve->dial.trouble);
-        serve->dial.trouble = NULL;
+        handle_link_lost(serve);
+    if (serve->dial.last_error != NULL) {
+        agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->dial.last_error);
+        serve->dial.last_error = NULL;
     }
-    while ((received = is_linked(&serve->link) ? link_receive(&serve->link, &INTAKE, serve) : 0) > 0)
+    while ((received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0) > 0)
         continue;
-    if (received < 0 || !link_tick(&serve->link, now)) lost(serve);
-    if (!serve->images.ended) images_look(&serve->images);
+    if (received < 0 || !link_tick(&serve->link, now)) handle_link_lost(serve);
+    if (!serve->images.dump_finished) images_scan(&serve->images);
     fill_and_send(serve);
-    agent_send(&serve->agent);
+    agent_flush(&serve->agent);
 }
 
 _Noreturn void serve_run(void) {
     static struct serve serve;
     agent_prepare(&serve.agent);
     serve.link.fd = serve.dial.fd = -1;
-    serve.deadline_ms = now_ms() + IDLE_MS;
+    serve.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
     source_prepare(&serve.source);
-    if (getenv("KRG_NO_PAGEMAP_SCAN") != NULL) memory_scan_nothing();
+    if (getenv("KRG_NO_PAGEMAP_SCAN") != NULL) memory_disable_scan();
     for (;;) {
-        struct pollfd waiting[POLLS];
-        wait(&serve, waiting);
-        work(&serve, waiting);
+        struct pollfd pollfds[POLLS];
+        wait_for_events(&serve, pollfds);
+        handle_events(&serve, pollfds);
     }
 }
 
 /* The source's way to the target: connects, shakes hands, and tries again until it is told to stop. */
 
-static const long long AGAIN_MS = 500, LIMIT_MS = 5000;
+static const long long RECONNECT_DELAY_MS = 500, CONNECT_TIMEOUT_MS = 5000;
 /* Two sides that share their processors with others lose little time to each other when much may wait. How
  * much does is bounded elsewhere. */
 static const int BUFFER_BYTES = 1 << 20;
 
 union address {
     struct sockaddr any;
-    struct sockaddr_in four;
-    struct sockaddr_in6 six;
+    struct sockaddr_in ipv4;
+    struct sockaddr_in6 ipv6;
 };
 
-static socklen_t make_address(const struct meeting *meeting, union address *address) {
+static socklen_t make_address(const struct endpoint *endpoint, union address *address) {
     memset(address, 0, sizeof *address);
-    if (inet_pton(AF_INET, meeting->host, &address->four.sin_addr) == 1) {
-        address->four.sin_family = AF_INET;
-        address->four.sin_port = htons((uint16_t)meeting->port);
-        return sizeof address->four;
+    if (inet_pton(AF_INET, endpoint->host, &address->ipv4.sin_addr) == 1) {
+        address->ipv4.sin_family = AF_INET;
+        address->ipv4.sin_port = htons((uint16_t)endpoint->port);
+        return sizeof address->ipv4;
     }
-    if (inet_pton(AF_INET6, meeting->host, &address->six.sin6_addr) == 1) {
-        address->six.sin6_family = AF_INET6;
-        address->six.sin6_port = htons((uint16_t)meeting->port);
-        return sizeof address->six;
+    if (inet_pton(AF_INET6, endpoint->host, &address->ipv6.sin6_addr) == 1) {
+        address->ipv6.sin6_family = AF_INET6;
+        address->ipv6.sin6_port = htons((uint16_t)endpoint->port);
+        return sizeof address->ipv6;
     }
     return 0;
 }
 
-bool dial_prepare(struct dial *dial, const struct meeting *meeting) {
+bool dial_prepare(struct dial *dial, const struct endpoint *endpoint) {
     union address address;
-    if (!is_meeting_whole(meeting)) return false;
-    if (meeting->host == NULL || meeting->port == 0 || make_address(meeting, &address) == 0)
+    if (!is_endpoint_complete(endpoint)) return false;
+    if (endpoint->host == NULL || endpoint->port == 0 || make_address(endpoint, &address) == 0)
         return fail("host= wants a numeric address, port= a port");
-    SSL_CTX *context = tls_context(&meeting->credentials, false);
+    SSL_CTX *context = tls_context(&endpoint->credentials, false);
     if (context == NULL) return false;
     if (dial->context != NULL) SSL_CTX_free(dial->context);
-    *dial = (struct dial){.meeting = *meeting, .context = context, .fd = -1};
+    *dial = (struct dial){.endpoint = *endpoint, .context = context, .fd = -1};
     return true;
 }
 
-void dial_watch(const struct dial *dial, struct pollfd *waiting) {
-    *waiting = (struct pollfd){.fd = dial->fd, .events = dial->session == NULL ? POLLOUT : dial->events};
+void dial_watch(const struct dial *dial, struct pollfd *pollfds) {
+    *pollfds = (struct pollfd){.fd = dial->fd, .events = dial->session == NULL ? POLLOUT : dial->events};
 }
 
-static bool hang_up(struct dial *dial, const char *trouble, long long now) {
+static bool abort_attempt(struct dial *dial, const char *reason, long long now) {
     if (dial->session != NULL) SSL_free(dial->session);
     if (dial->fd >= 0) close(dial->fd);
     dial->session = NULL;
     dial->fd = -1;
-    dial->next_ms = now + AGAIN_MS;
-    dial->trouble = trouble;
+    dial->next_ms = now + RECONNECT_DELAY_MS;
+    dial->last_error = reason;
     return false;
 }
 
-static bool begin(struct dial *dial, long long now) {
+static bool start_connect(struct dial *dial, long long now) {
     union address address;
     int yes = 1;
-    socklen_t size = make_address(&dial->meeting, &address);
+    socklen_t size = make_address(&dial->endpoint, &address);
     dial->fd = socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (dial->fd < 0) return hang_up(dial, strerror(errno), now);
+    if (dial->fd < 0) return abort_attempt(dial, strerror(errno), now);
     if (setsockopt(dial->fd, SOL_SOCKET, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES) != 0)
         setsockopt(dial->fd, SOL_SOCKET, SO_SNDBUF, &BUFFER_BYTES, sizeof BUFFER_BYTES);
     setsockopt(dial->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-    dial->deadline_ms = now + LIMIT_MS;
+    dial->deadline_ms = now + CONNECT_TIMEOUT_MS;
     if (connect(dial->fd, &address.any, size) != 0 && errno != EINPROGRESS)
-        return hang_up(dial, strerror(errno), now);
+        return abort_attempt(dial, strerror(errno), now);
     return true;
 }
 
 /* Whether the connection stands; 0: not yet. */
-static int connected(struct dial *dial, long long now) {
-    int trouble = 0;
-    socklen_t size = sizeof trouble;
+static int check_connected(struct dial *dial, long long now) {
+    int socket_error = 0;
+    socklen_t size = sizeof socket_error;
     struct pollfd ready = {.fd = dial->fd, .events = POLLOUT};
     if (dial->session != NULL) return 1;
     if (poll(&ready, 1, 0) != 1) return 0;
-    getsockopt(dial->fd, SOL_SOCKET, SO_ERROR, &trouble, &size);
-    if (trouble != 0) return hang_up(dial, strerror(trouble), now) - 1;
+    getsockopt(dial->fd, SOL_SOCKET, SO_ERROR, &socket_error, &size);
+    if (socket_error != 0) return abort_attempt(dial, strerror(socket_error), now) - 1;
     dial->session = tls_session(dial->context, dial->fd, false);
     return 1;
 }
 
-static bool shake(struct dial *dial, struct link *link, long long now) {
-    enum tls_result result = tls_shake(dial->session, dial->meeting.credentials.peer, &dial->events);
+static bool advance_handshake(struct dial *dial, struct link *link, long long now) {
+    enum tls_result result = tls_handshake(dial->session, dial->endpoint.credentials.peer, &dial->events);
     if (result == TLS_AGAIN) return false;
-    if (result == TLS_BROKEN) return hang_up(dial, tls_reason(), now);
+    if (result == TLS_BROKEN) return abort_attempt(dial, tls_last_error(), now);
     link_open(link, dial->session, dial->fd);
     dial->session = NULL;
     dial->fd = -1;
-    dial->trouble = NULL;
-    link_say(link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES}, dial->meeting.token);
+    dial->last_error = NULL;
+    link_queue_control(link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
+                       dial->endpoint.token);
     return true;
 }
 
 bool dial_work(struct dial *dial, struct link *link, long long now) {
     if (dial->context == NULL || is_linked(link)) return false;
-    if (dial->fd < 0 && (now < dial->next_ms || !begin(dial, now))) return false;
-    if (now > dial->deadline_ms) return hang_up(dial, "no answer", now);
-    if (connected(dial, now) <= 0) return false;
-    return shake(dial, link, now);
+    if (dial->fd < 0 && (now < dial->next_ms || !start_connect(dial, now))) return false;
+    if (now > dial->deadline_ms) return abort_attempt(dial, "no answer", now);
+    if (check_connected(dial, now) <= 0) return false;
+    return advance_handshake(dial, link, now);
 }

@@ -8,20 +8,20 @@
 #include <unistd.h>
 
 int main(int argc, char **argv) {
-    sigset_t before;
+    sigset_t old_mask;
     program_name = "krg-parent";
     if (argc < 2) die(EXIT_USAGE, "wanted: krg-parent COMMAND ARGS...");
-    sigprocmask(SIG_SETMASK, NULL, &before);
-    take_signals();
+    sigprocmask(SIG_SETMASK, NULL, &old_mask);
+    block_forwarded_signals();
     pid_t child = fork();
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (child == 0) {
-        sigprocmask(SIG_SETMASK, &before, NULL);
+        sigprocmask(SIG_SETMASK, &old_mask, NULL);
         execvp(argv[1], argv + 1);
         die(errno == ENOENT ? 127 : 126, "cannot execute %s: %m", argv[1]);
     }
     /* The streams are the command's: their other ends see when it closes them. */
     for (int fd = 0; fd <= 2; fd++)
         if (!isatty(fd)) close(fd);
-    stand_for(child);
+    proxy_child(child);
 }

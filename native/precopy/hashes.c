@@ -8,39 +8,39 @@
 #include <string.h>
 #include <sys/random.h>
 
-enum { MOST_NAME = 64 };
+enum { MAX_NAME = 64 };
 
 static uint64_t count_pages(struct hashes *hashes) {
     uint64_t count = 0;
-    hashes->first = malloc((hashes->pages.count + 1) * sizeof *hashes->first);
-    if (hashes->first == NULL) give_up();
+    hashes->first_index = malloc((hashes->pages.count + 1) * sizeof *hashes->first_index);
+    if (hashes->first_index == NULL) kill_self();
     for (size_t i = 0; i < hashes->pages.count; i++) {
-        hashes->first[i] = count;
+        hashes->first_index[i] = count;
         count += (hashes->pages.entries[i].end - hashes->pages.entries[i].start) / KRG_PAGE_BYTES;
     }
     return count;
 }
 
-static bool read_all(struct hashes *hashes, int folder, int number, uint32_t pid) {
-    char name[MOST_NAME];
-    snprintf(name, sizeof name, "%d/hashes-%u", number, pid);
-    FILE *file = open_file(folder, name, "r");
+static bool read_all(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid) {
+    char name[MAX_NAME];
+    snprintf(name, sizeof name, "%d/hashes-%u", dir_number, pid);
+    FILE *file = open_file(dir_fd, name, "r");
     if (file == NULL) return false;
-    snprintf(name, sizeof name, "%d/pagemap-%u.img", number, pid);
-    bool good = pagemap_read(&hashes->pages, folder, name);
+    snprintf(name, sizeof name, "%d/pagemap-%u.img", dir_number, pid);
+    bool ok = pagemap_read(&hashes->pages, dir_fd, name);
     uint64_t count = count_pages(hashes);
-    hashes->at = malloc((count + 1) * sizeof *hashes->at);
-    if (hashes->at == NULL) give_up();
-    good = good && fread(hashes->key, sizeof hashes->key, 1, file) == 1 &&
-           fread(hashes->at, sizeof *hashes->at, count + 1, file) == count;
+    hashes->values = malloc((count + 1) * sizeof *hashes->values);
+    if (hashes->values == NULL) kill_self();
+    ok = ok && fread(hashes->key, sizeof hashes->key, 1, file) == 1 &&
+         fread(hashes->values, sizeof *hashes->values, count + 1, file) == count;
     fclose(file);
-    return good;
+    return ok;
 }
 
-void hashes_read(struct hashes *hashes, int folder, int number, uint32_t pid) {
+void hashes_read(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid) {
     *hashes = (struct hashes){0};
-    if (number > 0 && read_all(hashes, folder, number, pid)) return;
-    forget_failure();
+    if (dir_number > 0 && read_all(hashes, dir_fd, dir_number, pid)) return;
+    clear_failure();
     pagemap_free(&hashes->pages);
     char *key = (char *)hashes->key;
     for (size_t done = 0; done < sizeof hashes->key;) {
@@ -65,18 +65,19 @@ const struct hash *hash_at(const struct hashes *hashes, uint64_t address) {
         else high = middle;
     }
     if (low == hashes->pages.count || hashes->pages.entries[low].start > address) return NULL;
-    return &hashes->at[hashes->first[low] + (address - hashes->pages.entries[low].start) / KRG_PAGE_BYTES];
+    return &hashes->values[hashes->first_index[low] +
+                           (address - hashes->pages.entries[low].start) / KRG_PAGE_BYTES];
 }
 
-bool hash_is_at(const struct hashes *hashes, uint64_t address, struct hash hash) {
-    const struct hash *before = hash_at(hashes, address);
-    return before != NULL && before->low == hash.low && before->high == hash.high;
+bool hash_matches(const struct hashes *hashes, uint64_t address, struct hash hash) {
+    const struct hash *previous = hash_at(hashes, address);
+    return previous != NULL && previous->low == hash.low && previous->high == hash.high;
 }
 
-FILE *hashes_write(const struct hashes *hashes, int folder, uint32_t pid) {
-    char name[MOST_NAME];
+FILE *hashes_write(const struct hashes *hashes, int dir_fd, uint32_t pid) {
+    char name[MAX_NAME];
     snprintf(name, sizeof name, "hashes-%u", pid);
-    FILE *file = open_file(folder, name, "w");
+    FILE *file = open_file(dir_fd, name, "w");
     if (file != NULL) fwrite(hashes->key, sizeof hashes->key, 1, file);
     return file;
 }

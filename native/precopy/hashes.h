@@ -12,12 +12,12 @@ struct hash {
 struct hashes {
     uint64_t key[KRG_PAGE_BYTES / sizeof(uint64_t)];
     struct pagemap pages;
-    uint64_t *first; /* of each entry of the pagemap: where its hashes begin */
-    struct hash *at;
+    uint64_t *first_index; /* of each entry of the pagemap: where its hashes begin */
+    struct hash *values;
 };
 
 /* Those in the directory NUMBER of `folder`; where that has none, or is 0, none, with a key of their own. */
-void hashes_read(struct hashes *hashes, int folder, int number, uint32_t pid);
+void hashes_read(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid);
 
 /* As NH of UMAC (Black and others, 1999): for who does not know the key two pages have the same one once in
  * 2^64 times. */
@@ -27,7 +27,7 @@ struct hash hash_page(const struct hashes *hashes, const void *page);
 const struct hash *hash_at(const struct hashes *hashes, uint64_t address);
 
 /* Whether the page at `address` was the same. */
-bool hash_is_at(const struct hashes *hashes, uint64_t address, struct hash hash);
+bool hash_matches(const struct hashes *hashes, uint64_t address, struct hash hash);
 
 /* Begins a file with the hashes of the images in `folder`, which are to follow; NULL after fail(). */
-FILE *hashes_write(const struct hashes *hashes, int folder, uint32_t pid);
+FILE *hashes_write(const struct hashes *hashes, int dir_fd, uint32_t pid);

@@ -11,43 +11,44 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { CHUNK_BYTES = 1 << 20, MOST_NAME = 64 };
+enum { CHUNK_BYTES = 1 << 20, MAX_NAME = 64 };
 
 /* CRIU's entries, and among them what it did not see, as in the parent. */
-static bool read_merged(const struct member *member, int folder, const char *name, struct pagemap *merged) {
-    struct pagemap own = {0};
-    struct ranges all, *ahead = &all;
+static bool read_merged(const struct tracked_process *process, int dir_fd, const char *name,
+                        struct pagemap *merged) {
+    struct pagemap dumped = {0};
+    struct ranges all, *precopied = &all;
     size_t next = 0;
-    bool good = pagemap_read(&own, folder, name);
-    merged->pages_id = own.pages_id;
-    ranges_copy(ahead, &member->ahead);
-    for (size_t i = 0; i < own.count; i++) /* one that had no krg-skip.so has written everything */
-        ranges_remove(ahead, own.entries[i].start, own.entries[i].end);
-    for (size_t i = 0; good && i <= own.count; i++) {
-        uint64_t limit = i < own.count ? own.entries[i].start : UINT64_MAX;
-        for (; next < ahead->count && ahead->at[next].start < limit; next++)
-            pagemap_add(merged, ahead->at[next].start, ahead->at[next].end, PAGES_IN_PARENT);
-        if (i < own.count) pagemap_add(merged, limit, own.entries[i].end, own.entries[i].flags);
+    bool ok = pagemap_read(&dumped, dir_fd, name);
+    merged->pages_id = dumped.pages_id;
+    ranges_copy(precopied, &process->precopied);
+    for (size_t i = 0; i < dumped.count; i++) /* one that had no krg-skip.so has written everything */
+        ranges_remove(precopied, dumped.entries[i].start, dumped.entries[i].end);
+    for (size_t i = 0; ok && i <= dumped.count; i++) {
+        uint64_t limit = i < dumped.count ? dumped.entries[i].start : UINT64_MAX;
+        for (; next < precopied->count && precopied->items[next].start < limit; next++)
+            pagemap_add(merged, precopied->items[next].start, precopied->items[next].end, PAGES_IN_PARENT);
+        if (i < dumped.count) pagemap_add(merged, limit, dumped.entries[i].end, dumped.entries[i].flags);
     }
-    pagemap_free(&own);
-    ranges_clear(ahead);
-    return good;
+    pagemap_free(&dumped);
+    ranges_clear(precopied);
+    return ok;
 }
 
-bool images_refer(const struct member *member, int folder) {
-    char name[MOST_NAME];
+bool images_link_parent(const struct tracked_process *process, int dir_fd) {
+    char name[MAX_NAME];
     struct pagemap merged = {0};
-    snprintf(name, sizeof name, "pagemap-%u.img", member->pid);
-    bool good = read_merged(member, folder, name, &merged) && pagemap_write(&merged, folder, name);
+    snprintf(name, sizeof name, "pagemap-%u.img", process->pid);
+    bool ok = read_merged(process, dir_fd, name, &merged) && pagemap_write(&merged, dir_fd, name);
     pagemap_free(&merged);
-    return good;
+    return ok;
 }
 
 struct output {
-    const struct member *member;
+    const struct tracked_process *process;
     int from, to; /* CRIU's file of pages, and the one that replaces it */
     FILE *hashes;
-    uint64_t read, elsewhere;
+    uint64_t read_offset, parent_bytes;
     struct pagemap pagemap;
 };
 
@@ -65,94 +66,98 @@ static bool write_pages(const struct output *output, const char *pages, size_t s
     return true;
 }
 
-static void note_page(struct output *output, uint64_t address, struct hash hash, unsigned flags) {
+static void record_page(struct output *output, uint64_t address, struct hash hash, unsigned flags) {
     fwrite(&hash, sizeof hash, 1, output->hashes);
     pagemap_add(&output->pagemap, address, address + KRG_PAGE_BYTES, flags);
-    if (flags == PAGES_IN_PARENT) output->elsewhere += KRG_PAGE_BYTES;
+    if (flags == PAGES_IN_PARENT) output->parent_bytes += KRG_PAGE_BYTES;
 }
 
 /* Pages of zeros are as good as absent, and what the save before has, or the first round, is not written
  * again. */
-static bool take_pages(struct output *output, char *pages, uint64_t start, size_t size, unsigned flags) {
-    const struct hashes *before = &output->member->before;
-    size_t taken = 0;
+static bool write_changed_pages(struct output *output, char *pages, uint64_t start, size_t size,
+                                unsigned flags) {
+    const struct hashes *previous = &output->process->previous;
+    size_t kept_bytes = 0;
     for (size_t at = 0; at < size; at += KRG_PAGE_BYTES) {
         if (is_zero(pages + at)) continue;
-        struct hash hash = hash_page(before, pages + at);
-        bool same = flags == PAGES_IN_PARENT || hash_is_at(before, start + at, hash);
-        note_page(output, start + at, hash, same ? PAGES_IN_PARENT : flags);
+        struct hash hash = hash_page(previous, pages + at);
+        bool same = flags == PAGES_IN_PARENT || hash_matches(previous, start + at, hash);
+        record_page(output, start + at, hash, same ? PAGES_IN_PARENT : flags);
         if (same) continue;
-        if (taken < at) memcpy(pages + taken, pages + at, KRG_PAGE_BYTES);
-        taken += KRG_PAGE_BYTES;
+        if (kept_bytes < at) memcpy(pages + kept_bytes, pages + at, KRG_PAGE_BYTES);
+        kept_bytes += KRG_PAGE_BYTES;
     }
-    return write_pages(output, pages, taken);
+    return write_pages(output, pages, kept_bytes);
 }
 
-static bool take_file(struct output *output, int file, uint64_t place, const struct pagemap_entry *what) {
+static bool copy_from_file(struct output *output, int file, uint64_t file_offset,
+                           const struct pagemap_entry *entry) {
     static _Alignas(KRG_PAGE_BYTES) char buffer[CHUNK_BYTES];
-    for (uint64_t at = what->start; at < what->end;) {
-        size_t size = what->end - at < CHUNK_BYTES ? (size_t)(what->end - at) : CHUNK_BYTES;
-        ssize_t count = pread(file, buffer, size, (off_t)place);
+    for (uint64_t at = entry->start; at < entry->end;) {
+        size_t size = entry->end - at < CHUNK_BYTES ? (size_t)(entry->end - at) : CHUNK_BYTES;
+        ssize_t count = pread(file, buffer, size, (off_t)file_offset);
         if (count != (ssize_t)size) return fail("cannot read memory that was copied: %m");
-        if (!take_pages(output, buffer, at, size, what->flags)) return false;
-        place += size;
+        if (!write_changed_pages(output, buffer, at, size, entry->flags)) return false;
+        file_offset += size;
         at += size;
     }
     return true;
 }
 
-static bool take_part(void *context, uint64_t start, uint64_t end, int round, uint64_t place) {
+static bool copy_part(void *context, uint64_t start, uint64_t end, int round, uint64_t file_offset) {
     struct output *output = context;
-    const struct member *member = output->member;
-    struct pagemap_entry what = {start, end, round == 0 && member->stays ? PAGES_IN_PARENT : PAGES_HERE};
-    if (round < 0) return fail("a page of process %u was not copied", member->pid);
-    if ((place & AS_BEFORE) == 0) return take_file(output, member->rounds[round].pages, place, &what);
+    const struct tracked_process *process = output->process;
+    struct pagemap_entry entry = {start, end,
+                                  round == 0 && process->keeps_first_round ? PAGES_IN_PARENT : PAGES_HERE};
+    if (round < 0) return fail("a page of process %u was not copied", process->pid);
+    if ((file_offset & UNCHANGED_PAGE) == 0)
+        return copy_from_file(output, process->rounds[round].pages, file_offset, &entry);
     for (uint64_t at = start; at < end; at += KRG_PAGE_BYTES)
-        note_page(output, at, *hash_at(&member->before, at), PAGES_IN_PARENT);
+        record_page(output, at, *hash_at(&process->previous, at), PAGES_IN_PARENT);
     return true;
 }
 
-static bool take_all(struct output *output, const struct pagemap *merged) {
+static bool copy_all(struct output *output, const struct pagemap *merged) {
     for (size_t i = 0; i < merged->count; i++) {
         const struct pagemap_entry *entry = &merged->entries[i];
         if (entry->flags == PAGES_IN_PARENT) {
-            if (!each_part(output->member, output->member->count - 1, entry->start, entry->end, take_part,
-                           output))
+            if (!for_each_part(output->process, output->process->count - 1, entry->start, entry->end,
+                               copy_part, output))
                 return false;
             continue;
         }
-        if (!take_file(output, output->from, output->read, entry)) return false;
-        output->read += entry->end - entry->start;
+        if (!copy_from_file(output, output->from, output->read_offset, entry)) return false;
+        output->read_offset += entry->end - entry->start;
     }
     return true;
 }
 
-static bool end_hashes(FILE *hashes) {
-    bool good = ferror(hashes) == 0;
-    return (fclose(hashes) == 0 && good) || fail("cannot write the hashes of memory: %m");
+static bool close_hashes(FILE *hashes) {
+    bool ok = ferror(hashes) == 0;
+    return (fclose(hashes) == 0 && ok) || fail("cannot write the hashes of memory: %m");
 }
 
-bool images_complete(const struct member *member, int folder, uint64_t *elsewhere) {
-    char name[MOST_NAME], pages[MOST_NAME], new_pages[MOST_NAME];
+bool images_merge(const struct tracked_process *process, int dir_fd, uint64_t *parent_bytes) {
+    char name[MAX_NAME], pages[MAX_NAME], new_pages[MAX_NAME];
     struct pagemap merged = {0};
-    snprintf(name, sizeof name, "pagemap-%u.img", member->pid);
-    if (!read_merged(member, folder, name, &merged)) return false;
+    snprintf(name, sizeof name, "pagemap-%u.img", process->pid);
+    if (!read_merged(process, dir_fd, name, &merged)) return false;
     snprintf(pages, sizeof pages, "pages-%u.img", merged.pages_id);
     snprintf(new_pages, sizeof new_pages, "pages-%u.new", merged.pages_id);
-    struct output output = {.member = member,
-                            .from = openat(folder, pages, O_RDWR | O_CLOEXEC | O_NOFOLLOW),
-                            .to = openat(folder, new_pages, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
-                            .hashes = hashes_write(&member->before, folder, member->pid),
+    struct output output = {.process = process,
+                            .from = openat(dir_fd, pages, O_RDWR | O_CLOEXEC | O_NOFOLLOW),
+                            .to = openat(dir_fd, new_pages, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600),
+                            .hashes = hashes_write(&process->previous, dir_fd, process->pid),
                             .pagemap = {.pages_id = merged.pages_id}};
-    bool good = (output.from >= 0 && output.to >= 0) || fail("cannot open %s: %m", pages);
-    good = good && output.hashes != NULL && take_all(&output, &merged) &&
-           pagemap_write(&output.pagemap, folder, name);
-    if (good && renameat(folder, new_pages, folder, pages) != 0) good = fail("cannot replace %s: %m", pages);
-    if (output.hashes != NULL && !end_hashes(output.hashes)) good = false;
+    bool ok = (output.from >= 0 && output.to >= 0) || fail("cannot open %s: %m", pages);
+    ok = ok && output.hashes != NULL && copy_all(&output, &merged) &&
+         pagemap_write(&output.pagemap, dir_fd, name);
+    if (ok && renameat(dir_fd, new_pages, dir_fd, pages) != 0) ok = fail("cannot replace %s: %m", pages);
+    if (output.hashes != NULL && !close_hashes(output.hashes)) ok = false;
     if (output.from >= 0) close(output.from);
     if (output.to >= 0) close(output.to);
     pagemap_free(&merged);
     pagemap_free(&output.pagemap);
-    *elsewhere += output.elsewhere;
-    return good;
+    *parent_bytes += output.parent_bytes;
+    return ok;
 }

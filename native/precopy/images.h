@@ -3,8 +3,8 @@
 #include "precopy/rounds.h"
 
 /* Refers to the rounds: whoever restores finds the directory of the last one as `parent`. */
-bool images_refer(const struct member *member, int folder);
+bool images_link_parent(const struct tracked_process *process, int dir_fd);
 
 /* Takes everything into the images, but what their parent has, the save before or a first round that stays:
  * so many bytes more. */
-bool images_complete(const struct member *member, int folder, uint64_t *elsewhere);
+bool images_merge(const struct tracked_process *process, int dir_fd, uint64_t *parent_bytes);

@@ -22,128 +22,129 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { LEAST_APART = 16 << 20 }; /* less is soon written twice */
-static int folder;
+enum { MIN_SEPARATE_BASE_BYTES = 16 << 20 }; /* less is soon written twice */
+static int dir_fd;
 static const char *skip_file;
-static struct member *members;
-static int member_count, first_round, round_count;
+static struct tracked_process *processes;
+static int process_count, first_round, round_count;
 
 /* Children come and go while the others are copied: who has ended will not be dumped. */
-static bool drop_if_ended(int index) {
-    struct member *member = &members[index];
-    if (kill(member->host, 0) == 0 || errno != ESRCH) return false;
-    if (member->tracker >= 0) close(member->tracker);
-    *member = members[--member_count];
+static bool drop_if_exited(int index) {
+    struct tracked_process *process = &processes[index];
+    if (kill(process->outer_pid, 0) == 0 || errno != ESRCH) return false;
+    if (process->tracker >= 0) close(process->tracker);
+    *process = processes[--process_count];
     return true;
 }
 
 /* member PID HOSTPID TID ASLEEP_MS: one that will be dumped. TID: the thread by which its memory is watched;
  * 0: that is not worth it. */
-static bool add_member(const char *words) {
+static bool add_process(const char *args) {
     unsigned pid;
-    int host, tid;
+    int outer_pid, tid;
     long asleep_ms;
-    if (sscanf(words, "%u %d %d %ld", &pid, &host, &tid, &asleep_ms) != 4) return fail("member %.60s", words);
-    members = realloc(members, (size_t)(member_count + 1) * sizeof *members);
-    if (members == NULL) give_up();
-    struct member *member = &members[member_count++];
-    *member = (struct member){.pid = pid, .host = host, .tracker = -1};
-    hashes_read(&member->before, folder, round_count, pid);
-    if (tid != 0) member->tracker = tracker_open(host, tid, asleep_ms);
-    return tid == 0 || member->tracker >= 0 || drop_if_ended(member_count - 1);
+    if (sscanf(args, "%u %d %d %ld", &pid, &outer_pid, &tid, &asleep_ms) != 4)
+        return fail("member %.60s", args);
+    processes = realloc(processes, (size_t)(process_count + 1) * sizeof *processes);
+    if (processes == NULL) kill_self();
+    struct tracked_process *process = &processes[process_count++];
+    *process = (struct tracked_process){.pid = pid, .outer_pid = outer_pid, .tracker = -1};
+    hashes_read(&process->previous, dir_fd, round_count, pid);
+    if (tid != 0) process->tracker = tracker_open(outer_pid, tid, asleep_ms);
+    return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);
 }
 
 /* round: copies what was written since the last one. The number of bytes. */
 static bool copy_round(uint64_t *bytes) {
     char name[16];
     snprintf(name, sizeof name, "%d", ++round_count);
-    if (mkdirat(folder, name, 0700) != 0) return fail("cannot make directory %s: %m", name);
-    for (int i = 0; i < member_count;) {
-        struct member *member = &members[i];
-        bool good = member->tracker < 0 || round_copy(member, folder, round_count);
-        if (!good && drop_if_ended(i)) continue;
-        if (!good) return false;
-        if (member->tracker >= 0) *bytes += member->rounds[member->count - 1].written.bytes;
+    if (mkdirat(dir_fd, name, 0700) != 0) return fail("cannot make directory %s: %m", name);
+    for (int i = 0; i < process_count;) {
+        struct tracked_process *process = &processes[i];
+        bool ok = process->tracker < 0 || round_copy(process, dir_fd, round_count);
+        if (!ok && drop_if_exited(i)) continue;
+        if (!ok) return false;
+        if (process->tracker >= 0) *bytes += process->rounds[process->count - 1].written.bytes;
         i++;
     }
     return true;
 }
 
 /* look: they are about to be frozen. */
-static bool look(void) {
-    for (int i = 0; i < member_count;)
-        if (skipped_look(&members[i], skip_file)) i++;
-        else if (!drop_if_ended(i)) return false;
+static bool snapshot_all_smaps(void) {
+    for (int i = 0; i < process_count;)
+        if (skipped_snapshot_smaps(&processes[i], skip_file)) i++;
+        else if (!drop_if_exited(i)) return false;
     return true;
 }
 
 /* frozen [wipe]: writes the file of krg-skip.so. The number of bytes that CRIU need not write. */
-static bool end_rounds(const char *words, uint64_t *bytes) {
+static bool finish_rounds(const char *args, uint64_t *bytes) {
     FILE *to = fopen(skip_file, "we");
-    bool good = to != NULL || fail("cannot write %s: %m", skip_file);
-    for (int i = 0; i < member_count;)
-        if (!drop_if_ended(i)) i++;
-    for (int i = 0; i < member_count && good; i++) {
-        struct member *member = &members[i];
-        good = (member->count == 0 || round_end(member)) &&
-               skipped_write(member, skip_file, to, strcmp(words, "wipe") == 0);
-        *bytes += member->ahead.bytes;
+    bool ok = to != NULL || fail("cannot write %s: %m", skip_file);
+    for (int i = 0; i < process_count;)
+        if (!drop_if_exited(i)) i++;
+    for (int i = 0; i < process_count && ok; i++) {
+        struct tracked_process *process = &processes[i];
+        ok = (process->count == 0 || round_finish(process)) &&
+             skipped_write(process, skip_file, to, strcmp(args, "wipe") == 0);
+        *bytes += process->precopied.bytes;
     }
-    if (to != NULL && fclose(to) != 0) good = fail("cannot write %s: %m", skip_file);
-    return good;
+    if (to != NULL && fclose(to) != 0) ok = fail("cannot write %s: %m", skip_file);
+    return ok;
 }
 
 static void remove_rounds(void) {
     char name[64];
     for (int number = first_round; number <= round_count; number++) {
-        for (int i = 0; i < member_count; i++) {
-            if (number == first_round && members[i].stays) continue;
-            snprintf(name, sizeof name, "%d/pages-%u.img", number, members[i].pid);
-            unlinkat(folder, name, 0);
-            snprintf(name, sizeof name, "%d/pagemap-%u.img", number, members[i].pid);
-            unlinkat(folder, name, 0);
+        for (int i = 0; i < process_count; i++) {
+            if (number == first_round && processes[i].keeps_first_round) continue;
+            snprintf(name, sizeof name, "%d/pages-%u.img", number, processes[i].pid);
+            unlinkat(dir_fd, name, 0);
+            snprintf(name, sizeof name, "%d/pagemap-%u.img", number, processes[i].pid);
+            unlinkat(dir_fd, name, 0);
         }
         snprintf(name, sizeof name, "%d", number);
-        unlinkat(folder, name, AT_REMOVEDIR);
+        unlinkat(dir_fd, name, AT_REMOVEDIR);
     }
 }
 
-static void end_all_watching(void) {
-    for (int i = 0; i < member_count; i++) end_watching(&members[i]);
+static void stop_all_tracking(void) {
+    for (int i = 0; i < process_count; i++) stop_tracking(&processes[i]);
 }
 
 /* refer: CRIU has written its images. They are frozen, and watched until they have gone or run on. */
-static bool refer(void) {
-    for (int i = 0; i < member_count; i++)
-        if (members[i].ahead.count > 0 && !images_refer(&members[i], folder)) return false;
+static bool link_parents(void) {
+    for (int i = 0; i < process_count; i++)
+        if (processes[i].precopied.count > 0 && !images_link_parent(&processes[i], dir_fd)) return false;
     return true;
 }
 
 /* complete [apart]: the same, but they need no rounds any more; with `apart` a large first one may stay as
  * what they build on, if nothing is there for that. The number of bytes that are not in the images
  * themselves. */
-static bool complete(const char *words, uint64_t *elsewhere) {
-    end_all_watching();
-    for (int i = 0; i < member_count; i++) {
-        struct member *member = &members[i];
-        if (member->ahead.count == 0) continue;
-        member->stays =
-            first_round == 1 && strcmp(words, "apart") == 0 && member->rounds[0].bytes >= LEAST_APART;
-        if (!images_complete(member, folder, elsewhere)) return false;
+static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
+    stop_all_tracking();
+    for (int i = 0; i < process_count; i++) {
+        struct tracked_process *process = &processes[i];
+        if (process->precopied.count == 0) continue;
+        process->keeps_first_round = first_round == 1 && strcmp(args, "apart") == 0 &&
+                                     process->rounds[0].bytes >= MIN_SEPARATE_BASE_BYTES;
+        if (!images_merge(process, dir_fd, parent_bytes)) return false;
     }
     remove_rounds();
     return true;
 }
 
-static bool obey(char *line, uint64_t *number) {
-    const char *order = strsep(&line, " "), *words = line == NULL ? "" : line;
-    if (strcmp(order, "member") == 0) return add_member(words);
-    if (strcmp(order, "round") == 0) return copy_round(number);
-    if (strcmp(order, "look") == 0) return look();
-    if (strcmp(order, "frozen") == 0) return end_rounds(words, number);
-    if (strcmp(order, "refer") == 0) return refer();
-    if (strcmp(order, "complete") == 0) return complete(words, number);
-    return fail("there is no order %.20s", order);
+static bool run_command(char *line, uint64_t *result) {
+    const char *command = strsep(&line, " "), *args = line == NULL ? "" : line;
+    if (strcmp(command, "member") == 0) return add_process(args);
+    if (strcmp(command, "round") == 0) return copy_round(result);
+    if (strcmp(command, "look") == 0) return snapshot_all_smaps();
+    if (strcmp(command, "frozen") == 0) return finish_rounds(args, result);
+    if (strcmp(command, "refer") == 0) return link_parents();
+    if (strcmp(command, "complete") == 0) return merge_rounds(args, result);
+    return fail("there is no order %.20s", command);
 }
 
 int main(int argc, char **argv) {
@@ -155,20 +156,20 @@ int main(int argc, char **argv) {
     }
     if (argc != 3 && argc != 4)
         die(EXIT_USAGE, "wanted: krg-precopy DIRECTORY SKIPFILE [BEFORE], or krg-precopy check");
-    folder = open(argv[1], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0) die(EXIT_REFUSED, "cannot open %s: %m", argv[1]);
+    dir_fd = open(argv[1], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", argv[1]);
     skip_file = argv[2];
     if (argc == 4) round_count = atoi(argv[3]);
     first_round = round_count + 1;
     while (fgets(line, sizeof line, stdin) != NULL) {
-        uint64_t number = 0;
+        uint64_t result = 0;
         line[strcspn(line, "\n")] = '\0';
-        bool good = obey(line, &number);
-        if (good) printf("ok %llu\n", (unsigned long long)number);
+        bool ok = run_command(line, &result);
+        if (ok) printf("ok %llu\n", (unsigned long long)result);
         else printf("failed %s\n", failure());
         fflush(stdout);
-        if (!good) return EXIT_REFUSED; /* whom it may still trace goes on by that */
+        if (!ok) return EXIT_REFUSED; /* whom it may still trace goes on by that */
     }
-    end_all_watching();
+    stop_all_tracking();
     return 0;
 }

@@ -16,11 +16,11 @@ static const uint32_t MAGIC[2] = {0x54564319, 0x56084025};
 enum { HEAD_PAGES_ID = 1 };
 /* From CRIU 4.2 on the number of pages is field 5; before, field 2, which must still be there. */
 enum { ENTRY_START = 1, ENTRY_PAGES_OLD = 2, ENTRY_IN_PARENT = 3, ENTRY_FLAGS = 4, ENTRY_PAGES = 5, FIELDS };
-enum { MOST_MESSAGE = 256 };
+enum { MAX_MESSAGE = 256 };
 
-FILE *open_file(int folder, const char *name, const char *mode) {
+FILE *open_file(int dir_fd, const char *name, const char *mode) {
     int flags = *mode == 'r' ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC;
-    int fd = openat(folder, name, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
+    int fd = openat(dir_fd, name, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
     FILE *file = fd < 0 ? NULL : fdopen(fd, mode);
     if (file == NULL) fail("cannot open %s: %m", name);
     return file;
@@ -35,7 +35,7 @@ void pagemap_add(struct pagemap *pagemap, uint64_t start, uint64_t end, unsigned
     if (pagemap->count == pagemap->capacity) {
         pagemap->capacity = pagemap->capacity * 2 + 64;
         pagemap->entries = realloc(pagemap->entries, pagemap->capacity * sizeof *pagemap->entries);
-        if (pagemap->entries == NULL) give_up();
+        if (pagemap->entries == NULL) kill_self();
     }
     pagemap->entries[pagemap->count++] = (struct pagemap_entry){start, end, flags};
 }
@@ -45,7 +45,7 @@ void pagemap_free(struct pagemap *pagemap) {
     *pagemap = (struct pagemap){0};
 }
 
-static bool read_number(const unsigned char **at, const unsigned char *end, uint64_t *value) {
+static bool read_varint(const unsigned char **at, const unsigned char *end, uint64_t *value) {
     *value = 0;
     for (unsigned shift = 0; *at < end && shift < 64; shift += 7) {
         unsigned char byte = *(*at)++;
@@ -57,24 +57,24 @@ static bool read_number(const unsigned char **at, const unsigned char *end, uint
 
 /* One message, whose fields are all numbers. 0: the file has ended, -1: it makes no sense. */
 static int read_message(FILE *file, uint64_t fields[FIELDS]) {
-    unsigned char message[MOST_MESSAGE];
+    unsigned char message[MAX_MESSAGE];
     uint32_t size;
     uint64_t key, value;
     memset(fields, 0, FIELDS * sizeof *fields);
     if (fread(&size, sizeof size, 1, file) != 1) return feof(file) ? 0 : -1;
     if (size > sizeof message || fread(message, 1, size, file) != size) return -1;
     for (const unsigned char *at = message, *end = message + size; at < end;) {
-        if (!read_number(&at, end, &key) || (key & 7) != 0 || !read_number(&at, end, &value)) return -1;
+        if (!read_varint(&at, end, &key) || (key & 7) != 0 || !read_varint(&at, end, &value)) return -1;
         if (key >> 3 < FIELDS) fields[key >> 3] = value;
     }
     return 1;
 }
 
-bool pagemap_read(struct pagemap *pagemap, int folder, const char *name) {
+bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name) {
     uint32_t magic[2];
     uint64_t fields[FIELDS] = {0};
     int found = -1;
-    FILE *file = open_file(folder, name, "r");
+    FILE *file = open_file(dir_fd, name, "r");
     if (file == NULL) return false;
     if (fread(magic, sizeof magic, 1, file) == 1 && memcmp(magic, MAGIC, sizeof MAGIC) == 0)
         found = read_message(file, fields);
@@ -89,7 +89,7 @@ bool pagemap_read(struct pagemap *pagemap, int folder, const char *name) {
     return found == 0 || fail("%s is no pagemap of CRIU's", name);
 }
 
-static unsigned char *put_number(unsigned char *at, unsigned field, uint64_t value) {
+static unsigned char *write_varint_field(unsigned char *at, unsigned field, uint64_t value) {
     *at++ = (unsigned char)(field << 3);
     for (; value >= 0x80; value >>= 7) *at++ = (unsigned char)(value | 0x80);
     *at++ = (unsigned char)value;
@@ -102,21 +102,21 @@ static void write_message(FILE *file, const unsigned char *message, const unsign
     fwrite(message, 1, size, file);
 }
 
-bool pagemap_write(const struct pagemap *pagemap, int folder, const char *name) {
-    unsigned char message[MOST_MESSAGE];
-    FILE *file = open_file(folder, name, "w");
+bool pagemap_write(const struct pagemap *pagemap, int dir_fd, const char *name) {
+    unsigned char message[MAX_MESSAGE];
+    FILE *file = open_file(dir_fd, name, "w");
     if (file == NULL) return false;
     fwrite(MAGIC, sizeof MAGIC, 1, file);
-    write_message(file, message, put_number(message, HEAD_PAGES_ID, pagemap->pages_id));
+    write_message(file, message, write_varint_field(message, HEAD_PAGES_ID, pagemap->pages_id));
     for (size_t i = 0; i < pagemap->count; i++) {
         const struct pagemap_entry *entry = &pagemap->entries[i];
         uint64_t pages = (entry->end - entry->start) / KRG_PAGE_BYTES;
-        unsigned char *end = put_number(message, ENTRY_START, entry->start);
-        end = put_number(end, ENTRY_PAGES_OLD, pages > UINT32_MAX ? 0 : pages);
-        if ((entry->flags & PAGES_IN_PARENT) != 0) end = put_number(end, ENTRY_IN_PARENT, 1);
-        end = put_number(end, ENTRY_FLAGS, entry->flags);
-        write_message(file, message, put_number(end, ENTRY_PAGES, pages));
+        unsigned char *end = write_varint_field(message, ENTRY_START, entry->start);
+        end = write_varint_field(end, ENTRY_PAGES_OLD, pages > UINT32_MAX ? 0 : pages);
+        if ((entry->flags & PAGES_IN_PARENT) != 0) end = write_varint_field(end, ENTRY_IN_PARENT, 1);
+        end = write_varint_field(end, ENTRY_FLAGS, entry->flags);
+        write_message(file, message, write_varint_field(end, ENTRY_PAGES, pages));
     }
-    bool good = ferror(file) == 0;
-    return (fclose(file) == 0 && good) || fail("cannot write %s: %m", name);
+    bool ok = ferror(file) == 0;
+    return (fclose(file) == 0 && ok) || fail("cannot write %s: %m", name);
 }

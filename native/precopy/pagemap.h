@@ -24,10 +24,10 @@ struct pagemap {
 void pagemap_add(struct pagemap *pagemap, uint64_t start, uint64_t end, unsigned flags);
 
 /* Both in the directory that `folder` is open on. False after fail(). */
-bool pagemap_read(struct pagemap *pagemap, int folder, const char *name);
-bool pagemap_write(const struct pagemap *pagemap, int folder, const char *name);
+bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name);
+bool pagemap_write(const struct pagemap *pagemap, int dir_fd, const char *name);
 
 void pagemap_free(struct pagemap *pagemap);
 
 /* Opens a file there with stdio; NULL after fail(). `mode`: "r" or "w". */
-FILE *open_file(int folder, const char *name, const char *mode);
+FILE *open_file(int dir_fd, const char *name, const char *mode);

@@ -11,25 +11,25 @@
 #include <unistd.h>
 
 /* Of a process, that krg-skip.so takes; what is more CRIU writes. */
-enum { MOST_RANGES = 60000 };
+enum { MAX_RANGES = 60000 };
 
-static void name_copy(char *path, const struct member *member, const char *file) {
-    snprintf(path, PATH_MAX, "%s.%u", file, member->pid);
+static void smaps_copy_path(char *path, const struct tracked_process *process, const char *file) {
+    snprintf(path, PATH_MAX, "%s.%u", file, process->pid);
 }
 
-bool skipped_look(struct member *member, const char *file) {
+bool skipped_snapshot_smaps(struct tracked_process *process, const char *file) {
     char path[PATH_MAX];
-    name_copy(path, member, file);
-    free(member->smaps);
-    member->smaps = read_whole(member->host, "smaps");
-    if (member->smaps == NULL) return false;
+    smaps_copy_path(path, process, file);
+    free(process->smaps);
+    process->smaps = read_proc_file(process->outer_pid, "smaps");
+    if (process->smaps == NULL) return false;
     unlink(path);
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    ssize_t size = (ssize_t)strlen(member->smaps);
-    bool good = fd >= 0 && write(fd, member->smaps, (size_t)size) == size;
-    if (!good) fail("cannot write %s: %m", path);
+    ssize_t size = (ssize_t)strlen(process->smaps);
+    bool ok = fd >= 0 && write(fd, process->smaps, (size_t)size) == size;
+    if (!ok) fail("cannot write %s: %m", path);
     if (fd >= 0) close(fd);
-    return good;
+    return ok;
 }
 
 /* Whether smaps has the very lines of maps, among others. */
@@ -44,9 +44,9 @@ static bool has_mappings(const char *smaps, const char *maps) {
     return *maps == '\0';
 }
 
-static bool is_current(const struct member *member) {
-    char *maps = member->smaps == NULL ? NULL : read_whole(member->host, "maps");
-    bool current = maps != NULL && has_mappings(member->smaps, maps);
+static bool is_smaps_current(const struct tracked_process *process) {
+    char *maps = process->smaps == NULL ? NULL : read_proc_file(process->outer_pid, "maps");
+    bool current = maps != NULL && has_mappings(process->smaps, maps);
     free(maps);
     return current;
 }
@@ -64,26 +64,26 @@ static void find_wiped(const char *smaps, struct ranges *wiped) {
     }
 }
 
-bool skipped_write(struct member *member, const char *file, FILE *to, bool wipes) {
+bool skipped_write(struct tracked_process *process, const char *file, FILE *to, bool wipe_on_fork) {
     char path[PATH_MAX];
     struct ranges hidden, wiped = {0};
-    if (!is_current(member)) {
-        name_copy(path, member, file);
+    if (!is_smaps_current(process)) {
+        smaps_copy_path(path, process, file);
         unlink(path);
-        free(member->smaps);
-        member->smaps = wipes ? read_whole(member->host, "smaps") : NULL;
-        if (wipes && member->smaps == NULL) return false;
+        free(process->smaps);
+        process->smaps = wipe_on_fork ? read_proc_file(process->outer_pid, "smaps") : NULL;
+        if (wipe_on_fork && process->smaps == NULL) return false;
     }
-    if (member->ahead.count > MOST_RANGES)
-        ranges_remove(&member->ahead, member->ahead.at[MOST_RANGES].start, UINT64_MAX);
-    if (wipes) find_wiped(member->smaps, &wiped);
+    if (process->precopied.count > MAX_RANGES)
+        ranges_remove(&process->precopied, process->precopied.items[MAX_RANGES].start, UINT64_MAX);
+    if (wipe_on_fork) find_wiped(process->smaps, &wiped);
     for (size_t i = 0; i < wiped.count; i++)
-        ranges_remove(&member->ahead, wiped.at[i].start, wiped.at[i].end);
-    ranges_copy(&hidden, &member->ahead);
-    for (size_t i = 0; i < wiped.count; i++) ranges_add(&hidden, wiped.at[i].start, wiped.at[i].end);
+        ranges_remove(&process->precopied, wiped.items[i].start, wiped.items[i].end);
+    ranges_copy(&hidden, &process->precopied);
+    for (size_t i = 0; i < wiped.count; i++) ranges_add(&hidden, wiped.items[i].start, wiped.items[i].end);
     for (size_t i = 0; i < hidden.count; i++)
-        fprintf(to, "%u %llx-%llx\n", member->pid, (unsigned long long)hidden.at[i].start,
-                (unsigned long long)hidden.at[i].end);
+        fprintf(to, "%u %llx-%llx\n", process->pid, (unsigned long long)hidden.items[i].start,
+                (unsigned long long)hidden.items[i].end);
     ranges_clear(&hidden);
     ranges_clear(&wiped);
     return true;

@@ -20,19 +20,19 @@
 #include <unistd.h>
 
 /* linux/userfaultfd.h, which older headers have without the last two features. */
-struct api {
+struct uffd_api {
     uint64_t api, features, ioctls;
 };
-struct registration {
+struct uffd_registration {
     uint64_t start, length, mode, ioctls;
 };
-#define UFFDIO_API _IOWR(0xAA, 0x3F, struct api)
-struct part {
+#define UFFDIO_API _IOWR(0xAA, 0x3F, struct uffd_api)
+struct uffd_range {
     uint64_t start, length;
 };
-#define UFFDIO_REGISTER _IOWR(0xAA, 0x00, struct registration)
-#define UFFDIO_UNREGISTER _IOR(0xAA, 0x01, struct part)
-enum { ON_WRITE = 2, WP_UNPOPULATED = 1 << 13, WP_ASYNC = 1 << 15 };
+#define UFFDIO_REGISTER _IOWR(0xAA, 0x00, struct uffd_registration)
+#define UFFDIO_UNREGISTER _IOR(0xAA, 0x01, struct uffd_range)
+enum { REGISTER_MODE_WP = 2, WP_UNPOPULATED = 1 << 13, WP_ASYNC = 1 << 15 };
 
 /* Makes a userfaultfd (closed at exec, never blocking, of the program's own faults: that anybody may), closes
  * it, blocks the signals of before, and goes on with the registers of before. Touches no stack. */
@@ -66,9 +66,9 @@ __asm__(".pushsection .rodata\n"
         "track_end:\n"
         ".popsection\n");
 extern const unsigned char track_start[], track_end[];
-enum { CALLS = 3, MOST_CODE = 256 };
+enum { STUB_SYSCALLS = 3, MAX_STUB_BYTES = 256 };
 
-struct before {
+struct saved_context {
     uint64_t mask, rdi, rsi, rdx, r10, rcx, r11, rax, rip;
     uint8_t overflow, flags; /* al and ah */
 };
@@ -77,46 +77,46 @@ struct before {
  */
 enum { RESTART_FIRST = 512, RESTART_NOHAND = 514, RESTART_BLOCK = 516 };
 enum { CALL_SEMOP = 65, CALL_RESTART = 219, CALL_EPOLL_WAIT = 232, CALL_EPOLL_PWAIT = 281 };
-static const long OPTIONS = PTRACE_O_TRACESYSGOOD;
-static const unsigned LIMIT_SECONDS = 3;
+static const long TRACE_OPTIONS = PTRACE_O_TRACESYSGOOD;
+static const unsigned INJECT_TIMEOUT_S = 3;
 
-struct held {
+struct seized_thread {
     pid_t pid, tid;
     struct user_regs_struct registers; /* with which it goes on */
     uint64_t mask;
     int memory;
     unsigned long code;
-    bool stop_wanted;
+    bool stop_pending;
 };
 
-static void too_late(int number) {
+static void on_alarm(int number) {
     (void)number; /* waitpid(2) is to return */
 }
 
-static bool wait_for(const struct held *held, int *status) {
-    if (waitpid(held->tid, status, __WALL) < 0)
-        return fail("thread %d did not stop: %s", held->tid, errno == EINTR ? "too late" : strerror(errno));
-    return WIFSTOPPED(*status) || fail("thread %d ended", held->tid);
+static bool wait_for_stop(const struct seized_thread *seized, int *status) {
+    if (waitpid(seized->tid, status, __WALL) < 0)
+        return fail("thread %d did not stop: %s", seized->tid, errno == EINTR ? "too late" : strerror(errno));
+    return WIFSTOPPED(*status) || fail("thread %d ended", seized->tid);
 }
 
 /* Until the stop that PTRACE_INTERRUPT asks for; signals go their way meanwhile. */
-static bool interrupt(const struct held *held, bool is_stopped) {
+static bool interrupt(const struct seized_thread *seized, bool is_stopped) {
     int status;
-    if (ptrace(PTRACE_INTERRUPT, held->tid, NULL, NULL) != 0 ||
-        (is_stopped && ptrace(PTRACE_CONT, held->tid, NULL, NULL) != 0))
-        return fail("cannot stop thread %d: %m", held->tid);
-    while (wait_for(held, &status)) {
+    if (ptrace(PTRACE_INTERRUPT, seized->tid, NULL, NULL) != 0 ||
+        (is_stopped && ptrace(PTRACE_CONT, seized->tid, NULL, NULL) != 0))
+        return fail("cannot stop thread %d: %m", seized->tid);
+    while (wait_for_stop(seized, &status)) {
         if (status >> 16 == PTRACE_EVENT_STOP)
-            return WSTOPSIG(status) == SIGTRAP || fail("process %d is stopped", held->pid);
-        if (ptrace(PTRACE_CONT, held->tid, NULL, (void *)(long)WSTOPSIG(status)) != 0)
-            return fail("cannot continue thread %d: %m", held->tid);
+            return WSTOPSIG(status) == SIGTRAP || fail("process %d is stopped", seized->pid);
+        if (ptrace(PTRACE_CONT, seized->tid, NULL, (void *)(long)WSTOPSIG(status)) != 0)
+            return fail("cannot continue thread %d: %m", seized->tid);
     }
     return false;
 }
 
 /* A few waits the kernel ends with EINTR although no signal has come: this one shall last for what is left.
  */
-static void wait_on(struct user_regs_struct *registers, long asleep_ms) {
+static void restart_interrupted_wait(struct user_regs_struct *registers, long asleep_ms) {
     bool polls = registers->orig_rax == CALL_EPOLL_WAIT || registers->orig_rax == CALL_EPOLL_PWAIT;
     int timeout = (int)registers->r10;
     if ((long)registers->rax != -EINTR || (!polls && registers->orig_rax != CALL_SEMOP)) return;
@@ -124,155 +124,157 @@ static void wait_on(struct user_regs_struct *registers, long asleep_ms) {
     if (polls && timeout > 0) registers->r10 = timeout > asleep_ms ? (unsigned long)(timeout - asleep_ms) : 0;
 }
 
-static bool hold(struct held *held, long asleep_ms) {
-    if (ptrace(PTRACE_SEIZE, held->tid, NULL, (void *)(OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) != 0 &&
-        ptrace(PTRACE_SEIZE, held->tid, NULL, (void *)OPTIONS) != 0)
-        return fail("cannot trace thread %d of process %d: %m", held->tid, held->pid);
-    if (!interrupt(held, false)) return false;
-    if (ptrace(PTRACE_GETREGS, held->tid, NULL, &held->registers) != 0 ||
-        ptrace(PTRACE_GETSIGMASK, held->tid, (void *)sizeof held->mask, &held->mask) != 0)
-        return fail("cannot read the registers of thread %d: %m", held->tid);
-    if (held->registers.cs != 0x33) return fail("process %d runs 32-bit code", held->pid);
-    wait_on(&held->registers, asleep_ms);
+static bool seize_thread(struct seized_thread *seized, long asleep_ms) {
+    if (ptrace(PTRACE_SEIZE, seized->tid, NULL, (void *)(TRACE_OPTIONS | PTRACE_O_SUSPEND_SECCOMP)) != 0 &&
+        ptrace(PTRACE_SEIZE, seized->tid, NULL, (void *)TRACE_OPTIONS) != 0)
+        return fail("cannot trace thread %d of process %d: %m", seized->tid, seized->pid);
+    if (!interrupt(seized, false)) return false;
+    if (ptrace(PTRACE_GETREGS, seized->tid, NULL, &seized->registers) != 0 ||
+        ptrace(PTRACE_GETSIGMASK, seized->tid, (void *)sizeof seized->mask, &seized->mask) != 0)
+        return fail("cannot read the registers of thread %d: %m", seized->tid);
+    if (seized->registers.cs != 0x33) return fail("process %d runs 32-bit code", seized->pid);
+    restart_interrupted_wait(&seized->registers, asleep_ms);
     return true;
 }
 
 /* As the kernel would have it return to its program: in front of the call that it goes on with. */
-static struct before before_of(const struct held *held) {
-    const struct user_regs_struct *now = &held->registers;
-    struct before before = {.mask = held->mask,
-                            .rdi = now->rdi,
-                            .rsi = now->rsi,
-                            .rdx = now->rdx,
-                            .r10 = now->r10,
-                            .rcx = now->rcx,
-                            .r11 = now->r11,
-                            .rax = now->rax,
-                            .rip = now->rip};
-    long result = -(long)now->rax;
-    if ((long)now->orig_rax >= 0 && result >= RESTART_FIRST && result <= RESTART_BLOCK) {
-        before.rax = result == RESTART_BLOCK ? CALL_RESTART : now->orig_rax;
-        before.rip -= 2;
+static struct saved_context save_context(const struct seized_thread *seized) {
+    const struct user_regs_struct *registers = &seized->registers;
+    struct saved_context saved_context = {.mask = seized->mask,
+                                          .rdi = registers->rdi,
+                                          .rsi = registers->rsi,
+                                          .rdx = registers->rdx,
+                                          .r10 = registers->r10,
+                                          .rcx = registers->rcx,
+                                          .r11 = registers->r11,
+                                          .rax = registers->rax,
+                                          .rip = registers->rip};
+    long result = -(long)registers->rax;
+    if ((long)registers->orig_rax >= 0 && result >= RESTART_FIRST && result <= RESTART_BLOCK) {
+        saved_context.rax = result == RESTART_BLOCK ? CALL_RESTART : registers->orig_rax;
+        saved_context.rip -= 2;
     }
-    before.flags = (uint8_t)(now->eflags | 2);
-    before.overflow = (now->eflags >> 11 & 1) != 0;
-    return before;
+    saved_context.flags = (uint8_t)(registers->eflags | 2);
+    saved_context.overflow = (registers->eflags >> 11 & 1) != 0;
+    return saved_context;
 }
 
 /* Behind the end of a program's or library's code its last page is empty: nobody runs or reads that. What
  * somebody left there who was killed stays, as a thread may be in it still. */
-static unsigned long room_behind(int memory, const struct mapping *mapping, size_t size) {
-    static const char NOTHING[MOST_CODE];
-    char there[MOST_CODE];
+static unsigned long find_padding(int memory, const struct mapping *mapping, size_t size) {
+    static const char ZEROS[MAX_STUB_BYTES];
+    char existing[MAX_STUB_BYTES];
     unsigned long at = (mapping->end - size) & ~15UL;
     for (; at >= mapping->end - KRG_PAGE_BYTES; at = (at - size) & ~15UL) {
-        if (pread(memory, there, size, (off_t)at) != (ssize_t)size) return 0;
-        if (memcmp(there, NOTHING, size) == 0) return at;
-        if (memcmp(there, track_start, size - sizeof(struct before)) != 0) return 0;
+        if (pread(memory, existing, size, (off_t)at) != (ssize_t)size) return 0;
+        if (memcmp(existing, ZEROS, size) == 0) return at;
+        if (memcmp(existing, track_start, size - sizeof(struct saved_context)) != 0) return 0;
     }
     return 0;
 }
 
-static bool find_room(struct held *held, size_t size) {
+static bool find_stub_address(struct seized_thread *seized, size_t size) {
     char path[64], line[4608];
     struct mapping mapping;
-    snprintf(path, sizeof path, "/proc/%d/maps", held->pid);
+    snprintf(path, sizeof path, "/proc/%d/maps", seized->pid);
     FILE *maps = fopen(path, "re");
-    while (maps != NULL && held->code == 0 && fgets(line, sizeof line, maps) != NULL)
-        if (parse_mapping(line, &mapping) && mapping.inode != 0 && strcmp(mapping.rights, "r-xp") == 0)
-            held->code = room_behind(held->memory, &mapping, size);
+    while (maps != NULL && seized->code == 0 && fgets(line, sizeof line, maps) != NULL)
+        if (parse_mapping(line, &mapping) && mapping.inode != 0 && strcmp(mapping.permissions, "r-xp") == 0)
+            seized->code = find_padding(seized->memory, &mapping, size);
     if (maps != NULL) fclose(maps);
-    return held->code != 0 || fail("the code of process %d has no room for ours", held->pid);
+    return seized->code != 0 || fail("the code of process %d has no room for ours", seized->pid);
 }
 
 /* Stops behind the next call of the thread. */
-static bool run_call(struct held *held, long *result) {
+static bool run_syscall(struct seized_thread *seized, long *result) {
     struct user_regs_struct registers;
     for (int stops = 0, status; stops < 2;) {
-        if (ptrace(PTRACE_SYSCALL, held->tid, NULL, NULL) != 0)
-            return fail("cannot continue thread %d: %m", held->tid);
-        if (!wait_for(held, &status)) return false;
+        if (ptrace(PTRACE_SYSCALL, seized->tid, NULL, NULL) != 0)
+            return fail("cannot continue thread %d: %m", seized->tid);
+        if (!wait_for_stop(seized, &status)) return false;
         if (WSTOPSIG(status) == (SIGTRAP | 0x80)) stops++;
-        else if (status >> 16 == 0 && WSTOPSIG(status) == SIGSTOP) held->stop_wanted = true;
+        else if (status >> 16 == 0 && WSTOPSIG(status) == SIGSTOP) seized->stop_pending = true;
     }
-    if (ptrace(PTRACE_GETREGS, held->tid, NULL, &registers) != 0)
-        return fail("cannot read the registers of thread %d: %m", held->tid);
+    if (ptrace(PTRACE_GETREGS, seized->tid, NULL, &registers) != 0)
+        return fail("cannot read the registers of thread %d: %m", seized->tid);
     *result = (long)registers.rax;
     return true;
 }
 
-static bool enter(struct held *held, size_t size) {
-    unsigned char code[MOST_CODE];
+static bool enter_stub(struct seized_thread *seized, size_t size) {
+    unsigned char code[MAX_STUB_BYTES];
     static const uint64_t ALL_SIGNALS = ~0ULL;
-    struct user_regs_struct registers = held->registers;
-    struct before before = before_of(held);
-    memcpy(code, track_start, size - sizeof before);
-    memcpy(code + size - sizeof before, &before, sizeof before);
-    if (pwrite(held->memory, code, size, (off_t)held->code) != (ssize_t)size)
+    struct user_regs_struct registers = seized->registers;
+    struct saved_context saved_context = save_context(seized);
+    memcpy(code, track_start, size - sizeof saved_context);
+    memcpy(code + size - sizeof saved_context, &saved_context, sizeof saved_context);
+    if (pwrite(seized->memory, code, size, (off_t)seized->code) != (ssize_t)size)
         return fail("cannot write into the program's memory: %m");
     registers.orig_rax = ~0ULL; /* it is in no call that would be restarted */
-    registers.rip = held->code;
-    if (ptrace(PTRACE_SETREGS, held->tid, NULL, &registers) != 0)
-        return fail("cannot set the registers of thread %d: %m", held->tid);
+    registers.rip = seized->code;
+    if (ptrace(PTRACE_SETREGS, seized->tid, NULL, &registers) != 0)
+        return fail("cannot set the registers of thread %d: %m", seized->tid);
     /* after that: the code puts the mask back */
-    return ptrace(PTRACE_SETSIGMASK, held->tid, (void *)sizeof ALL_SIGNALS, &ALL_SIGNALS) == 0 ||
-           fail("cannot block signals in thread %d: %m", held->tid);
+    return ptrace(PTRACE_SETSIGMASK, seized->tid, (void *)sizeof ALL_SIGNALS, &ALL_SIGNALS) == 0 ||
+           fail("cannot block signals in thread %d: %m", seized->tid);
 }
 
 /* Runs the code and takes the descriptor before it is closed. */
-static int run(struct held *held, size_t size) {
-    long theirs = -1, ignored;
-    if (!enter(held, size) || !run_call(held, &theirs)) return -1;
-    int process = pidfd_open(held->pid);
-    int own = theirs < 0 ? -1 : pidfd_getfd(process, (int)theirs);
-    if (theirs < 0) fail("process %d cannot have a userfaultfd: %s", held->pid, strerror((int)-theirs));
-    else if (own < 0) fail("cannot take the userfaultfd of process %d: %m", held->pid);
-    close(process);
-    bool left = true;
-    for (int call = 1; call < CALLS && left; call++) left = run_call(held, &ignored);
+static int run_stub(struct seized_thread *seized, size_t size) {
+    long target_fd = -1, ignored;
+    if (!enter_stub(seized, size) || !run_syscall(seized, &target_fd)) return -1;
+    int pidfd = pidfd_open(seized->pid);
+    int local_fd = target_fd < 0 ? -1 : pidfd_getfd(pidfd, (int)target_fd);
+    if (target_fd < 0)
+        fail("process %d cannot have a userfaultfd: %s", seized->pid, strerror((int)-target_fd));
+    else if (local_fd < 0) fail("cannot take the userfaultfd of process %d: %m", seized->pid);
+    close(pidfd);
+    bool ok = true;
+    for (int call = 1; call < STUB_SYSCALLS && ok; call++) ok = run_syscall(seized, &ignored);
     /* Stopped like this the kernel sees to what a call goes on with, and to signals that came. */
-    if (left && interrupt(held, true) && ptrace(PTRACE_SETREGS, held->tid, NULL, &held->registers) == 0) {
-        static const char NOTHING[MOST_CODE];
-        if (pwrite(held->memory, NOTHING, size, (off_t)held->code) != (ssize_t)size) left = false;
+    if (ok && interrupt(seized, true) && ptrace(PTRACE_SETREGS, seized->tid, NULL, &seized->registers) == 0) {
+        static const char ZEROS[MAX_STUB_BYTES];
+        if (pwrite(seized->memory, ZEROS, size, (off_t)seized->code) != (ssize_t)size) ok = false;
     }
-    return own;
+    return local_fd;
 }
 
-static bool prepare(int tracker) {
-    struct api api = {0xAA, WP_ASYNC | WP_UNPOPULATED, 0};
+static bool enable_async_wp(int tracker) {
+    struct uffd_api api = {0xAA, WP_ASYNC | WP_UNPOPULATED, 0};
     return ioctl(tracker, (int)UFFDIO_API, &api) == 0 ||
            fail("the kernel does not tell which pages are written to");
 }
 
 bool tracker_check(void) {
     int tracker = (int)syscall(SYS_userfaultfd, 0x80801);
-    return tracker < 0 ? fail("there is no userfaultfd: %m") : prepare(tracker);
+    return tracker < 0 ? fail("there is no userfaultfd: %m") : enable_async_wp(tracker);
 }
 
 int tracker_open(pid_t pid, pid_t tid, long asleep_ms) {
-    struct sigaction late = {.sa_handler = too_late};
-    struct held held = {.pid = pid, .tid = tid, .memory = open_memory(pid)};
-    size_t size = (size_t)(track_end - track_start) + sizeof(struct before);
+    struct sigaction alarm_action = {.sa_handler = on_alarm};
+    struct seized_thread seized = {.pid = pid, .tid = tid, .memory = open_memory(pid)};
+    size_t size = (size_t)(track_end - track_start) + sizeof(struct saved_context);
     int tracker = -1;
-    if (held.memory < 0 || size > MOST_CODE) return -1;
-    sigaction(SIGALRM, &late, NULL);
-    alarm(LIMIT_SECONDS);
-    if (hold(&held, asleep_ms) && find_room(&held, size)) tracker = run(&held, size);
+    if (seized.memory < 0 || size > MAX_STUB_BYTES) return -1;
+    sigaction(SIGALRM, &alarm_action, NULL);
+    alarm(INJECT_TIMEOUT_S);
+    if (seize_thread(&seized, asleep_ms) && find_stub_address(&seized, size))
+        tracker = run_stub(&seized, size);
     ptrace(PTRACE_DETACH, tid, NULL, NULL);
     alarm(0);
-    if (held.stop_wanted) kill(pid, SIGSTOP);
-    close(held.memory);
-    if (tracker < 0 || prepare(tracker)) return tracker;
+    if (seized.stop_pending) kill(pid, SIGSTOP);
+    close(seized.memory);
+    if (tracker < 0 || enable_async_wp(tracker)) return tracker;
     close(tracker);
     return -1;
 }
 
 bool tracker_watch(int tracker, uint64_t start, uint64_t end) {
-    struct registration registration = {start, end - start, ON_WRITE, 0};
+    struct uffd_registration registration = {start, end - start, REGISTER_MODE_WP, 0};
     return ioctl(tracker, (int)UFFDIO_REGISTER, &registration) == 0;
 }
 
 void tracker_unwatch(int tracker, uint64_t start, uint64_t end) {
-    const struct part part = {start, end - start};
+    const struct uffd_range part = {start, end - start};
     ioctl(tracker, (int)UFFDIO_UNREGISTER, &part);
 }

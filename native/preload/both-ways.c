@@ -13,39 +13,39 @@
 EXPORTED int fcntl(int fd, int command, ...);
 EXPORTED int fcntl64(int fd, int command, ...);
 
-enum { UNNAMED_PIPES = 0x50495045 }; /* PIPEFS_MAGIC */
+enum { PIPE_FS_MAGIC = 0x50495045 }; /* PIPEFS_MAGIC */
 
 static bool is_unnamed_pipe(int fd) {
-    struct statfs facts;
-    return preload_call(SYS_fstatfs, fd, (long)&facts, 0, 0) == 0 && facts.f_type == UNNAMED_PIPES;
+    struct statfs fs_stat;
+    return preload_syscall(SYS_fstatfs, fd, (long)&fs_stat, 0, 0) == 0 && fs_stat.f_type == PIPE_FS_MAGIC;
 }
 
 /* Returns 0 or -errno. */
-static long open_both_ways(int fd) {
-    char path[PRELOAD_PATH];
-    long both = preload_call(SYS_open, (long)preload_path(path, fd), O_RDWR | O_CLOEXEC, 0, 0);
-    if (both < 0) return both;
-    long result = preload_call(SYS_dup3, both, fd, 0, 0);
-    preload_call(SYS_close, both, 0, 0, 0);
+static long reopen_read_write(int fd) {
+    char path[PRELOAD_PATH_BYTES];
+    long read_write_fd = preload_syscall(SYS_open, (long)preload_fd_path(path, fd), O_RDWR | O_CLOEXEC, 0, 0);
+    if (read_write_fd < 0) return read_write_fd;
+    long result = preload_syscall(SYS_dup3, read_write_fd, fd, 0, 0);
+    preload_syscall(SYS_close, read_write_fd, 0, 0, 0);
     return result < 0 ? result : 0;
 }
 
 /* CRIU looks whether the flags are now what it has set: it is told so, once. */
-static int change(int fd, int command, long argument) {
-    static int marked = -1;
-    static long said;
-    if (command == F_GETFL && fd == marked) {
-        marked = -1;
-        return (int)said;
+static int intercept_fcntl(int fd, int command, long argument) {
+    static int marked_fd = -1;
+    static long requested_flags;
+    if (command == F_GETFL && fd == marked_fd) {
+        marked_fd = -1;
+        return (int)requested_flags;
     }
     if (command == F_SETFL && (argument & O_NOATIME) != 0 && is_unnamed_pipe(fd)) {
-        long result = open_both_ways(fd);
-        if (result < 0) return (int)preload_checked(result);
-        marked = fd;
-        said = argument;
+        long result = reopen_read_write(fd);
+        if (result < 0) return (int)preload_set_errno(result);
+        marked_fd = fd;
+        requested_flags = argument;
         argument &= ~O_NOATIME;
     }
-    return (int)preload_checked(preload_call(SYS_fcntl, fd, command, argument, 0));
+    return (int)preload_set_errno(preload_syscall(SYS_fcntl, fd, command, argument, 0));
 }
 
 int fcntl(int fd, int command, ...) {
@@ -53,7 +53,7 @@ int fcntl(int fd, int command, ...) {
     va_start(arguments, command);
     long argument = va_arg(arguments, long);
     va_end(arguments);
-    return change(fd, command, argument);
+    return intercept_fcntl(fd, command, argument);
 }
 
 int fcntl64(int fd, int command, ...) {
@@ -61,5 +61,5 @@ int fcntl64(int fd, int command, ...) {
     va_start(arguments, command);
     long argument = va_arg(arguments, long);
     va_end(arguments);
-    return change(fd, command, argument);
+    return intercept_fcntl(fd, command, argument);
 }

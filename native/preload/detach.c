@@ -16,12 +16,12 @@ long ptrace(enum __ptrace_request request, ...) {
     va_list arguments;
     va_start(arguments, request);
     pid_t pid = va_arg(arguments, pid_t);
-    long address = va_arg(arguments, long), data = va_arg(arguments, long), word = 0;
+    long address = va_arg(arguments, long), data = va_arg(arguments, long), peeked = 0;
     va_end(arguments);
-    bool reads = request == PTRACE_PEEKTEXT || request == PTRACE_PEEKDATA || request == PTRACE_PEEKUSER;
-    long result = preload_call(SYS_ptrace, (long)request, pid, address, reads ? (long)&word : data);
+    bool is_peek = request == PTRACE_PEEKTEXT || request == PTRACE_PEEKDATA || request == PTRACE_PEEKUSER;
+    long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;
-    if (!reads || result < 0) return preload_checked(result);
+    if (!is_peek || result < 0) return preload_set_errno(result);
     *__errno_location() = 0; /* for a word can be -1 */
-    return word;
+    return peeked;
 }

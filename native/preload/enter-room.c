@@ -15,7 +15,7 @@ enum { EXIT_REFUSED = 1 };
 
 /* KRG_ROOM has descriptors: the room's namespaces in the order in which they are entered, and the directory
  * of the images. */
-enum { NAMESPACES = 3, IMAGES = NAMESPACES, NUMBERS };
+enum { NAMESPACE_COUNT = 3, IMAGES_INDEX = NAMESPACE_COUNT, FD_COUNT };
 
 static void read_numbers(const char *at, long *numbers, int count) {
     for (int i = 0; i < count; i++, at++)
@@ -23,48 +23,48 @@ static void read_numbers(const char *at, long *numbers, int count) {
 }
 
 /* Root's keeps them, as everywhere: it needs them for programs under krgrun's filter. */
-static bool drop_entering(void) {
+static bool drop_setns_capabilities(void) {
     static const int DROPPED[] = {CAP_SYS_ADMIN, CAP_SYS_CHROOT};
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct sets[2];
-    if (preload_call(SYS_getuid, 0, 0, 0, 0) == 0) return true;
-    if (preload_call(SYS_capget, (long)&head, (long)sets, 0, 0) != 0) return false;
+    if (preload_syscall(SYS_getuid, 0, 0, 0, 0) == 0) return true;
+    if (preload_syscall(SYS_capget, (long)&head, (long)sets, 0, 0) != 0) return false;
     for (int i = 0; i < 2; i++) {
-        uint32_t others = ~(1U << DROPPED[i]);
-        sets[0].effective &= others;
-        sets[0].permitted &= others;
-        sets[0].inheritable &= others;
+        uint32_t keep_mask = ~(1U << DROPPED[i]);
+        sets[0].effective &= keep_mask;
+        sets[0].permitted &= keep_mask;
+        sets[0].inheritable &= keep_mask;
     }
-    return preload_call(SYS_capset, (long)&head, (long)sets, 0, 0) == 0;
+    return preload_syscall(SYS_capset, (long)&head, (long)sets, 0, 0) == 0;
 }
 
-static bool enter_room(const char *told) {
-    long numbers[NUMBERS];
-    bool good = true;
-    read_numbers(told, numbers, NUMBERS);
-    for (int i = 0; i < NAMESPACES; i++) good = good && preload_call(SYS_setns, numbers[i], 0, 0, 0) == 0;
-    good = good && preload_call(SYS_fchdir, numbers[IMAGES], 0, 0, 0) == 0 && drop_entering();
-    for (int i = 0; i < NUMBERS; i++) preload_call(SYS_close, numbers[i], 0, 0, 0);
-    return good;
+static bool enter_sandbox(const char *fd_list) {
+    long numbers[FD_COUNT];
+    bool ok = true;
+    read_numbers(fd_list, numbers, FD_COUNT);
+    for (int i = 0; i < NAMESPACE_COUNT; i++) ok = ok && preload_syscall(SYS_setns, numbers[i], 0, 0, 0) == 0;
+    ok = ok && preload_syscall(SYS_fchdir, numbers[IMAGES_INDEX], 0, 0, 0) == 0 && drop_setns_capabilities();
+    for (int i = 0; i < FD_COUNT; i++) preload_syscall(SYS_close, numbers[i], 0, 0, 0);
+    return ok;
 }
 
 ssize_t recv(int fd, void *buffer, size_t size, int flags) {
-    static bool has_looked;
-    const char *told = has_looked ? NULL : preload_variable("KRG_ROOM=");
-    has_looked = true;
-    if (told != NULL && !enter_room(told)) {
-        static const char WHY[] = "Error (krg): it cannot enter the room of its home's files\n";
-        preload_call(SYS_write, 2, (long)WHY, sizeof WHY - 1, 0);
-        preload_call(SYS_exit_group, EXIT_REFUSED, 0, 0, 0);
+    static bool checked;
+    const char *fd_list = checked ? NULL : preload_getenv("KRG_ROOM=");
+    checked = true;
+    if (fd_list != NULL && !enter_sandbox(fd_list)) {
+        static const char ERROR_TEXT[] = "Error (krg): it cannot enter the room of its home's files\n";
+        preload_syscall(SYS_write, 2, (long)ERROR_TEXT, sizeof ERROR_TEXT - 1, 0);
+        preload_syscall(SYS_exit_group, EXIT_REFUSED, 0, 0, 0);
     }
     register long fourth __asm__("r10") = flags;
-    register long none __asm__("r8") = 0;
-    register long neither __asm__("r9") = 0;
+    register long fifth __asm__("r8") = 0;
+    register long sixth __asm__("r9") = 0;
     long result;
     __asm__ volatile("syscall"
                      : "=a"(result)
-                     : "a"(SYS_recvfrom), "D"((long)fd), "S"(buffer), "d"(size), "r"(fourth), "r"(none),
-                       "r"(neither)
+                     : "a"(SYS_recvfrom), "D"((long)fd), "S"(buffer), "d"(size), "r"(fourth), "r"(fifth),
+                       "r"(sixth)
                      : "rcx", "r11", "memory");
-    return preload_checked(result);
+    return preload_set_errno(result);
 }

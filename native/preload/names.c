@@ -14,12 +14,12 @@
 
 __attribute__((visibility("default"))) ssize_t readlink(const char *path, char *link, size_t size);
 
-static const char PLACE[] = "/dev/shm/", DELETED[] = " (deleted)";
+static const char SHM_DIR[] = "/dev/shm/", DELETED[] = " (deleted)";
 enum {
-    PLACE_BYTES = sizeof PLACE - 1,
+    SHM_DIR_BYTES = sizeof SHM_DIR - 1,
     DELETED_BYTES = sizeof DELETED - 1,
     LIST_BYTES = 8192,
-    MOST_PATH = 4096
+    MAX_PATH = 4096
 };
 
 /* getdents64(2). */
@@ -31,25 +31,27 @@ struct entry {
     char name[];
 };
 
-static bool is_same(const char *one, const char *other, size_t size) {
+static bool bytes_equal(const char *a, const char *b, size_t size) {
     for (size_t i = 0; i < size; i++)
-        if (one[i] != other[i]) return false;
+        if (a[i] != b[i]) return false;
     return true;
 }
 
 /* Writes the name of this file below PLACE to `name`; returns its length, 0 if it has none. */
-static size_t find_name(uint64_t inode, char *name, size_t size) {
+static size_t find_shm_name(uint64_t inode, char *name, size_t size) {
     static _Alignas(struct entry) char list[LIST_BYTES];
-    long directory = preload_call(SYS_open, (long)PLACE, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0, 0), count;
+    long directory = preload_syscall(SYS_open, (long)SHM_DIR, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0, 0),
+         count;
     size_t length = 0;
     if (directory < 0) return 0;
-    while (length == 0 && (count = preload_call(SYS_getdents64, directory, (long)list, sizeof list, 0)) > 0)
+    while (length == 0 &&
+           (count = preload_syscall(SYS_getdents64, directory, (long)list, sizeof list, 0)) > 0)
         for (long at = 0; at < count && length == 0; at += ((struct entry *)(list + at))->size) {
             const struct entry *entry = (struct entry *)(list + at);
             if (entry->inode != inode) continue;
             for (; entry->name[length] != '\0' && length < size; length++) name[length] = entry->name[length];
         }
-    preload_call(SYS_close, directory, 0, 0, 0);
+    preload_syscall(SYS_close, directory, 0, 0, 0);
     return length;
 }
 
@@ -57,43 +59,47 @@ static size_t find_name(uint64_t inode, char *name, size_t size) {
  * deleted: CRIU is told the one that it has. */
 ssize_t readlink(const char *path, char *link, size_t size) {
     struct stat file;
-    ssize_t length = preload_checked(preload_call(SYS_readlink, (long)path, (long)link, (long)size, 0));
-    bool is_renamed = length > PLACE_BYTES + DELETED_BYTES && is_same(link, PLACE, PLACE_BYTES) &&
-                      is_same(link + length - DELETED_BYTES, DELETED, DELETED_BYTES) &&
-                      preload_call(SYS_stat, (long)path, (long)&file, 0, 0) == 0 && file.st_nlink > 0;
-    size_t named = is_renamed ? find_name(file.st_ino, link + PLACE_BYTES, size - PLACE_BYTES) : 0;
-    return named == 0 ? length : (ssize_t)(PLACE_BYTES + named);
+    ssize_t length = preload_set_errno(preload_syscall(SYS_readlink, (long)path, (long)link, (long)size, 0));
+    bool is_renamed = length > SHM_DIR_BYTES + DELETED_BYTES && bytes_equal(link, SHM_DIR, SHM_DIR_BYTES) &&
+                      bytes_equal(link + length - DELETED_BYTES, DELETED, DELETED_BYTES) &&
+                      preload_syscall(SYS_stat, (long)path, (long)&file, 0, 0) == 0 && file.st_nlink > 0;
+    size_t name_length =
+        is_renamed ? find_shm_name(file.st_ino, link + SHM_DIR_BYTES, size - SHM_DIR_BYTES) : 0;
+    return name_length == 0 ? length : (ssize_t)(SHM_DIR_BYTES + name_length);
 }
 
-static bool is_copy(const struct stat *one, const struct stat *other) {
-    return one->st_ino == other->st_ino && one->st_mode == other->st_mode && one->st_size == other->st_size &&
-           one->st_mtim.tv_sec == other->st_mtim.tv_sec && one->st_mtim.tv_nsec == other->st_mtim.tv_nsec;
+static bool is_same_content(const struct stat *a, const struct stat *b) {
+    return a->st_ino == b->st_ino && a->st_mode == b->st_mode && a->st_size == b->st_size &&
+           a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
 }
 
-int find_mounted(int fd) {
-    static dev_t mounted; /* where the last one was in place */
-    char path[PRELOAD_PATH], name[MOST_PATH];
+int reopen_on_visible_mount(int fd) {
+    static dev_t verified_device; /* where the last one was in place */
+    char path[PRELOAD_PATH_BYTES], name[MAX_PATH];
     struct stat file, named;
-    if (preload_call(SYS_fstat, fd, (long)&file, 0, 0) != 0 || file.st_dev == mounted) return fd;
-    long length = preload_call(SYS_readlink, (long)preload_path(path, fd), (long)name, sizeof name - 1, 0);
+    if (preload_syscall(SYS_fstat, fd, (long)&file, 0, 0) != 0 || file.st_dev == verified_device) return fd;
+    long length =
+        preload_syscall(SYS_readlink, (long)preload_fd_path(path, fd), (long)name, sizeof name - 1, 0);
     if (length <= 0 || name[0] != '/') return fd;
     name[length] = '\0';
-    long other = preload_call(SYS_open, (long)name, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0, 0), again = -1;
-    if (other < 0) return fd;
-    bool is_found = preload_call(SYS_fstat, other, (long)&named, 0, 0) == 0;
-    if (is_found && named.st_dev == file.st_dev) mounted = file.st_dev;
-    else if (is_found && is_copy(&file, &named))
-        again = preload_call(SYS_open, (long)preload_path(path, (int)other), O_RDONLY | O_CLOEXEC, 0, 0);
-    preload_call(SYS_close, other, 0, 0, 0);
-    if (again < 0) return fd;
-    preload_call(SYS_close, fd, 0, 0, 0);
-    return (int)again;
+    long named_fd = preload_syscall(SYS_open, (long)name, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0, 0),
+         reopened = -1;
+    if (named_fd < 0) return fd;
+    bool is_found = preload_syscall(SYS_fstat, named_fd, (long)&named, 0, 0) == 0;
+    if (is_found && named.st_dev == file.st_dev) verified_device = file.st_dev;
+    else if (is_found && is_same_content(&file, &named))
+        reopened =
+            preload_syscall(SYS_open, (long)preload_fd_path(path, (int)named_fd), O_RDONLY | O_CLOEXEC, 0, 0);
+    preload_syscall(SYS_close, named_fd, 0, 0, 0);
+    if (reopened < 0) return fd;
+    preload_syscall(SYS_close, fd, 0, 0, 0);
+    return (int)reopened;
 }
 
 long open_socket_file(int fd) {
     struct sockaddr_un address = {0};
     socklen_t size = sizeof address - 1;
-    long result = preload_call(SYS_getsockname, fd, (long)&address, (long)&size, 0);
+    long result = preload_syscall(SYS_getsockname, fd, (long)&address, (long)&size, 0);
     if (result < 0 || address.sun_path[0] != '/') return -EPERM;
-    return preload_call(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0);
+    return preload_syscall(SYS_open, (long)address.sun_path, O_PATH | O_CLOEXEC, 0, 0);
 }

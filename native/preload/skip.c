@@ -28,22 +28,22 @@ EXPORTED ssize_t pread(int fd, void *buffer, size_t size, off_t offset);
 EXPORTED ssize_t pread64(int fd, void *buffer, size_t size, off_t offset);
 
 /* A scan for guard pages alone is none of our business. */
-static bool looks_for_contents(const struct krg_page_scan *scan) {
+static bool scans_for_contents(const struct krg_page_scan *scan) {
     return ((scan->category_anyof_mask | scan->category_mask) & (KRG_PAGE_PRESENT | KRG_PAGE_SWAPPED)) != 0;
 }
 
 /* The kernel may end a scan early, and CRIU goes on where it ended: so no scan need cross the border of a
  * range. */
 static long scan_outside(int fd, struct krg_page_scan *scan) {
-    uint64_t wanted_end = scan->end;
+    uint64_t requested_end = scan->end;
     uint64_t hidden_until = skip_end_of_range_at(scan->start);
     if (hidden_until != 0) {
-        scan->walk_end = hidden_until < wanted_end ? hidden_until : wanted_end;
+        scan->walk_end = hidden_until < requested_end ? hidden_until : requested_end;
         return 0;
     }
-    scan->end = skip_next_range(scan->start, wanted_end);
-    long result = preload_call(SYS_ioctl, fd, (long)KRG_PAGEMAP_SCAN, (long)scan, 0);
-    scan->end = wanted_end;
+    scan->end = skip_next_range(scan->start, requested_end);
+    long result = preload_syscall(SYS_ioctl, fd, (long)KRG_PAGEMAP_SCAN, (long)scan, 0);
+    scan->end = requested_end;
     return result;
 }
 
@@ -52,11 +52,11 @@ int ioctl(int fd, unsigned long request, ...) {
     va_start(arguments, request);
     void *argument = va_arg(arguments, void *);
     va_end(arguments);
-    if (request == KRG_PAGEMAP_SCAN && looks_for_contents(argument) && skip_load_for(fd))
-        return (int)preload_checked(scan_outside(fd, argument));
-    long result = preload_call(SYS_ioctl, fd, (long)request, (long)argument, 0);
+    if (request == KRG_PAGEMAP_SCAN && scans_for_contents(argument) && skip_load_for(fd))
+        return (int)preload_set_errno(scan_outside(fd, argument));
+    long result = preload_syscall(SYS_ioctl, fd, (long)request, (long)argument, 0);
     if (result == -EPERM && request == SIOCUNIXFILE) result = open_socket_file(fd);
-    return (int)preload_checked(result);
+    return (int)preload_set_errno(result);
 }
 
 /* Before Linux 6.7: the entries of /proc/PID/pagemap, eight bytes a page. */
@@ -67,7 +67,7 @@ static void hide_entries(uint64_t *entries, size_t count, uint64_t first_page) {
 }
 
 ssize_t pread(int fd, void *buffer, size_t size, off_t offset) {
-    ssize_t count = preload_checked(preload_call(SYS_pread64, fd, (long)buffer, (long)size, offset));
+    ssize_t count = preload_set_errno(preload_syscall(SYS_pread64, fd, (long)buffer, (long)size, offset));
     if (count > 0 && offset % 8 == 0 && skip_load_for(fd))
         hide_entries(buffer, (size_t)count / 8, (uint64_t)offset / 8);
     return count;
@@ -91,12 +91,12 @@ struct limits {
     uint64_t soft, hard;
 };
 
-static int digit(char c) {
+static int hex_digit(char c) {
     if (c >= '0' && c <= '9') return c - '0';
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-static long call_six(long number, const long *a) {
+static long syscall6(long number, const long *a) {
     long result;
     register long fourth __asm__("r10") = a[3];
     register long fifth __asm__("r8") = a[4];
@@ -116,7 +116,7 @@ static long open_proc(long pid, const char *name) {
     while (count > 0) path[length++] = digits[--count];
     for (const char *rest = name; *rest != '\0'; rest++) path[length++] = *rest;
     path[length] = '\0';
-    return preload_call(SYS_open, (long)path, O_RDONLY | O_CLOEXEC, 0, 0);
+    return preload_syscall(SYS_open, (long)path, O_RDONLY | O_CLOEXEC, 0, 0);
 }
 
 static size_t read_proc(long pid, const char *name, char *text) {
@@ -124,9 +124,9 @@ static size_t read_proc(long pid, const char *name, char *text) {
     size_t size = 0;
     if (fd < 0) return 0;
     while (size < TEXT_BYTES &&
-           (count = preload_call(SYS_read, fd, (long)(text + size), (long)(TEXT_BYTES - size), 0)) > 0)
+           (count = preload_syscall(SYS_read, fd, (long)(text + size), (long)(TEXT_BYTES - size), 0)) > 0)
         size += (size_t)count;
-    preload_call(SYS_close, fd, 0, 0, 0);
+    preload_syscall(SYS_close, fd, 0, 0, 0);
     return count < 0 ? 0 : size;
 }
 
@@ -139,7 +139,7 @@ static bool read_limit(const char *at, uint64_t *limit) {
     return true;
 }
 
-static long limits_of(long pid, long resource, struct limits *limits) {
+static long read_proc_limits(long pid, long resource, struct limits *limits) {
     char text[TEXT_BYTES];
     size_t size = read_proc(pid, "/limits", text), at = 0;
     if (resource < 0 || resource >= RESOURCES) return -EPERM;
@@ -147,9 +147,9 @@ static long limits_of(long pid, long resource, struct limits *limits) {
         if (at >= size) return -EPERM;
         line += text[at] == '\n';
     }
-    bool good = at + HARD_COLUMN < size && read_limit(text + at + SOFT_COLUMN, &limits->soft) &&
-                read_limit(text + at + HARD_COLUMN, &limits->hard);
-    return good ? 0 : -EPERM;
+    bool ok = at + HARD_COLUMN < size && read_limit(text + at + SOFT_COLUMN, &limits->soft) &&
+              read_limit(text + at + HARD_COLUMN, &limits->hard);
+    return ok ? 0 : -EPERM;
 }
 
 long syscall(long number, ...) {
@@ -158,10 +158,10 @@ long syscall(long number, ...) {
     va_start(arguments, number);
     for (int i = 0; i < 6; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
-    long result = call_six(number, a);
+    long result = syscall6(number, a);
     if (result == -EPERM && number == SYS_prlimit64 && a[2] == 0)
-        result = limits_of(a[0], a[1], (struct limits *)a[3]);
-    return preload_checked(result);
+        result = read_proc_limits(a[0], a[1], (struct limits *)a[3]);
+    return preload_set_errno(result);
 }
 
 /* Only root may see a process's filter of system calls, or suspend it. The one that a unit can have is
@@ -179,30 +179,30 @@ enum {
     SUSPEND_SECCOMP = 1 << 21
 };
 
-static long instead_of_filter(long index, struct sock_filter *found) {
+static long fake_allow_filter(long index, struct sock_filter *found) {
     if (index > 0) return -ENOENT;
     if (found != NULL) *found = (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
     return 1;
 }
 
 long ptrace(long request, ...) {
-    long a[3], word = 0;
+    long a[3], peeked = 0;
     va_list arguments;
     va_start(arguments, request);
     for (int i = 0; i < 3; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
     bool peeks = request >= 1 && request <= LAST_PEEK;
-    long result = preload_call(SYS_ptrace, request, a[0], a[1], peeks ? (long)&word : a[2]);
+    long result = preload_syscall(SYS_ptrace, request, a[0], a[1], peeks ? (long)&peeked : a[2]);
     if (peeks && result >= 0) {
         errno = 0;
-        return word;
+        return peeked;
     }
     if (result == -EPERM && request == SET_OPTIONS && (a[2] & SUSPEND_SECCOMP) != 0)
-        result = preload_call(SYS_ptrace, request, a[0], a[1], a[2] & ~SUSPEND_SECCOMP);
+        result = preload_syscall(SYS_ptrace, request, a[0], a[1], a[2] & ~SUSPEND_SECCOMP);
     if (result == -EACCES && request == GET_FILTER)
-        result = instead_of_filter(a[1], (struct sock_filter *)a[2]);
+        result = fake_allow_filter(a[1], (struct sock_filter *)a[2]);
     if (result == -EACCES && request == GET_FILTER_FLAGS) result = -EIO; /* as on a kernel without them */
-    return preload_checked(result);
+    return preload_set_errno(result);
 }
 
 /* CRIU stops again what was stopped when it began, and the kernel forgets a SIGCONT when a stop comes. One
@@ -211,7 +211,7 @@ long ptrace(long request, ...) {
 EXPORTED int kill(pid_t pid, int signal_number);
 
 /* Of the mask in the line "ShdPnd:\t0000000000020000", whose last digit is that of signals 1 to 4. */
-static bool is_continued(pid_t pid) {
+static bool has_pending_sigcont(pid_t pid) {
     static const char TITLE[] = "\nShdPnd:\t";
     enum { TITLE_BYTES = sizeof TITLE - 1, DIGITS = 16 };
     char text[TEXT_BYTES];
@@ -221,36 +221,36 @@ static bool is_continued(pid_t pid) {
         while (same < TITLE_BYTES && text[at + same] == TITLE[same]) same++;
         if (same < TITLE_BYTES) continue;
         const char *last = text + at + TITLE_BYTES + DIGITS - 1;
-        return (digit(last[-((SIGCONT - 1) / 4)]) >> (SIGCONT - 1) % 4 & 1) != 0;
+        return (hex_digit(last[-((SIGCONT - 1) / 4)]) >> (SIGCONT - 1) % 4 & 1) != 0;
     }
     return false;
 }
 
 int kill(pid_t pid, int signal_number) {
     bool stops = signal_number == SIGSTOP || signal_number == SIGTSTP;
-    if (stops && pid > 0 && is_continued(pid)) return 0;
-    return (int)preload_checked(preload_call(SYS_kill, pid, signal_number, 0, 0));
+    if (stops && pid > 0 && has_pending_sigcont(pid)) return 0;
+    return (int)preload_set_errno(preload_syscall(SYS_kill, pid, signal_number, 0, 0));
 }
 
 /* Which ranges of the process that CRIU is looking at shall be hidden. What the file does not name is
  * shown. */
 
-static const char VARIABLE[] = "KRG_SKIP=";
-enum { MOST_RANGES = 1 << 16 };
+static const char SKIP_VARIABLE[] = "KRG_SKIP=";
+enum { MAX_RANGES = 1 << 16 };
 
 struct range {
     uint64_t start, end;
 };
 
 static long current_pid; /* whose ranges these are; 0: nobody's */
-static struct range ranges[MOST_RANGES];
+static struct range ranges[MAX_RANGES];
 static size_t range_count;
 
 /* The PID in "/proc/PID/pagemap" (or "/PID/pagemap"), or 0 for any other file. */
-static long pid_of(int fd) {
-    char path[PRELOAD_PATH], link[64];
+static long pagemap_pid(int fd) {
+    char path[PRELOAD_PATH_BYTES], link[64];
     static const char SUFFIX[] = "/pagemap";
-    long length = preload_call(SYS_readlink, (long)preload_path(path, fd), (long)link, sizeof link, 0);
+    long length = preload_syscall(SYS_readlink, (long)preload_fd_path(path, fd), (long)link, sizeof link, 0);
     long tail = (long)sizeof SUFFIX - 1;
     if (length <= tail || length == sizeof link) return 0;
     for (long i = 0; i < tail; i++)
@@ -261,21 +261,21 @@ static long pid_of(int fd) {
     return pid;
 }
 
-static uint64_t number(const char **at, const char *end, unsigned base) {
+static uint64_t parse_number(const char **at, const char *end, unsigned base) {
     uint64_t value = 0;
-    for (; *at < end && digit(**at) >= 0 && digit(**at) < (int)base; ++*at)
-        value = value * base + (uint64_t)digit(**at);
+    for (; *at < end && hex_digit(**at) >= 0 && hex_digit(**at) < (int)base; ++*at)
+        value = value * base + (uint64_t)hex_digit(**at);
     return value;
 }
 
 /* Lines "PID START-END". */
-static void take_lines(const char *at, const char *end, long pid) {
-    while (at < end && range_count < MOST_RANGES) {
-        long owner = (long)number(&at, end, 10);
+static void parse_ranges(const char *at, const char *end, long pid) {
+    while (at < end && range_count < MAX_RANGES) {
+        long owner = (long)parse_number(&at, end, 10);
         if (at < end) at++;
-        uint64_t start = number(&at, end, 16);
+        uint64_t start = parse_number(&at, end, 16);
         if (at < end) at++;
-        uint64_t stop = number(&at, end, 16);
+        uint64_t stop = parse_number(&at, end, 16);
         if (owner == pid && start < stop) ranges[range_count++] = (struct range){start, stop};
         while (at < end && *at++ != '\n') continue;
     }
@@ -294,31 +294,31 @@ static long map_file(int fd, size_t size) {
     return result;
 }
 
-static void load(const char *path, long pid) {
-    int fd = (int)preload_call(SYS_open, (long)path, O_RDONLY | O_CLOEXEC, 0, 0);
+static void load_ranges(const char *path, long pid) {
+    int fd = (int)preload_syscall(SYS_open, (long)path, O_RDONLY | O_CLOEXEC, 0, 0);
     if (fd < 0) return;
-    long size = preload_call(SYS_lseek, fd, 0, 2 /* SEEK_END */, 0);
+    long size = preload_syscall(SYS_lseek, fd, 0, 2 /* SEEK_END */, 0);
     long text = size > 0 ? map_file(fd, (size_t)size) : -1;
-    preload_call(SYS_close, fd, 0, 0, 0);
+    preload_syscall(SYS_close, fd, 0, 0, 0);
     if (text < 0 && text > -4096) return;
-    take_lines((const char *)text, (const char *)text + size, pid);
-    preload_call(SYS_munmap, text, size, 0, 0);
+    parse_ranges((const char *)text, (const char *)text + size, pid);
+    preload_syscall(SYS_munmap, text, size, 0, 0);
 }
 
 bool skip_load_for(int fd) {
-    long pid = pid_of(fd);
+    long pid = pagemap_pid(fd);
     if (pid == 0) return false;
     if (pid != current_pid) {
-        const char *path = preload_variable(VARIABLE);
+        const char *path = preload_getenv(SKIP_VARIABLE);
         range_count = 0;
         current_pid = pid;
-        if (path != NULL) load(path, pid);
+        if (path != NULL) load_ranges(path, pid);
     }
     return range_count > 0;
 }
 
 /* Index of the first range that ends behind `address`. */
-static size_t first_behind(uint64_t address) {
+static size_t first_range_after(uint64_t address) {
     size_t low = 0, high = range_count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -329,11 +329,11 @@ static size_t first_behind(uint64_t address) {
 }
 
 uint64_t skip_end_of_range_at(uint64_t address) {
-    size_t at = first_behind(address);
+    size_t at = first_range_after(address);
     return at < range_count && ranges[at].start <= address ? ranges[at].end : 0;
 }
 
 uint64_t skip_next_range(uint64_t address, uint64_t limit) {
-    size_t at = first_behind(address);
+    size_t at = first_range_after(address);
     return at < range_count && ranges[at].start < limit ? ranges[at].start : limit;
 }

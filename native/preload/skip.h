@@ -16,7 +16,7 @@ uint64_t skip_next_range(uint64_t address, uint64_t limit);
 
 /* An overlay that lies on another one shows a mapped file as the other's, which no namespace has mounted.
  * Returns the file of that name here in place of `fd`, if it is the same; else `fd`. */
-int find_mounted(int fd);
+int reopen_on_visible_mount(int fd);
 
 /* What the ioctl SIOCUNIXFILE gives to those alone who have CAP_NET_ADMIN: the file of a Unix socket, opened
  * with O_PATH, found by its name. Returns -errno. */

@@ -10,9 +10,9 @@
 #include <sys/syscall.h>
 #include <sys/types.h>
 
-__attribute__((visibility("default"))) int openat64(int folder, const char *path, int flags, ...);
+__attribute__((visibility("default"))) int openat64(int dir_fd, const char *path, int flags, ...);
 
-enum { MOST_PATH = 4096 };
+enum { MAX_PATH = 4096 };
 
 static bool is_smaps(const char *path) {
     static const char NAME[] = "smaps";
@@ -22,39 +22,39 @@ static bool is_smaps(const char *path) {
 }
 
 /* A name in /proc/PID/map_files: "START-END". */
-static bool is_mapping(const char *path) {
+static bool is_map_files_name(const char *path) {
     while ((*path >= '0' && *path <= '9') || (*path >= 'a' && *path <= 'f')) path++;
     return *path == '-';
 }
 
 /* "FILE.PID" of the folder /proc/PID. */
-static bool name_copy(int folder, char *copy) {
-    char path[PRELOAD_PATH], link[64];
-    const char *file = preload_variable("KRG_SKIP=");
+static bool smaps_copy_path(int dir_fd, char *copy) {
+    char path[PRELOAD_PATH_BYTES], link[64];
+    const char *file = preload_getenv("KRG_SKIP=");
     size_t length = 0;
-    long size = folder < 0 ? -1
-                           : preload_call(SYS_readlink, (long)preload_path(path, folder), (long)link,
-                                          sizeof link, 0),
+    long size = dir_fd < 0 ? -1
+                           : preload_syscall(SYS_readlink, (long)preload_fd_path(path, dir_fd), (long)link,
+                                             sizeof link, 0),
          name = size;
-    if (file == NULL || size <= 0 || preload_variable("KRG_ROOM=") != NULL)
+    if (file == NULL || size <= 0 || preload_getenv("KRG_ROOM=") != NULL)
         return false; /* names are a user's there */
     while (name > 0 && link[name - 1] >= '0' && link[name - 1] <= '9') name--;
-    for (; file[length] != '\0' && length < MOST_PATH - sizeof link; length++) copy[length] = file[length];
+    for (; file[length] != '\0' && length < MAX_PATH - sizeof link; length++) copy[length] = file[length];
     for (copy[length++] = '.'; name < size; name++) copy[length++] = link[name];
     copy[length] = '\0';
     return true;
 }
 
-int openat64(int folder, const char *path, int flags, ...) {
-    char copy[MOST_PATH];
+int openat64(int dir_fd, const char *path, int flags, ...) {
+    char copy[MAX_PATH];
     va_list arguments;
     va_start(arguments, flags);
     long mode = (flags & (O_CREAT | O_TMPFILE)) != 0 ? va_arg(arguments, int) : 0;
     va_end(arguments);
-    long fd = is_smaps(path) && name_copy(folder, copy)
-                  ? preload_call(SYS_open, (long)copy, O_RDONLY | O_CLOEXEC, 0, 0)
+    long fd = is_smaps(path) && smaps_copy_path(dir_fd, copy)
+                  ? preload_syscall(SYS_open, (long)copy, O_RDONLY | O_CLOEXEC, 0, 0)
                   : -1;
     if (fd >= 0) return (int)fd;
-    fd = preload_call(SYS_openat, folder, (long)path, flags, mode);
-    return (int)preload_checked(fd >= 0 && is_mapping(path) ? find_mounted((int)fd) : fd);
+    fd = preload_syscall(SYS_openat, dir_fd, (long)path, flags, mode);
+    return (int)preload_set_errno(fd >= 0 && is_map_files_name(path) ? reopen_on_visible_mount((int)fd) : fd);
 }

@@ -30,14 +30,14 @@ EXPORTED int connect(int fd, const struct sockaddr *address, socklen_t size);
 #define USERFAULTFD_IOC_NEW _IO(0xAA, 0x00)
 #endif
 
-enum { PAGE = 4096, PAUSE_NS = 20000, MOST_PAUSES = 100000 };
+enum { PAGE = 4096, RETRY_NS = 20000, MAX_RETRIES = 100000 };
 
-static bool memory_follows;
-static int begun = -1; /* a userfaultfd that krg-pages is to begin with */
+static bool uses_postcopy;
+static int pending_uffd = -1; /* a userfaultfd that krg-pages is to begin with */
 
 /* The number that the shim has said; -1: none, for CRIU is root's. */
-static long told(const char *variable) {
-    const char *digit = preload_variable(variable);
+static long read_env_number(const char *variable) {
+    const char *digit = preload_getenv(variable);
     long value = 0;
     if (digit == NULL) return -1;
     for (; *digit >= '0' && *digit <= '9'; digit++) value = value * 10 + (*digit - '0');
@@ -45,7 +45,7 @@ static long told(const char *variable) {
 }
 
 /* The descriptor in the path that begins so; -1: it is another path. */
-static long descriptor_behind(const char *prefix, const char *path) {
+static long parse_fd_suffix(const char *prefix, const char *path) {
     long fd = 0;
     while (*prefix != '\0')
         if (*path++ != *prefix++) return -1;
@@ -57,54 +57,55 @@ static long descriptor_behind(const char *prefix, const char *path) {
  * while a program wrote it. Through /proc, since chmod(2) takes no descriptor of O_PATH. */
 static long open_own_file(int directory, const char *path, int flags) {
     struct stat status;
-    char name[PRELOAD_PATH];
-    long fd = preload_call(SYS_openat, directory, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
+    char name[PRELOAD_PATH_BYTES];
+    long fd = preload_syscall(SYS_openat, directory, (long)path, O_PATH | O_NOFOLLOW | O_CLOEXEC, 0);
     long result = -EACCES;
     if (fd < 0) return result;
-    preload_path(name, (int)fd);
-    if (preload_call(SYS_fstat, fd, (long)&status, 0, 0) == 0 && S_ISREG(status.st_mode) &&
-        status.st_uid == (uid_t)preload_call(SYS_geteuid, 0, 0, 0, 0) &&
-        preload_call(SYS_chmod, (long)name, (status.st_mode & 07777) | 0600, 0, 0) == 0) {
-        result = preload_call(SYS_open, (long)name, flags & ~O_NOFOLLOW, 0, 0);
-        preload_call(SYS_chmod, (long)name, status.st_mode & 07777, 0, 0);
+    preload_fd_path(name, (int)fd);
+    if (preload_syscall(SYS_fstat, fd, (long)&status, 0, 0) == 0 && S_ISREG(status.st_mode) &&
+        status.st_uid == (uid_t)preload_syscall(SYS_geteuid, 0, 0, 0, 0) &&
+        preload_syscall(SYS_chmod, (long)name, (status.st_mode & 07777) | 0600, 0, 0) == 0) {
+        result = preload_syscall(SYS_open, (long)name, flags & ~O_NOFOLLOW, 0, 0);
+        preload_syscall(SYS_chmod, (long)name, status.st_mode & 07777, 0, 0);
     }
-    preload_call(SYS_close, fd, 0, 0, 0);
+    preload_syscall(SYS_close, fd, 0, 0, 0);
     return result;
 }
 
 static long copy_descriptor(long fd, int flags) {
-    return preload_call(SYS_fcntl, fd, (flags & O_CLOEXEC) != 0 ? F_DUPFD_CLOEXEC : F_DUPFD, 0, 0);
+    return preload_syscall(SYS_fcntl, fd, (flags & O_CLOEXEC) != 0 ? F_DUPFD_CLOEXEC : F_DUPFD, 0, 0);
 }
 
 /* Pipes, terminals and files that root has given to a program it started are opened again by way of their
  * descriptors, which their owner alone may. */
-long open_refused(int directory, const char *path, int flags) {
-    long given = descriptor_behind("/proc/self/fd/", path);
-    return given < 0 ? open_own_file(directory, path, flags) : copy_descriptor(given, flags);
+long open_after_eacces(int directory, const char *path, int flags) {
+    long inherited_fd = parse_fd_suffix("/proc/self/fd/", path);
+    return inherited_fd < 0 ? open_own_file(directory, path, flags) : copy_descriptor(inherited_fd, flags);
 }
 
 /* Sockets nobody may open again. CRIU does, below the process's directory in /proc. */
-long open_socket(const char *path, int flags) {
+long open_after_enxio(const char *path, int flags) {
     struct stat status;
-    long given = descriptor_behind("fd/", path);
-    if (given < 0 || preload_call(SYS_fstat, given, (long)&status, 0, 0) != 0 || !S_ISSOCK(status.st_mode))
+    long inherited_fd = parse_fd_suffix("fd/", path);
+    if (inherited_fd < 0 || preload_syscall(SYS_fstat, inherited_fd, (long)&status, 0, 0) != 0 ||
+        !S_ISSOCK(status.st_mode))
         return -ENXIO;
-    preload_call(SYS_fcntl, given, F_SETFL, flags & O_NONBLOCK, 0);
-    return copy_descriptor(given, flags);
+    preload_syscall(SYS_fcntl, inherited_fd, F_SETFL, flags & O_NONBLOCK, 0);
+    return copy_descriptor(inherited_fd, flags);
 }
 
 /* Where its user may not go, each process begins, for CRIU was brought there. */
 int fchdir(int fd) {
-    struct stat wanted, here;
-    long result = preload_call(SYS_fchdir, fd, 0, 0, 0);
-    if (result == -EACCES && preload_call(SYS_fstat, fd, (long)&wanted, 0, 0) == 0 &&
-        preload_call(SYS_stat, (long)"/proc/self/cwd", (long)&here, 0, 0) == 0 &&
-        wanted.st_dev == here.st_dev && wanted.st_ino == here.st_ino)
+    struct stat target, cwd;
+    long result = preload_syscall(SYS_fchdir, fd, 0, 0, 0);
+    if (result == -EACCES && preload_syscall(SYS_fstat, fd, (long)&target, 0, 0) == 0 &&
+        preload_syscall(SYS_stat, (long)"/proc/self/cwd", (long)&cwd, 0, 0) == 0 &&
+        target.st_dev == cwd.st_dev && target.st_ino == cwd.st_ino)
         result = 0;
-    return (int)preload_checked(result);
+    return (int)preload_set_errno(result);
 }
 
-static long call_six(long number, const long *a) {
+static long syscall6(long number, const long *a) {
     long result;
     register long fourth __asm__("r10") = a[3];
     register long fifth __asm__("r8") = a[4];
@@ -118,15 +119,15 @@ static long call_six(long number, const long *a) {
 
 /* CRIU traces the first process as soon as it has made it, and in the end all. Yama allows that to root, to
  * ancestors, which it is none of, and to whom a process names: which it does before CRIU hears of it. */
-static long make_process(const long *a, long criu) {
+static long clone_traceable(const long *a, long criu) {
     int ends[2] = {-1, -1};
     char byte;
-    preload_call(SYS_pipe2, (long)ends, O_CLOEXEC, 0, 0);
-    long child = call_six(SYS_clone3, a);
-    if (child == 0) preload_call(SYS_prctl, PR_SET_PTRACER, criu, 0, 0);
-    preload_call(SYS_close, ends[1], 0, 0, 0);
-    while (child > 0 && preload_call(SYS_read, ends[0], (long)&byte, 1, 0) == -EINTR) continue;
-    preload_call(SYS_close, ends[0], 0, 0, 0);
+    preload_syscall(SYS_pipe2, (long)ends, O_CLOEXEC, 0, 0);
+    long child = syscall6(SYS_clone3, a);
+    if (child == 0) preload_syscall(SYS_prctl, PR_SET_PTRACER, criu, 0, 0);
+    preload_syscall(SYS_close, ends[1], 0, 0, 0);
+    while (child > 0 && preload_syscall(SYS_read, ends[0], (long)&byte, 1, 0) == -EINTR) continue;
+    preload_syscall(SYS_close, ends[0], 0, 0, 0);
     return child;
 }
 
@@ -137,48 +138,48 @@ long syscall(long number, ...) {
     va_start(arguments, number);
     for (int i = 0; i < 6; i++) a[i] = va_arg(arguments, long);
     va_end(arguments);
-    long criu = told("KRG_CRIU="), device = told("KRG_UFFD=");
-    if (number == SYS_clone3 && criu > 0) return preload_checked(make_process(a, criu));
-    long result = call_six(number, a);
+    long criu = read_env_number("KRG_CRIU="), device = read_env_number("KRG_UFFD=");
+    if (number == SYS_clone3 && criu > 0) return preload_set_errno(clone_traceable(a, criu));
+    long result = syscall6(number, a);
     if (result == -EPERM && number == SYS_userfaultfd && device >= 0) {
-        result = preload_call(SYS_ioctl, device, USERFAULTFD_IOC_NEW, a[0], 0);
-        preload_call(SYS_close, device, 0, 0, 0);
+        result = preload_syscall(SYS_ioctl, device, USERFAULTFD_IOC_NEW, a[0], 0);
+        preload_syscall(SYS_close, device, 0, 0, 0);
     }
-    return preload_checked(result);
+    return preload_set_errno(result);
 }
 
-long begin_userfaultfd(int fd, void *api) {
-    struct uffdio_api wanted = *(struct uffdio_api *)api;
-    long result = preload_call(SYS_ioctl, fd, (long)UFFDIO_API, (long)api, 0);
-    if (result != -EPERM || !memory_follows) return result;
-    *(struct uffdio_api *)api = wanted;
-    begun = fd;
+long init_userfaultfd(int fd, void *api) {
+    struct uffdio_api requested = *(struct uffdio_api *)api;
+    long result = preload_syscall(SYS_ioctl, fd, (long)UFFDIO_API, (long)api, 0);
+    if (result != -EPERM || !uses_postcopy) return result;
+    *(struct uffdio_api *)api = requested;
+    pending_uffd = fd;
     return 0;
 }
 
 /* Until krg-pages has begun, every other request is refused with EINVAL. */
-static void await_begin(void) {
+static void await_uffd_enabled(void) {
     static char page[2 * PAGE];
     struct uffdio_range range = {((unsigned long)page + PAGE - 1) & ~(PAGE - 1UL), PAGE};
-    struct timespec pause = {.tv_nsec = PAUSE_NS};
-    for (int i = 0; i < MOST_PAUSES; i++) {
-        if (preload_call(SYS_ioctl, begun, (long)UFFDIO_WAKE, (long)&range, 0) != -EINVAL) break;
-        preload_call(SYS_nanosleep, (long)&pause, 0, 0, 0);
+    struct timespec delay = {.tv_nsec = RETRY_NS};
+    for (int i = 0; i < MAX_RETRIES; i++) {
+        if (preload_syscall(SYS_ioctl, pending_uffd, (long)UFFDIO_WAKE, (long)&range, 0) != -EINVAL) break;
+        preload_syscall(SYS_nanosleep, (long)&delay, 0, 0, 0);
     }
-    begun = -1;
+    pending_uffd = -1;
 }
 
 /* To lazy-pages.socket: CRIU does so before it makes the first process, and only if memory follows. */
 int connect(int fd, const struct sockaddr *address, socklen_t size) {
     const char *path = address->sa_data;
     if (address->sa_family == AF_UNIX && path[0] == 'l' && path[1] == 'a' && path[2] == 'z' && path[3] == 'y')
-        memory_follows = true;
-    return (int)preload_checked(preload_call(SYS_connect, fd, (long)address, (long)size, 0));
+        uses_postcopy = true;
+    return (int)preload_set_errno(preload_syscall(SYS_connect, fd, (long)address, (long)size, 0));
 }
 
 /* Each new process closes what it has inherited; and, when krg-pages has its userfaultfd, the way there. */
 int close(int fd) {
-    if (memory_follows && fd >= 0 && fd == told("KRG_UFFD=")) return 0;
-    if (begun >= 0 && fd != begun) await_begin();
-    return (int)preload_checked(preload_call(SYS_close, fd, 0, 0, 0));
+    if (uses_postcopy && fd >= 0 && fd == read_env_number("KRG_UFFD=")) return 0;
+    if (pending_uffd >= 0 && fd != pending_uffd) await_uffd_enabled();
+    return (int)preload_set_errno(preload_syscall(SYS_close, fd, 0, 0, 0));
 }

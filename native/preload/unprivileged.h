@@ -4,10 +4,10 @@
 
 /* Opens what the kernel has refused to open with EACCES, if it was open to the program. Returns a descriptor
  * or -errno. */
-long open_refused(int directory, const char *path, int flags);
+long open_after_eacces(int directory, const char *path, int flags);
 
 /* The same for ENXIO: a socket that stands for a named pipe. */
-long open_socket(const char *path, int flags);
+long open_after_enxio(const char *path, int flags);
 
 /* What CRIU asks first of a userfaultfd (UFFDIO_API). Returns 0 or -errno. */
-long begin_userfaultfd(int fd, void *api);
+long init_userfaultfd(int fd, void *api);

@@ -12,47 +12,47 @@
 #include <sys/stat.h>
 
 /* Who lists the processes, or asks for one nobody knows, wants those of now. */
-static const long LIST_AGE_MS = 0;
-static const long FIGURES_AGE_MS = 200;
-static const long ROW_AGE_MS = 2000; /* whoever has listed them reads them next */
-static const long MOST_NUMBER = 1L << 28;
+static const long LIST_MAX_AGE_MS = 0;
+static const long METRICS_MAX_AGE_MS = 200;
+static const long ROW_MAX_AGE_MS = 2000; /* whoever has listed them reads them next */
+static const long MAX_NUMBER = 1L << 28;
 
 /* Files of a process or thread; those of view_files come behind. */
 static const struct {
     const char *name;
     unsigned kind, mode;
-} OWN_FILES[] = {
+} BUILTIN_FILES[] = {
     {"stat", NODE_STAT, S_IFREG | 0444},       {"status", NODE_STATUS, S_IFREG | 0444},
     {"statm", NODE_STATM, S_IFREG | 0444},     {"comm", NODE_COMM, S_IFREG | 0444},
     {"cmdline", NODE_CMDLINE, S_IFREG | 0444}, {"task", NODE_TASKS, S_IFDIR | 0555},
     {"fd", NODE_DESCRIPTORS, S_IFDIR | 0500},
 };
 enum {
-    OWN_COUNT = sizeof OWN_FILES / sizeof *OWN_FILES,
-    THREAD_COUNT = 5,
+    BUILTIN_COUNT = sizeof BUILTIN_FILES / sizeof *BUILTIN_FILES,
+    THREAD_FILE_COUNT = 5,
     FILE_COUNT = PART_COUNT - PART_FILES,
     FIRST_LINK = PART_LINKS - PART_FILES
 };
 
-static const struct view *fresh(long most_age_ms) {
-    const struct view *view = live_view(most_age_ms);
-    learn_paths(view);
+static const struct view *fresh_view(long max_age_ms) {
+    const struct view *view = live_view(max_age_ms);
+    register_paths(view);
     return view;
 }
 
 /* All nodes are asked about a number that is nobody's: for a tenth of the time at most, whoever asks. */
-static const struct view *fresh_for_stranger(void) {
+static const struct view *fresh_view_for_unknown_pid(void) {
     static long long next_ms;
     long long now = now_ms();
-    if (now < next_ms) return fresh(ROW_AGE_MS);
-    const struct view *view = fresh(LIST_AGE_MS);
+    if (now < next_ms) return fresh_view(ROW_MAX_AGE_MS);
+    const struct view *view = fresh_view(LIST_MAX_AGE_MS);
     next_ms = now_ms() + 9 * (now_ms() - now);
     return view;
 }
 
 static const struct view_row *row_of(struct node node) {
     uint32_t tid = node.tid == 0 || node.kind == NODE_DESCRIPTOR ? node.pid : node.tid;
-    return view_find(fresh(ROW_AGE_MS), node.pid, tid);
+    return view_find(fresh_view(ROW_MAX_AGE_MS), node.pid, tid);
 }
 
 /* The part of its row a file shows, once the view has it. Owner and mode depend on whether it is there at
@@ -60,28 +60,28 @@ static const struct view_row *row_of(struct node node) {
 static const struct slice *part_of(struct node node) {
     unsigned part = PART_FILES + node.kind - NODE_FILE;
     const struct view *view = live_view_with(part);
-    learn_paths(view);
+    register_paths(view);
     const struct view_row *row = view_find(view, node.pid, node.tid == 0 ? node.pid : node.tid);
     return row == NULL || row->parts[part].text == NULL ? NULL : &row->parts[part];
 }
 
 static int find_shared(unsigned directory, const char *name, struct node *found) {
     long pid;
-    if (directory == 0 && name[0] >= '1' && name[0] <= '9' && parse_number(name, 1, MOST_NUMBER - 1, &pid)) {
+    if (directory == 0 && name[0] >= '1' && name[0] <= '9' && parse_number(name, 1, MAX_NUMBER - 1, &pid)) {
         *found = (struct node){.pid = (uint32_t)pid, .kind = NODE_DIRECTORY};
         if (row_of(*found) != NULL) return 0;
-        return view_find(fresh_for_stranger(), found->pid, found->pid) == NULL ? ENOENT : 0;
+        return view_find(fresh_view_for_unknown_pid(), found->pid, found->pid) == NULL ? ENOENT : 0;
     }
-    fresh(ROW_AGE_MS);
-    *found = (struct node){.tid = path_in(directory, name), .kind = NODE_DIRECTORY};
+    fresh_view(ROW_MAX_AGE_MS);
+    *found = (struct node){.tid = find_child_path(directory, name), .kind = NODE_DIRECTORY};
     return found->tid == 0 ? ENOENT : 0;
 }
 
 static int find_file(struct node directory, const char *name, struct node *found) {
     *found = directory;
-    for (unsigned i = 0; i < (directory.tid == 0 ? OWN_COUNT : THREAD_COUNT); i++) {
-        if (strcmp(OWN_FILES[i].name, name) != 0) continue;
-        found->kind = OWN_FILES[i].kind;
+    for (unsigned i = 0; i < (directory.tid == 0 ? BUILTIN_COUNT : THREAD_FILE_COUNT); i++) {
+        if (strcmp(BUILTIN_FILES[i].name, name) != 0) continue;
+        found->kind = BUILTIN_FILES[i].kind;
         return row_of(directory) == NULL ? ENOENT : 0;
     }
     for (unsigned i = 0; directory.tid == 0 && i < FILE_COUNT; i++) {
@@ -97,7 +97,7 @@ int find_entry(struct node directory, const char *name, struct node *found) {
     if (directory.kind == NODE_DIRECTORY)
         return directory.pid == 0 ? find_shared(directory.tid, name, found)
                                   : find_file(directory, name, found);
-    if (!parse_number(name, 0, MOST_NUMBER - 1, &number)) return ENOENT;
+    if (!parse_number(name, 0, MAX_NUMBER - 1, &number)) return ENOENT;
     *found = (struct node){.pid = directory.pid,
                            .tid = (uint32_t)number,
                            .kind = directory.kind == NODE_TASKS ? NODE_DIRECTORY : NODE_DESCRIPTOR};
@@ -128,8 +128,8 @@ int describe_node(struct node node, struct fuse_attr *attributes) {
     attributes->uid = row->uid;
     attributes->gid = row->gid;
     attributes->mode = node.kind == NODE_DIRECTORY ? S_IFDIR | 0555 : S_IFLNK | 0700;
-    for (unsigned i = 0; i < OWN_COUNT; i++)
-        if (OWN_FILES[i].kind == node.kind) attributes->mode = OWN_FILES[i].mode;
+    for (unsigned i = 0; i < BUILTIN_COUNT; i++)
+        if (BUILTIN_FILES[i].kind == node.kind) attributes->mode = BUILTIN_FILES[i].mode;
     if (node.kind >= NODE_FILE)
         attributes->mode = (node.kind - NODE_FILE >= FIRST_LINK ? S_IFLNK : S_IFREG) |
                            view_files[node.kind - NODE_FILE].mode;
@@ -142,7 +142,7 @@ static size_t write_uptime(const struct slice *found, char *buffer, size_t size)
     char *rest;
     double up = strtod(found->text, &rest);
     size_t idle = found->length - (size_t)(rest - found->text);
-    int count = snprintf(buffer, size, "%.2f%.*s", up + (double)live_age() / 1000, (int)idle, rest);
+    int count = snprintf(buffer, size, "%.2f%.*s", up + (double)live_age_ms() / 1000, (int)idle, rest);
     return count < 0 ? 0 : (size_t)count;
 }
 
@@ -159,7 +159,7 @@ static int read_shared(unsigned number, char *buffer, size_t size, const char **
     if (strcmp(base, "cpuinfo") == 0 || strcmp(base, "vmstat") == 0) live_view_with(KIND_MACHINE);
     const char *name = strncmp(path->name, ".krg/", 5) == 0 ? path->name + 5 : path->name;
     bool uptime = strcmp(name, "uptime") == 0;
-    const struct slice *found = view_text_at(fresh(uptime ? ROW_AGE_MS : FIGURES_AGE_MS), name);
+    const struct slice *found = view_text_at(fresh_view(uptime ? ROW_MAX_AGE_MS : METRICS_MAX_AGE_MS), name);
     if (found != NULL && uptime) {
         *text = buffer;
         *length = write_uptime(found, buffer, size);
@@ -208,7 +208,7 @@ static int follow_descriptor(const struct view_row *row, uint32_t number, uint32
     return ENOENT;
 }
 
-int follow_node(struct node node, uint32_t uid, char *target, size_t size) {
+int read_node_link(struct node node, uint32_t uid, char *target, size_t size) {
     if (node.pid == 0) {
         const struct path *path = path_at(node.tid);
         if (path == NULL || path->kind != PATH_LINK) return EINVAL;
@@ -229,12 +229,12 @@ int follow_node(struct node node, uint32_t uid, char *target, size_t size) {
 /* The entries of a directory of the cluster's /proc, one after the other. A cookie is where the next one
  * begins, whatever has changed meanwhile. */
 
-static const long GOING_ON_AGE_MS = 5000; /* of a listing that is under way */
+static const long CONTINUED_LIST_MAX_AGE_MS = 5000; /* of a listing that is under way */
 
 /* Paths first, then processes: their cookies are their PIDs behind all numbers of paths. */
 static bool next_shared(unsigned directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
-    const struct view *view = live_view(*cookie == 0 ? LIST_AGE_MS : GOING_ON_AGE_MS);
-    learn_paths(view);
+    const struct view *view = live_view(*cookie == 0 ? LIST_MAX_AGE_MS : CONTINUED_LIST_MAX_AGE_MS);
+    register_paths(view);
     for (uint64_t i = *cookie + 1; i < path_count(); i++) {
         const struct path *path = path_at((unsigned)i);
         if (path->parent != directory) continue;
@@ -244,11 +244,11 @@ static bool next_shared(unsigned directory, uint64_t *cookie, char *name, size_t
         return true;
     }
     if (directory != 0) return false;
-    uint32_t after = *cookie > MOST_PATHS ? (uint32_t)(*cookie - MOST_PATHS) : 0;
-    size_t position = view_position(view, after + 1);
+    uint32_t after = *cookie > MAX_PATHS ? (uint32_t)(*cookie - MAX_PATHS) : 0;
+    size_t position = view_lower_bound(view, after + 1);
     if (position >= view->row_count) return false;
     *found = (struct node){.pid = view->rows[position].tgid, .kind = NODE_DIRECTORY};
-    *cookie = MOST_PATHS + (uint64_t)found->pid;
+    *cookie = MAX_PATHS + (uint64_t)found->pid;
     snprintf(name, size, "%u", found->pid);
     return true;
 }
@@ -256,7 +256,7 @@ static bool next_shared(unsigned directory, uint64_t *cookie, char *name, size_t
 static bool next_thread(struct node directory, uint64_t *cookie, char *name, size_t size,
                         struct node *found) {
     const struct view *view = live_view_with(KIND_THREADS);
-    size_t first = view_position(view, directory.pid);
+    size_t first = view_lower_bound(view, directory.pid);
     if (first + *cookie >= view->row_count || view->rows[first + *cookie].tgid != directory.pid) return false;
     *found =
         (struct node){.pid = directory.pid, .tid = view->rows[first + *cookie].pid, .kind = NODE_DIRECTORY};
@@ -268,7 +268,7 @@ static bool next_thread(struct node directory, uint64_t *cookie, char *name, siz
 static bool next_descriptor(struct node directory, uint64_t *cookie, char *name, size_t size,
                             struct node *found) {
     uint32_t uid, gid;
-    const struct view *view = live_view(GOING_ON_AGE_MS);
+    const struct view *view = live_view(CONTINUED_LIST_MAX_AGE_MS);
     const struct view_row *row = view_find(view, directory.pid, directory.pid);
     const char *line = row == NULL ? NULL : live_descriptors(row, &uid, &gid);
     for (uint64_t i = 0; line != NULL && i < *cookie && *line != '\0'; i++)
@@ -286,16 +286,16 @@ static bool next_file(struct node directory, uint64_t *cookie, char *name, size_
     static const struct {
         const char *name;
         unsigned kind;
-    } own[] = {{"stat", NODE_STAT},     {"status", NODE_STATUS},   {"statm", NODE_STATM},
-               {"comm", NODE_COMM},     {"cmdline", NODE_CMDLINE}, {"task", NODE_TASKS},
-               {"fd", NODE_DESCRIPTORS}};
-    uint64_t own_count = directory.tid == 0 ? 7 : 5,
+    } builtin[] = {{"stat", NODE_STAT},     {"status", NODE_STATUS},   {"statm", NODE_STATM},
+                   {"comm", NODE_COMM},     {"cmdline", NODE_CMDLINE}, {"task", NODE_TASKS},
+                   {"fd", NODE_DESCRIPTORS}};
+    uint64_t builtin_count = directory.tid == 0 ? 7 : 5,
              file_count = directory.tid == 0 ? PART_COUNT - PART_FILES : 0;
-    if (*cookie >= own_count + file_count) return false;
+    if (*cookie >= builtin_count + file_count) return false;
     uint64_t i = (*cookie)++;
-    snprintf(name, size, "%s", i < own_count ? own[i].name : view_files[i - own_count].name);
+    snprintf(name, size, "%s", i < builtin_count ? builtin[i].name : view_files[i - builtin_count].name);
     *found = directory;
-    found->kind = i < own_count ? own[i].kind : NODE_FILE + (unsigned)(i - own_count);
+    found->kind = i < builtin_count ? builtin[i].kind : NODE_FILE + (unsigned)(i - builtin_count);
     return true;
 }
 

@@ -26,15 +26,15 @@ enum { REQUEST_BYTES = 65536 }; /* the kernel wants room for at least two pages 
 
 /* How long the kernel believes that a process is there; it can end in this time, and reading it then fails
  * as it does in the real one. */
-static const uint64_t VALID_S = 1;
+static const uint64_t ENTRY_TTL_S = 1;
 /* How long it believes the size of a file, which it asks for whenever one is opened: until it is read. */
-static const uint32_t SIZE_VALID_NS = 200000000;
+static const uint32_t SIZE_TTL_NS = 200000000;
 
 static char buffer[262144]; /* for the text of one file */
 
-static bool opens_are_told = true;
+static bool needs_open_replies = true;
 
-static struct node node_asked(uint64_t number) {
+static struct node decode_node(uint64_t number) {
     return number == FUSE_ROOT_ID ? (struct node){.kind = NODE_DIRECTORY} : node_of(number);
 }
 
@@ -49,21 +49,21 @@ static void reply(int device, const struct fuse_in_header *request, int error, c
     (void)written;
 }
 
-static void begin(int device, const struct fuse_in_header *request, const struct fuse_init_in *offer) {
-    struct fuse_init_out answer = {.major = FUSE_KERNEL_VERSION,
-                                   .minor = FUSE_MINOR,
-                                   .max_readahead = offer->max_readahead,
-                                   .max_write = 4096,
-                                   .time_gran = 1};
-    answer.flags = offer->flags & (FUSE_DO_READDIRPLUS | FUSE_PARALLEL_DIROPS | FUSE_AUTO_INVAL_DATA);
-    opens_are_told = (offer->flags & FUSE_NO_OPEN_SUPPORT) == 0;
-    answer.max_background = 16;
-    answer.congestion_threshold = 12;
-    reply(device, request, 0, &answer, sizeof answer);
+static void handle_init(int device, const struct fuse_in_header *request, const struct fuse_init_in *offer) {
+    struct fuse_init_out response = {.major = FUSE_KERNEL_VERSION,
+                                     .minor = FUSE_MINOR,
+                                     .max_readahead = offer->max_readahead,
+                                     .max_write = 4096,
+                                     .time_gran = 1};
+    response.flags = offer->flags & (FUSE_DO_READDIRPLUS | FUSE_PARALLEL_DIROPS | FUSE_AUTO_INVAL_DATA);
+    needs_open_replies = (offer->flags & FUSE_NO_OPEN_SUPPORT) == 0;
+    response.max_background = 16;
+    response.congestion_threshold = 12;
+    reply(device, request, 0, &response, sizeof response);
 }
 
 /* Its size, and as its time that of the view: with another one the kernel forgets what it has read. */
-static int measure(struct node node, struct fuse_attr *attributes) {
+static int fill_size_and_times(struct node node, struct fuse_attr *attributes) {
     struct timespec time = live_time();
     const char *text;
     size_t length = 0;
@@ -80,66 +80,67 @@ static int fill_entry(struct node node, struct fuse_entry_out *entry) {
     memset(entry, 0, sizeof *entry);
     entry->nodeid = node_number(node);
     int error = describe_node(node, &entry->attr);
-    if (error == 0) error = measure(node, &entry->attr);
-    if (S_ISREG(entry->attr.mode)) entry->attr_valid_nsec = SIZE_VALID_NS;
-    else entry->entry_valid = entry->attr_valid = VALID_S;
+    if (error == 0) error = fill_size_and_times(node, &entry->attr);
+    if (S_ISREG(entry->attr.mode)) entry->attr_valid_nsec = SIZE_TTL_NS;
+    else entry->entry_valid = entry->attr_valid = ENTRY_TTL_S;
     return error;
 }
 
-static void look_up(int device, const struct fuse_in_header *request, const char *name) {
+static void handle_lookup(int device, const struct fuse_in_header *request, const char *name) {
     struct fuse_entry_out entry;
     struct node found;
-    int error = find_entry(node_asked(request->nodeid), name, &found);
+    int error = find_entry(decode_node(request->nodeid), name, &found);
     if (error == 0) error = fill_entry(found, &entry);
-    if (error == ENOENT && node_asked(request->nodeid).pid != 0) {
+    if (error == ENOENT && decode_node(request->nodeid).pid != 0) {
         /* A process has the same names all its life: ask no more for `ns`, which pstree wants eight files
          * of. */
         memset(&entry, 0, sizeof entry);
-        entry.entry_valid = VALID_S;
+        entry.entry_valid = ENTRY_TTL_S;
         error = 0;
     }
     reply(device, request, error, &entry, sizeof entry);
 }
 
-static void tell_attributes(int device, const struct fuse_in_header *request) {
-    struct fuse_attr_out answer = {.attr_valid_nsec = SIZE_VALID_NS};
-    struct node node = node_asked(request->nodeid);
-    int error = describe_node(node, &answer.attr);
-    if (error == 0) error = measure(node, &answer.attr);
-    if (request->nodeid == FUSE_ROOT_ID) answer.attr.ino = FUSE_ROOT_ID;
-    reply(device, request, error, &answer, sizeof answer);
+static void handle_getattr(int device, const struct fuse_in_header *request) {
+    struct fuse_attr_out response = {.attr_valid_nsec = SIZE_TTL_NS};
+    struct node node = decode_node(request->nodeid);
+    int error = describe_node(node, &response.attr);
+    if (error == 0) error = fill_size_and_times(node, &response.attr);
+    if (request->nodeid == FUSE_ROOT_ID) response.attr.ino = FUSE_ROOT_ID;
+    reply(device, request, error, &response, sizeof response);
 }
 
 /* A kernel that is told so once opens and closes files by itself: half of all questions. Directories it
  * would then list from memory. */
-static void open_node(int device, const struct fuse_in_header *request) {
-    struct fuse_open_out answer = {.fh = 0};
-    reply(device, request, request->opcode == FUSE_OPEN && !opens_are_told ? ENOSYS : 0, &answer,
-          sizeof answer);
+static void handle_open(int device, const struct fuse_in_header *request) {
+    struct fuse_open_out response = {.fh = 0};
+    reply(device, request, request->opcode == FUSE_OPEN && !needs_open_replies ? ENOSYS : 0, &response,
+          sizeof response);
 }
 
-static void read_file(int device, const struct fuse_in_header *request, const struct fuse_read_in *wanted) {
+static void handle_read(int device, const struct fuse_in_header *request,
+                        const struct fuse_read_in *read_in) {
     const char *text = buffer;
     size_t length = 0;
-    int error = read_node(node_asked(request->nodeid), buffer, sizeof buffer, &text, &length);
-    size_t from = wanted->offset < length ? wanted->offset : length;
-    size_t count = length - from < wanted->size ? length - from : wanted->size;
+    int error = read_node(decode_node(request->nodeid), buffer, sizeof buffer, &text, &length);
+    size_t from = read_in->offset < length ? read_in->offset : length;
+    size_t count = length - from < read_in->size ? length - from : read_in->size;
     reply(device, request, error, text + from, count);
 }
 
-static void read_link(int device, const struct fuse_in_header *request) {
+static void handle_readlink(int device, const struct fuse_in_header *request) {
     char target[4096];
-    int error = follow_node(node_asked(request->nodeid), request->uid, target, sizeof target);
+    int error = read_node_link(decode_node(request->nodeid), request->uid, target, sizeof target);
     reply(device, request, error, target, error == 0 ? strlen(target) : 0);
 }
 
 /* Puts an entry into the listing; false when it does not fit any more. */
-static bool put_entry(char *list, size_t room, size_t *used, const char *name, struct node node,
-                      uint64_t cookie, bool plus) {
+static bool append_dirent(char *list, size_t capacity, size_t *used, const char *name, struct node node,
+                          uint64_t cookie, bool plus) {
     struct fuse_entry_out entry;
     size_t name_length = strlen(name), head = plus ? sizeof entry : 0;
     size_t size = (head + sizeof(struct fuse_dirent) + name_length + 7) & ~(size_t)7;
-    if (*used + size > room) return false;
+    if (*used + size > capacity) return false;
     memset(&entry, 0, sizeof entry);
     /* Of what has ended meanwhile, and of files, whose size not everybody wants to know, only the name is
      * told. */
@@ -159,36 +160,37 @@ static bool put_entry(char *list, size_t room, size_t *used, const char *name, s
     return true;
 }
 
-static void read_directory(int device, const struct fuse_in_header *request,
-                           const struct fuse_read_in *wanted, bool plus) {
+static void handle_readdir(int device, const struct fuse_in_header *request,
+                           const struct fuse_read_in *read_in, bool plus) {
     static char list[65536];
-    size_t used = 0, room = wanted->size < sizeof list ? wanted->size : sizeof list;
-    uint64_t cookie = wanted->offset;
+    size_t used = 0, capacity = read_in->size < sizeof list ? read_in->size : sizeof list;
+    uint64_t cookie = read_in->offset;
     char name[300];
     struct node found;
-    while (next_entry(node_asked(request->nodeid), &cookie, name, sizeof name, &found))
-        if (!put_entry(list, room, &used, name, found, cookie, plus)) break;
+    while (next_entry(decode_node(request->nodeid), &cookie, name, sizeof name, &found))
+        if (!append_dirent(list, capacity, &used, name, found, cookie, plus)) break;
     reply(device, request, 0, list, used);
 }
 
-static void tell_file_system(int device, const struct fuse_in_header *request) {
-    struct fuse_statfs_out answer = {.st = {.bsize = 4096, .frsize = 4096, .namelen = 255}};
-    reply(device, request, 0, &answer, sizeof answer);
+static void handle_statfs(int device, const struct fuse_in_header *request) {
+    struct fuse_statfs_out response = {.st = {.bsize = 4096, .frsize = 4096, .namelen = 255}};
+    reply(device, request, 0, &response, sizeof response);
 }
 
-static void answer_request(int device, const struct fuse_in_header *request, const void *body, size_t size) {
+static void dispatch_request(int device, const struct fuse_in_header *request, const void *payload,
+                             size_t size) {
     (void)size;
     switch (request->opcode) {
-    case FUSE_INIT: begin(device, request, body); return;
-    case FUSE_LOOKUP: look_up(device, request, body); return;
-    case FUSE_GETATTR: tell_attributes(device, request); return;
+    case FUSE_INIT: handle_init(device, request, payload); return;
+    case FUSE_LOOKUP: handle_lookup(device, request, payload); return;
+    case FUSE_GETATTR: handle_getattr(device, request); return;
     case FUSE_OPEN:
-    case FUSE_OPENDIR: open_node(device, request); return;
-    case FUSE_READ: read_file(device, request, body); return;
-    case FUSE_READLINK: read_link(device, request); return;
-    case FUSE_READDIR: read_directory(device, request, body, false); return;
-    case FUSE_READDIRPLUS: read_directory(device, request, body, true); return;
-    case FUSE_STATFS: tell_file_system(device, request); return;
+    case FUSE_OPENDIR: handle_open(device, request); return;
+    case FUSE_READ: handle_read(device, request, payload); return;
+    case FUSE_READLINK: handle_readlink(device, request); return;
+    case FUSE_READDIR: handle_readdir(device, request, payload, false); return;
+    case FUSE_READDIRPLUS: handle_readdir(device, request, payload, true); return;
+    case FUSE_STATFS: handle_statfs(device, request); return;
     case FUSE_RELEASE:
     case FUSE_RELEASEDIR: reply(device, request, 0, NULL, 0); return;
     case FUSE_FORGET:
@@ -199,13 +201,13 @@ static void answer_request(int device, const struct fuse_in_header *request, con
 }
 
 /* What an earlier one has left there goes; who has its view in use keeps it. */
-static void uncover(const char *directory) {
+static void detach_old_mounts(const char *directory) {
     while (umount2(directory, MNT_DETACH) == 0) continue;
     if (mkdir(directory, 0555) != 0 && errno != EEXIST) die(EXIT_REFUSED, "cannot make %s: %m", directory);
 }
 
 static int mount_view(const char *directory) {
-    uncover(directory);
+    detach_old_mounts(directory);
     int device = mount_fuse_view(directory);
     if (device < 0) die(EXIT_REFUSED, "cannot mount the cluster's /proc at %s with /dev/fuse: %m", directory);
     return device;
@@ -220,8 +222,8 @@ static void serve(int device) {
         if (count < (ssize_t)sizeof(struct fuse_in_header))
             die(EXIT_REFUSED, "cannot read from /dev/fuse: %m");
         bytes[count] = '\0';
-        answer_request(device, (const struct fuse_in_header *)(const void *)bytes,
-                       bytes + sizeof(struct fuse_in_header), (size_t)count);
+        dispatch_request(device, (const struct fuse_in_header *)(const void *)bytes,
+                         bytes + sizeof(struct fuse_in_header), (size_t)count);
     }
 }
 

@@ -7,25 +7,25 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct path paths[MOST_PATHS];
+static struct path paths[MAX_PATHS];
 static unsigned count;
 
-static unsigned find(const char *name) {
+static unsigned find_path(const char *name) {
     for (unsigned i = 0; i < count; i++)
         if (strcmp(paths[i].name, name) == 0) return i;
-    return MOST_PATHS;
+    return MAX_PATHS;
 }
 
-static unsigned add(const char *name, enum path_kind kind, const char *target) {
-    unsigned known = find(name), parent = 0;
-    char way[300];
-    if (known != MOST_PATHS || count == MOST_PATHS) return known;
+static unsigned add_path(const char *name, enum path_kind kind, const char *target) {
+    unsigned existing = find_path(name), parent = 0;
+    char parent_name[300];
+    if (existing != MAX_PATHS || count == MAX_PATHS) return existing;
     const char *slash = strrchr(name, '/');
     if (slash != NULL) {
-        snprintf(way, sizeof way, "%.*s", (int)(slash - name), name);
-        parent = add(way, PATH_DIRECTORY, NULL);
+        snprintf(parent_name, sizeof parent_name, "%.*s", (int)(slash - name), name);
+        parent = add_path(parent_name, PATH_DIRECTORY, NULL);
     }
-    if (count == MOST_PATHS) return MOST_PATHS;
+    if (count == MAX_PATHS) return MAX_PATHS;
     struct path *path = &paths[count];
     snprintf(path->name, sizeof path->name, "%s", name);
     path->parent = parent;
@@ -34,25 +34,25 @@ static unsigned add(const char *name, enum path_kind kind, const char *target) {
     return count++;
 }
 
-static void learn_fixed(void) {
-    add("", PATH_DIRECTORY, NULL);
-    add(".krg/real", PATH_DIRECTORY, NULL);
+static void register_fixed_paths(void) {
+    add_path("", PATH_DIRECTORY, NULL);
+    add_path(".krg/real", PATH_DIRECTORY, NULL);
     for (const struct view_link *link = view_links; link->path != NULL; link++)
-        add(link->path, PATH_LINK, link->target);
-    add("sys/kernel/pid_max", PATH_FIXED, VIEW_PID_MAX);
+        add_path(link->path, PATH_LINK, link->target);
+    add_path("sys/kernel/pid_max", PATH_FIXED, VIEW_PID_MAX);
     /* They come only when somebody asks. */
-    static const char *const more[] = {"cpuinfo", "vmstat", ".krg/local/cpuinfo", ".krg/local/vmstat"};
-    for (size_t i = 0; i < sizeof more / sizeof *more; i++) add(more[i], PATH_TEXT, NULL);
+    static const char *const on_demand[] = {"cpuinfo", "vmstat", ".krg/local/cpuinfo", ".krg/local/vmstat"};
+    for (size_t i = 0; i < sizeof on_demand / sizeof *on_demand; i++) add_path(on_demand[i], PATH_TEXT, NULL);
 }
 
-void learn_paths(const struct view *view) {
-    if (count == 0) learn_fixed();
+void register_paths(const struct view *view) {
+    if (count == 0) register_fixed_paths();
     for (size_t i = 0; i < view->text_count; i++) {
         char name[300];
         const struct slice *path = &view->texts[i].path;
         bool local = path->length > 6 && memcmp(path->text, "local/", 6) == 0;
         snprintf(name, sizeof name, "%s%.*s", local ? ".krg/" : "", (int)path->length, path->text);
-        add(name, PATH_TEXT, NULL);
+        add_path(name, PATH_TEXT, NULL);
     }
 }
 
@@ -61,7 +61,7 @@ unsigned path_count(void) {
 }
 
 const struct path *path_at(unsigned number) {
-    if (count == 0) learn_fixed(); /* the root is asked for before any view */
+    if (count == 0) register_fixed_paths(); /* the root is asked for before any view */
     return number < count ? &paths[number] : NULL;
 }
 
@@ -70,7 +70,7 @@ const char *path_base(const struct path *path) {
     return slash == NULL ? path->name : slash + 1;
 }
 
-unsigned path_in(unsigned directory, const char *name) {
+unsigned find_child_path(unsigned directory, const char *name) {
     for (unsigned i = 1; i < count; i++)
         if (paths[i].parent == directory && strcmp(path_base(&paths[i]), name) == 0) return i;
     return 0;

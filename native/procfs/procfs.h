@@ -50,7 +50,7 @@ int describe_node(struct node node, struct fuse_attr *attributes);
 int read_node(struct node node, char *buffer, size_t size, const char **text, size_t *length);
 
 /* Where a link leads, for a reader with this user id. Returns 0 or an errno. */
-int follow_node(struct node node, uint32_t uid, char *target, size_t size);
+int read_node_link(struct node node, uint32_t uid, char *target, size_t size);
 
 /* One entry of a directory listing: the first behind `cookie`, which it moves on. Returns false at the
  * end. */
@@ -62,7 +62,7 @@ bool next_entry(struct node directory, uint64_t *cookie, char *name, size_t size
 enum { KIND_THREADS = PART_COUNT, KIND_MACHINE, KIND_COUNT };
 
 /* The view, not older than this unless the agent is silent, and never NULL. Invalid after the next call. */
-const struct view *live_view(long most_age_ms);
+const struct view *live_view(long max_age_ms);
 
 /* The view with what somebody wants to read now and, for a while, in those after it. */
 const struct view *live_view_with(unsigned kind);
@@ -71,7 +71,7 @@ const struct view *live_view_with(unsigned kind);
 const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid);
 
 /* How long ago it was made, in milliseconds. */
-long live_age(void);
+long live_age_ms(void);
 
 /* When it was made. */
 struct timespec live_time(void);
@@ -89,10 +89,10 @@ struct path {
     const char *target; /* of a link; of a fixed text the text */
 };
 
-enum { MOST_PATHS = 2048 };
+enum { MAX_PATHS = 2048 };
 
 /* Knows from now on the root, the links and what the view has. */
-void learn_paths(const struct view *view);
+void register_paths(const struct view *view);
 
 unsigned path_count(void);
 const struct path *path_at(unsigned number);
@@ -101,4 +101,4 @@ const struct path *path_at(unsigned number);
 const char *path_base(const struct path *path);
 
 /* The number of an entry of a directory; 0: there is none. */
-unsigned path_in(unsigned directory, const char *name);
+unsigned find_child_path(unsigned directory, const char *name);

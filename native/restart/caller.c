@@ -23,15 +23,15 @@
 #include <unistd.h>
 
 static const char SOCKET_PATH[] = "/run/krg/run.sock";
-static const char COME[] = "come\n"; /* the other one is there */
-enum { STREAMS = 3, LINE_BYTES = 8192, ARRIVAL_SECONDS = 10, FROM_TERMINAL = 0x80 };
+static const char READY_LINE[] = "come\n"; /* the other one is there */
+enum { STREAMS = 3, LINE_BYTES = 8192, STREAMS_TIMEOUT_S = 10, FROM_TERMINAL = 0x80 };
 
 union streams_message {
     char bytes[CMSG_SPACE(STREAMS * sizeof(int))];
     struct cmsghdr head;
 };
 
-static int signals_of(const sigset_t *set) {
+static int open_signalfd(const sigset_t *set) {
     int fd = signalfd(-1, set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (fd < 0) die(EXIT_REFUSED, "cannot hear of signals: %m");
     return fd;
@@ -58,7 +58,7 @@ static bool send_streams(int agent, const int streams[STREAMS]) {
 }
 
 /* Nothing may be read that is behind the line. */
-static void hear_line(int agent, char line[LINE_BYTES]) {
+static void read_line(int agent, char line[LINE_BYTES]) {
     size_t length = 0;
     while (length < LINE_BYTES - 1) {
         ssize_t count = read(agent, line + length, 1);
@@ -69,7 +69,7 @@ static void hear_line(int agent, char line[LINE_BYTES]) {
     line[length] = '\0';
 }
 
-static int ask_agent(const char *pid, const char *version) {
+static int request_restart(const char *pid, const char *version) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char line[LINE_BYTES];
     int code = EXIT_REFUSED, used = 0, agent = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -78,20 +78,20 @@ static int ask_agent(const char *pid, const char *version) {
         die(EXIT_REFUSED, "cannot reach the agent at %s: %m", SOCKET_PATH);
     snprintf(line, sizeof line, "restart pid=%.20s version=%.20s\n", pid, version);
     if (send(agent, line, strlen(line), MSG_NOSIGNAL) < 0) die(EXIT_REFUSED, "cannot ask the agent: %m");
-    hear_line(agent, line);
-    if (strcmp(line, COME) == 0) return agent;
+    read_line(agent, line);
+    if (strcmp(line, READY_LINE) == 0) return agent;
     line[strcspn(line, "\n")] = '\0';
     if (sscanf(line, "no %d %n", &code, &used) != 1 || code < 1 || code > 255) code = EXIT_REFUSED;
     die(code, "%s", line + used);
 }
 
-static void pass_signal(struct terminal_relay *relay, const struct signalfd_siginfo *arrived) {
-    uint8_t word = (uint8_t)(arrived->ssi_signo | (arrived->ssi_code == SI_KERNEL ? FROM_TERMINAL : 0));
-    send(relay->news, &word, 1, MSG_NOSIGNAL);
+static void send_signal(struct terminal_relay *relay, const struct signalfd_siginfo *info) {
+    uint8_t signal_byte = (uint8_t)(info->ssi_signo | (info->ssi_code == SI_KERNEL ? FROM_TERMINAL : 0));
+    send(relay->wakeup_fd, &signal_byte, 1, MSG_NOSIGNAL);
 }
 
-static bool has_program_ended(struct terminal_relay *relay, int *status) {
-    ssize_t size = recv(relay->news, status, sizeof *status, MSG_DONTWAIT);
+static bool has_program_exited(struct terminal_relay *relay, int *status) {
+    ssize_t size = recv(relay->wakeup_fd, status, sizeof *status, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return false;
     /* Whoever has ended without a word has said why on standard error. */
     if (size != sizeof *status) *status = EXIT_REFUSED << 8; /* as wait(2) has it */
@@ -103,7 +103,7 @@ static bool has_program_ended(struct terminal_relay *relay, int *status) {
 
 /* A terminal controls one session, which is that of his shell: the program's gets another, joined to it. Not
  * where others read and write the terminal meanwhile, as in the background or in a pipeline. */
-static void lend_own_terminal(struct terminal_relay *relay, int streams[STREAMS]) {
+static void interpose_pty(struct terminal_relay *relay, int streams[STREAMS]) {
     struct fdio inner, outer;
     int slave;
     if (!isatty(0) || !isatty(1) || tcgetpgrp(0) != getpgrp()) return;
@@ -113,7 +113,7 @@ static void lend_own_terminal(struct terminal_relay *relay, int streams[STREAMS]
     fdio_open(&outer, 0, FDIO_READ);
     fdio_adopt(&inner, fcntl(relay->master, F_DUPFD_CLOEXEC, STREAMS));
     struct stream *keys = add_stream(relay, &outer, &inner);
-    keys->inward = keys->to_pty = true;
+    keys->is_input = keys->to_pty = true;
     fdio_adopt(&inner, relay->master);
     inner.terminal = true;
     fdio_open(&outer, 1, FDIO_WRITE);
@@ -121,19 +121,20 @@ static void lend_own_terminal(struct terminal_relay *relay, int streams[STREAMS]
     relay->outer_terminal = true;
 }
 
-_Noreturn void restart_by_agent(const char *pid, const char *version) {
+_Noreturn void restart_via_agent(const char *pid, const char *version) {
     static struct terminal_relay relay = {
-        .master = -1, .pass_signal = pass_signal, .has_ended = has_program_ended};
+        .master = -1, .forward_signal = send_signal, .has_exited = has_program_exited};
     int streams[STREAMS] = {0, 1, 2};
-    relay.news = ask_agent(pid, version);
+    relay.wakeup_fd = request_restart(pid, version);
     sigset_t all = block_all();
-    relay.signals = signals_of(&all);
-    lend_own_terminal(&relay, streams);
-    if (!send_streams(relay.news, streams)) die(EXIT_REFUSED, "cannot hand over the standard streams: %m");
+    relay.signals = open_signalfd(&all);
+    interpose_pty(&relay, streams);
+    if (!send_streams(relay.wakeup_fd, streams))
+        die(EXIT_REFUSED, "cannot hand over the standard streams: %m");
     if (relay.outer_terminal) close(streams[0]);
     int status = run_relay(&relay);
     restore_terminal();
-    end_as(status);
+    exit_with_wait_status(status);
 }
 
 static bool receive_streams(int caller) {
@@ -154,41 +155,42 @@ static bool receive_streams(int caller) {
 
 /* Job control stops no group whose parents are all in other sessions: so there is one in this session, which
  * has the terminal that the caller has made for it. */
-static void be_below_a_leader(void) {
-    int terminal = own_terminal();
+static void fork_under_session_leader(void) {
+    int terminal = find_terminal_fd();
     block_all(); /* he could stop this process from there, and not have it go on */
-    bool is_ours = terminal >= 0 && ioctl(terminal, TIOCSCTTY, 0) == 0;
+    bool owns_terminal = terminal >= 0 && ioctl(terminal, TIOCSCTTY, 0) == 0;
     pid_t child = fork();
     if (child > 0) {
         close_from(0);
         while (waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
         /* With a leader all end that are in the foreground then, such as what the program has left behind. */
-        if (is_ours) tcsetpgrp(open("/dev/tty", O_RDWR | O_CLOEXEC), getpgrp());
+        if (owns_terminal) tcsetpgrp(open("/dev/tty", O_RDWR | O_CLOEXEC), getpgrp());
         _exit(0);
     }
     if (child < 0 || setpgid(0, 0) != 0) die(EXIT_REFUSED, "cannot fork: %m");
-    if (is_ours) put_in_foreground(getpgrp());
+    if (owns_terminal) put_in_foreground(getpgrp());
 }
 
-bool meet_caller(int caller) {
-    const struct timeval patience = {.tv_sec = ARRIVAL_SECONDS};
+bool adopt_caller_streams(int caller) {
+    const struct timeval timeout = {.tv_sec = STREAMS_TIMEOUT_S};
     fcntl(caller, F_SETFL, 0); /* the agent had it */
     fcntl(caller, F_SETFD, FD_CLOEXEC);
-    setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-    if (send(caller, COME, strlen(COME), MSG_NOSIGNAL) < 0 || !receive_streams(caller)) return false;
-    be_below_a_leader();
+    setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+    if (send(caller, READY_LINE, strlen(READY_LINE), MSG_NOSIGNAL) < 0 || !receive_streams(caller))
+        return false;
+    fork_under_session_leader();
     return true;
 }
 
 /* What a terminal sends goes to the whole group. */
-static void deliver(pid_t pid, uint8_t word) {
-    int number = word & ~FROM_TERMINAL;
+static void deliver_signal(pid_t pid, uint8_t signal_byte) {
+    int number = signal_byte & ~FROM_TERMINAL;
     pid_t group = getpgid(pid);
-    kill((number == SIGCONT || number != word) && group > 0 ? -group : pid, number);
+    kill((number == SIGCONT || number != signal_byte) && group > 0 ? -group : pid, number);
 }
 
 /* Whether the program has ended. */
-static bool tell_caller(pid_t pid, int caller) {
+static bool report_status(pid_t pid, int caller) {
     int status;
     while (waitpid(pid, &status, WNOHANG | WUNTRACED) == pid) {
         send(caller, &status, sizeof status, MSG_NOSIGNAL);
@@ -197,20 +199,21 @@ static bool tell_caller(pid_t pid, int caller) {
     return false;
 }
 
-_Noreturn void stand_for_caller(pid_t pid, int caller) {
+_Noreturn void proxy_for_caller(pid_t pid, int caller) {
     sigset_t child;
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
-    struct pollfd news[] = {{.fd = caller, .events = POLLIN}, {.fd = signals_of(&child), .events = POLLIN}};
+    struct pollfd pollfds[] = {{.fd = caller, .events = POLLIN},
+                               {.fd = open_signalfd(&child), .events = POLLIN}};
     close_range(0, STREAMS - 1); /* they are the program's */
-    while (!tell_caller(pid, caller)) {
-        struct signalfd_siginfo arrived;
-        uint8_t word;
-        if (poll(news, 2, -1) < 0) continue;
-        if (news[1].revents != 0 && read(news[1].fd, &arrived, sizeof arrived) < 0) continue;
-        if (news[0].revents == 0) continue;
-        if (recv(caller, &word, 1, 0) == 1) deliver(pid, word);
-        else news[0].fd = -1; /* the program goes on alone */
+    while (!report_status(pid, caller)) {
+        struct signalfd_siginfo info;
+        uint8_t signal_byte;
+        if (poll(pollfds, 2, -1) < 0) continue;
+        if (pollfds[1].revents != 0 && read(pollfds[1].fd, &info, sizeof info) < 0) continue;
+        if (pollfds[0].revents == 0) continue;
+        if (recv(caller, &signal_byte, 1, 0) == 1) deliver_signal(pid, signal_byte);
+        else pollfds[0].fd = -1; /* the program goes on alone */
     }
     exit(0);
 }

@@ -8,13 +8,13 @@
 #include <stdio.h>
 #include <string.h>
 
-void cut_file(const char *text) {
+void truncate_appended_file(const char *text) {
     unsigned long long inode;
     long long size, since_ms;
     int used = 0;
     if (sscanf(text, "%llu:%lld:%lld:%n", &inode, &size, &since_ms, &used) != 3 || used == 0) return;
-    const char *path = text + used, *why = cut_back(path, inode, size, since_ms);
-    if (why != NULL)
-        warn("%s has some of its lines twice: %s%s%s", path, why, errno == 0 ? "" : ": ",
+    const char *path = text + used, *reason = truncate_if_unchanged(path, inode, size, since_ms);
+    if (reason != NULL)
+        warn("%s has some of its lines twice: %s%s%s", path, reason, errno == 0 ? "" : ": ",
              errno == 0 ? "" : strerror(errno));
 }

@@ -16,52 +16,53 @@
 /* The kernel's own, in what a thread that was interrupted is about to return: again, unless a handler is
  * run. */
 static const long long ERESTARTNOHAND_ = 514;
-static const unsigned DEADLINE_SECONDS = 2;
+static const unsigned TIMEOUT_S = 2;
 
-struct wish {
+struct wait_request {
     int tid;
-    unsigned long long call, next, args[4];
+    unsigned long long interrupted_syscall, restart_syscall, args[4];
 };
 
-static void too_late(int number) {
+static void on_alarm(int number) {
     (void)number; /* waitpid(2) is to return */
 }
 
-static void fulfil(const struct wish *wish, struct tracee *tracee) {
+static void apply_request(const struct wait_request *request, struct tracee *tracee) {
     for (int i = 0; i < tracee->count; i++) {
         struct user_regs_struct *registers = &tracee->threads[i].registers;
-        if (tracee->threads[i].tid != wish->tid || registers->orig_rax != wish->call ||
+        if (tracee->threads[i].tid != request->tid || registers->orig_rax != request->interrupted_syscall ||
             (long long)registers->rax != -EINTR)
             continue;
         registers->rax = (unsigned long long)-ERESTARTNOHAND_;
-        registers->orig_rax = wish->next;
-        registers->rdi = wish->args[0];
-        registers->rsi = wish->args[1];
-        registers->rdx = wish->args[2];
-        registers->r10 = wish->args[3];
+        registers->orig_rax = request->restart_syscall;
+        registers->rdi = request->args[0];
+        registers->rsi = request->args[1];
+        registers->rdx = request->args[2];
+        registers->r10 = request->args[3];
     }
 }
 
-static void read_wishes(struct tracee *tracee) {
-    struct wish wish;
-    while (scanf("%d %llu %llu %llu %llu %llu %llu", &wish.tid, &wish.call, &wish.next, &wish.args[0],
-                 &wish.args[1], &wish.args[2], &wish.args[3]) == 7)
-        fulfil(&wish, tracee);
+static void read_requests(struct tracee *tracee) {
+    struct wait_request request;
+    while (scanf("%d %llu %llu %llu %llu %llu %llu", &request.tid, &request.interrupted_syscall,
+                 &request.restart_syscall, &request.args[0], &request.args[1], &request.args[2],
+                 &request.args[3]) == 7)
+        apply_request(&request, tracee);
 }
 
 int main(int argc, char **argv) {
-    struct sigaction late = {.sa_handler = too_late};
+    struct sigaction alarm_action = {.sa_handler = on_alarm};
     struct tracee tracee;
     long pid;
     program_name = "krg-rewait";
     if (argc != 2 || !parse_number(argv[1], 2, 4194304, &pid))
         die(EXIT_USAGE, "wanted: krg-rewait PID < LINES");
-    sigaction(SIGALRM, &late, NULL);
-    alarm(DEADLINE_SECONDS);
-    bool good = seize_all(&tracee, (pid_t)pid);
-    if (good) read_wishes(&tracee);
-    good = restore_threads(&tracee) && good;
+    sigaction(SIGALRM, &alarm_action, NULL);
+    alarm(TIMEOUT_S);
+    bool ok = seize_all(&tracee, (pid_t)pid);
+    if (ok) read_requests(&tracee);
+    ok = restore_threads(&tracee) && ok;
     detach_all(&tracee);
-    if (!good) die(EXIT_REFUSED, "%s", failure());
+    if (!ok) die(EXIT_REFUSED, "%s", failure());
     return 0;
 }

@@ -6,24 +6,24 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct channel {
+struct tls_link {
     int fd; /* -1: none */
     SSL *session;
-    pthread_mutex_t using; /* OpenSSL wants one at a time; never held while waiting */
+    pthread_mutex_t session_lock; /* OpenSSL wants one at a time; never held while waiting */
 };
 
 /* Shakes hands over a connected, non-blocking socket, which is taken over. False, and closed, when that
  * fails or takes longer than `limit_ms`. */
-bool channel_open(struct channel *channel, SSL_CTX *context, int fd, bool server, int limit_ms);
+bool tls_link_open(struct tls_link *connection, SSL_CTX *context, int fd, bool server, int timeout_ms);
 
 /* Sends all of it; callers take turns. False: the connection is broken. */
-bool channel_send(struct channel *channel, const void *bytes, size_t size);
+bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size);
 
 /* Waits for all of it, at most `limit_ms` between two pieces (-1: for ever). */
-bool channel_receive(struct channel *channel, void *bytes, size_t size, int limit_ms);
+bool tls_link_receive(struct tls_link *connection, void *bytes, size_t size, int timeout_ms);
 
 /* Whoever sends or receives finds the connection broken. */
-void channel_break(const struct channel *channel);
+void tls_link_shutdown(const struct tls_link *connection);
 
 /* When nobody uses it. */
-void channel_close(struct channel *channel);
+void tls_link_close(struct tls_link *connection);

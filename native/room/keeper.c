@@ -18,14 +18,14 @@
 #include <unistd.h>
 
 /* A worker that fails at once does not keep the processor busy. */
-static const int PAUSE_MS = 10;
+static const int RESTART_DELAY_MS = 10;
 
-enum { EXIT_AFRESH = 100, MOST_REGIONS = 16 };
+enum { EXIT_RESET = 100, MAX_REGIONS = 16 };
 
 static struct region {
     void *memory;
     size_t size;
-} regions[MOST_REGIONS]; /* that are forgotten then */
+} regions[MAX_REGIONS]; /* that are forgotten then */
 static size_t region_count;
 
 static void clear_memory(void) {
@@ -33,8 +33,8 @@ static void clear_memory(void) {
         if (madvise(at->memory, at->size, MADV_REMOVE) != 0) memset(at->memory, 0, at->size);
 }
 
-void start_afresh(void) {
-    _exit(EXIT_AFRESH);
+void reset_worker(void) {
+    _exit(EXIT_RESET);
 }
 
 /* Killed, but with a thread in the kernel that waits for what only the next worker can answer. */
@@ -45,36 +45,37 @@ static bool is_stuck(pid_t worker) {
 }
 
 /* Returns its status as waitpid(2) does. */
-static int await_end(pid_t worker, const sigset_t *child) {
-    static const struct timespec LOOK = {.tv_sec = 1};
+static int await_worker_exit(pid_t worker, const sigset_t *child) {
+    static const struct timespec POLL_INTERVAL = {.tv_sec = 1};
     int status = SIGKILL;
     for (int stuck = 0; stuck < 2 && waitpid(worker, &status, WNOHANG) == 0;) {
-        if (sigtimedwait(child, NULL, &LOOK) < 0 && errno == EAGAIN) stuck = is_stuck(worker) ? stuck + 1 : 0;
+        if (sigtimedwait(child, NULL, &POLL_INTERVAL) < 0 && errno == EAGAIN)
+            stuck = is_stuck(worker) ? stuck + 1 : 0;
     }
     return status;
 }
 
-bool keep_worker(void) {
+bool supervise_worker(void) {
     sigset_t child;
     sigemptyset(&child);
     sigaddset(&child, SIGCHLD);
     sigprocmask(SIG_BLOCK, &child, NULL);
-    for (bool again = false;; again = true) {
+    for (bool is_restart = false;; is_restart = true) {
         /* As fork, but with one table of descriptors for both. */
         pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
-        if (worker == 0) return again;
-        int status = worker > 0 ? await_end(worker, &child) : SIGKILL;
-        if (WIFEXITED(status) && WEXITSTATUS(status) != EXIT_AFRESH) _exit(WEXITSTATUS(status));
+        if (worker == 0) return is_restart;
+        int status = worker > 0 ? await_worker_exit(worker, &child) : SIGKILL;
+        if (WIFEXITED(status) && WEXITSTATUS(status) != EXIT_RESET) _exit(WEXITSTATUS(status));
         if (WIFEXITED(status)) clear_memory();
-        poll(NULL, 0, PAUSE_MS);
+        poll(NULL, 0, RESTART_DELAY_MS);
     }
 }
 
-void *share_memory(size_t size, bool lasting) {
+void *allocate_shared(size_t size, bool survives_reset) {
     void *memory =
         mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (memory == MAP_FAILED || region_count == MOST_REGIONS) die(EXIT_REFUSED, "no memory");
-    if (!lasting) regions[region_count++] = (struct region){memory, size};
+    if (memory == MAP_FAILED || region_count == MAX_REGIONS) die(EXIT_REFUSED, "no memory");
+    if (!survives_reset) regions[region_count++] = (struct region){memory, size};
     return memory;
 }
 

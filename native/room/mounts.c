@@ -31,27 +31,28 @@ int make_mount(const char *type, unsigned attributes, const char *const *options
     return mount;
 }
 
-int copy_mount(int directory, const char *path, bool whole) {
-    unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | (whole ? RECURSIVE : 0);
+int clone_mount(int directory, const char *path, bool recursive) {
+    unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | (recursive ? RECURSIVE : 0);
     return open_tree(directory, path, flags);
 }
 
-bool restrict_mount(int mount, unsigned long long attributes, bool whole) {
+bool restrict_mount(int mount, unsigned long long attributes, bool recursive) {
     struct mount_attr change = {.attr_set = attributes};
-    return mount_setattr(mount, "", AT_EMPTY_PATH | (whole ? RECURSIVE : 0), &change, sizeof change) == 0;
+    return mount_setattr(mount, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &change, sizeof change) == 0;
 }
 
-int open_place(int directory, const char *path) {
+int open_mount_point(int directory, const char *path) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC,
                            .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};
     return (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
 }
 
-bool put_mount(int mount, int place) {
-    bool done = move_mount(mount, "", place, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
+bool attach_mount(int mount, int mount_point) {
+    bool done =
+        move_mount(mount, "", mount_point, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
     int error = errno;
     close(mount);
-    close(place);
+    close(mount_point);
     errno = error;
     return done;
 }

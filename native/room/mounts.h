@@ -7,13 +7,13 @@
 int make_mount(const char *type, unsigned attributes, const char *const *options);
 
 /* A copy of what is mounted there, likewise; `whole`: with all that is mounted below. */
-int copy_mount(int directory, const char *path, bool whole);
+int clone_mount(int directory, const char *path, bool recursive);
 
 /* Adds attributes; `whole`: below, too. */
-bool restrict_mount(int mount, unsigned long long attributes, bool whole);
+bool restrict_mount(int mount, unsigned long long attributes, bool recursive);
 
 /* Opens a path below `directory` with O_PATH; not through links. Returns -1 with errno. */
-int open_place(int directory, const char *path);
+int open_mount_point(int directory, const char *path);
 
 /* Mounts on what is open there, and closes both. */
-bool put_mount(int mount, int place);
+bool attach_mount(int mount, int mount_point);

@@ -10,90 +10,92 @@
 #include <unistd.h>
 
 /* Whoever starts it connects and says what to do at once, or is dead. */
-static const int IDLE_MS = 10000;
+static const int CONFIG_TIMEOUT_MS = 10000;
 
-struct said {
+struct saved_report {
     enum frame_type type; /* 0: nothing yet */
     size_t size;
     char payload[256];
 };
 
 static struct agent agent;
-static int *connected;           /* shared: the agent's connection, which outlives a killed worker; 0: none */
-static struct said place, state; /* LISTENING or ROOM; LINKED or BROKEN */
-static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER;
+static int *connected; /* shared: the agent's connection, which outlives a killed worker; 0: none */
+static struct saved_report endpoint_report, link_report; /* LISTENING or ROOM; LINKED or BROKEN */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void prepare_report(void) {
+void init_agent_link(void) {
     agent_prepare(&agent);
-    connected = share_memory(sizeof *connected, true);
+    connected = allocate_shared(sizeof *connected, true);
 }
 
-static void repeat(const struct said *said) {
-    if (said->type != 0) agent_say(&agent, said->type, said->payload, said->size);
+static void resend_report(const struct saved_report *saved) {
+    if (saved->type != 0) agent_queue(&agent, saved->type, saved->payload, saved->size);
 }
 
 /* After poll(2) over what agent_watch filled in. */
-static void work_agent(const struct pollfd *waiting, frame_handler *handle) {
-    pthread_mutex_lock(&using);
-    if (agent_receive(&agent, waiting, handle, NULL)) {
-        repeat(&place);
-        repeat(&state);
+static void service_agent(const struct pollfd *poll_entries, frame_handler *handle) {
+    pthread_mutex_lock(&state_lock);
+    if (agent_receive(&agent, poll_entries, handle, NULL)) {
+        resend_report(&endpoint_report);
+        resend_report(&link_report);
     }
     *connected = is_connected(&agent.connection) ? agent.connection.fd : 0;
-    agent_send(&agent);
-    pthread_mutex_unlock(&using);
+    agent_flush(&agent);
+    pthread_mutex_unlock(&state_lock);
 }
 
-void hear_agent(frame_handler *handle) {
-    struct pollfd waiting[AGENT_POLLS];
-    agent_watch(&agent, waiting);
-    if (poll(waiting, AGENT_POLLS, 0) > 0) work_agent(waiting, handle);
+void poll_agent(frame_handler *handle) {
+    struct pollfd poll_entries[AGENT_POLLS];
+    agent_watch(&agent, poll_entries);
+    if (poll(poll_entries, AGENT_POLLS, 0) > 0) service_agent(poll_entries, handle);
 }
 
-void follow_agent(frame_handler *handle, const bool *told) {
-    struct pollfd waiting[AGENT_POLLS];
-    while (told == NULL || !*told) {
-        pthread_mutex_lock(&using);
-        agent_watch(&agent, waiting);
-        pthread_mutex_unlock(&using);
-        int ready = poll(waiting, AGENT_POLLS, told == NULL ? -1 : IDLE_MS);
+void serve_agent(frame_handler *handle, const bool *is_configured) {
+    struct pollfd poll_entries[AGENT_POLLS];
+    while (is_configured == NULL || !*is_configured) {
+        pthread_mutex_lock(&state_lock);
+        agent_watch(&agent, poll_entries);
+        pthread_mutex_unlock(&state_lock);
+        int ready = poll(poll_entries, AGENT_POLLS, is_configured == NULL ? -1 : CONFIG_TIMEOUT_MS);
         if (ready < 0) continue;
-        work_agent(waiting, handle);
-        if (told != NULL && !*told && (ready == 0 || has_agent_left(&agent))) exit(0);
+        service_agent(poll_entries, handle);
+        if (is_configured != NULL && !*is_configured && (ready == 0 || has_agent_disconnected(&agent)))
+            exit(0);
     }
 }
 
-void restore_report(void) {
+void recover_agent_link(void) {
     agent.connection = (struct connection){.fd = -1};
     if (*connected != 0) connection_open(&agent.connection, *connected);
 }
 
-size_t list_report_descriptors(int *into, size_t count) {
+size_t list_agent_link_descriptors(int *into, size_t count) {
     into[count++] = agent.listener;
     if (*connected != 0) into[count++] = *connected;
     return count;
 }
 
-void report(enum frame_type type, const void *payload, size_t size) {
-    struct said *said = type == FRAME_LISTENING || type == FRAME_ROOM ? &place : &state;
-    pthread_mutex_lock(&using);
-    said->type = type;
-    said->size = size < sizeof said->payload ? size : sizeof said->payload;
-    if (size > 0) memcpy(said->payload, payload, said->size);
-    repeat(said);
-    agent_send(&agent);
-    pthread_mutex_unlock(&using);
+void report_status(enum frame_type type, const void *payload, size_t size) {
+    struct saved_report *saved =
+        type == FRAME_LISTENING || type == FRAME_SANDBOX ? &endpoint_report : &link_report;
+    pthread_mutex_lock(&state_lock);
+    saved->type = type;
+    saved->size = size < sizeof saved->payload ? size : sizeof saved->payload;
+    if (size > 0) memcpy(saved->payload, payload, saved->size);
+    resend_report(saved);
+    agent_flush(&agent);
+    pthread_mutex_unlock(&state_lock);
 }
 
-void report_text(enum frame_type type, const char *text) {
-    report(type, text, strlen(text));
+void report_status_text(enum frame_type type, const char *text) {
+    report_status(type, text, strlen(text));
 }
 
-void reply(enum frame_type type, const void *payload, size_t size) {
-    agent_say(&agent, type, payload, size);
+void reply_to_agent(enum frame_type type, const void *payload, size_t size) {
+    agent_queue(&agent, type, payload, size);
 }
 
-void report_end(const char *why) {
-    agent_say_last(&agent, FRAME_BROKE, why);
+void report_fatal(const char *reason) {
+    agent_send_final(&agent, FRAME_FATAL, reason);
     _exit(0);
 }

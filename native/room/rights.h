@@ -5,16 +5,16 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { MOST_USER_GROUPS = 1024 };
+enum { MAX_USER_GROUPS = 1024 };
 
 /* Who answers the kernel. Not `nobody`, as whom others run: they could kill it, and everybody's files with
  * it. Distributions give this number to none. */
-enum { NO_USER = 65533 };
+enum { UNPRIVILEGED_UID = 65533 };
 
 struct user {
     uid_t uid;
     gid_t gid;
-    gid_t groups[MOST_USER_GROUPS];
+    gid_t groups[MAX_USER_GROUPS];
     size_t group_count;
 };
 
@@ -23,10 +23,10 @@ bool parse_user(const char *text, struct user *user);
 
 /* For good: these users and groups and no others, and of the capabilities only `kept` (a set of bits). Nobody
  * can look into the process. False with errno. */
-bool become(const struct user *user, uint64_t kept);
+bool switch_credentials(const struct user *user, uint64_t capabilities);
 
 /* No more capabilities than these. */
-bool keep_capabilities(uint64_t kept);
+bool keep_capabilities(uint64_t capabilities);
 
 /* Refuses to execute anything and to look into other processes; with `reaches` it can still connect. */
-bool refuse_calls(bool reaches);
+bool restrict_syscalls(bool allow_connect);

@@ -14,7 +14,7 @@
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
 
-enum { POLL_MOST = 4096, SELECT_MOST = 4096 };
+enum { MAX_POLL_FDS = 4096, MAX_SELECT_FDS = 4096 };
 
 /* Linux' own number of /dev/tty, the same for whoever opens it. */
 static const unsigned TTY_MAJOR = 5, TTY_MINOR = 0;
@@ -22,12 +22,12 @@ static const unsigned TTY_MAJOR = 5, TTY_MINOR = 0;
 static const unsigned KERNEL_MINOR_BITS = 20;
 
 bool read_memory(const struct thread *thread, uint64_t address, void *to, size_t size) {
-    struct iovec here = {.iov_base = to, .iov_len = size},
-                 there = {.iov_base = (void *)address, .iov_len = size};
-    return process_vm_readv(thread->process, &here, 1, &there, 1, 0) == (ssize_t)size;
+    struct iovec local = {.iov_base = to, .iov_len = size},
+                 remote = {.iov_base = (void *)address, .iov_len = size};
+    return process_vm_readv(thread->process, &local, 1, &remote, 1, 0) == (ssize_t)size;
 }
 
-bool is_object(const struct thread *thread, int fd, const struct object *object) {
+bool fd_refers_to(const struct thread *thread, int fd, const struct input_object *object) {
     char path[80];
     struct stat status;
     snprintf(path, sizeof path, "/proc/%d/task/%d/fd/%d", thread->process, thread->id, fd);
@@ -38,26 +38,28 @@ bool is_object(const struct thread *thread, int fd, const struct object *object)
 }
 
 bool poll_set_has(const struct thread *thread, uint64_t entries, uint64_t count,
-                  const struct object *object) {
-    static struct pollfd set[POLL_MOST];
-    if (count > POLL_MOST) count = POLL_MOST;
+                  const struct input_object *object) {
+    static struct pollfd set[MAX_POLL_FDS];
+    if (count > MAX_POLL_FDS) count = MAX_POLL_FDS;
     if (!read_memory(thread, entries, set, (size_t)count * sizeof *set)) return false;
     for (uint64_t i = 0; i < count; i++)
-        if ((set[i].events & (POLLIN | POLLRDNORM)) != 0 && is_object(thread, set[i].fd, object)) return true;
+        if ((set[i].events & (POLLIN | POLLRDNORM)) != 0 && fd_refers_to(thread, set[i].fd, object))
+            return true;
     return false;
 }
 
-bool select_set_has(const struct thread *thread, uint64_t count, uint64_t bits, const struct object *object) {
-    unsigned char set[SELECT_MOST / 8];
-    if (count > SELECT_MOST) count = SELECT_MOST;
+bool select_set_has(const struct thread *thread, uint64_t count, uint64_t bits,
+                    const struct input_object *object) {
+    unsigned char set[MAX_SELECT_FDS / 8];
+    if (count > MAX_SELECT_FDS) count = MAX_SELECT_FDS;
     if (bits == 0 || !read_memory(thread, bits, set, (size_t)(count + 7) / 8)) return false;
     for (unsigned fd = 0; fd < count; fd++)
-        if ((set[fd / 8] >> fd % 8 & 1) != 0 && is_object(thread, (int)fd, object)) return true;
+        if ((set[fd / 8] >> fd % 8 & 1) != 0 && fd_refers_to(thread, (int)fd, object)) return true;
     return false;
 }
 
 /* One line an entry, with the object's own numbers: a descriptor's number may mean another object by now. */
-bool epoll_has(const struct thread *thread, int epoll, const struct object *object) {
+bool epoll_has(const struct thread *thread, int epoll, const struct input_object *object) {
     char path[80], line[256];
     bool found = false;
     snprintf(path, sizeof path, "/proc/%d/task/%d/fdinfo/%d", thread->process, thread->id, epoll);
@@ -72,7 +74,7 @@ bool epoll_has(const struct thread *thread, int epoll, const struct object *obje
             continue;
         bool same = inode == object->inode &&
                     device == (major(object->device) << KERNEL_MINOR_BITS | minor(object->device));
-        found = (events & EPOLLIN) != 0 && (same || (object->terminal && is_object(thread, fd, object)));
+        found = (events & EPOLLIN) != 0 && (same || (object->terminal && fd_refers_to(thread, fd, object)));
     }
     fclose(entries);
     return found;
@@ -80,20 +82,20 @@ bool epoll_has(const struct thread *thread, int epoll, const struct object *obje
 
 /* What a thread of the body that sleeps in a system call wants to read. */
 
-enum { IOVECS_MOST = 1024 };
+enum { MAX_IOVECS = 1024 };
 
 /* A poll that was interrupted goes on under this name with the arguments it had. So do sleeps, whose
  * second argument is a pointer, and waits for a futex, whose second argument is an operation:
  * FUTEX_PRIVATE_FLAG (128) and more. */
-static const uint64_t RESTARTED_POLL_MOST = 128;
+static const uint64_t MAX_RESTARTED_POLL_FDS = 128;
 
 /* A system call as /proc shows it. */
-struct call {
+struct blocked_syscall {
     long number;
     uint64_t arguments[6];
 };
 
-static bool read_call(const struct thread *thread, struct call *call) {
+static bool read_current_syscall(const struct thread *thread, struct blocked_syscall *call) {
     char text[256];
     uint64_t *to = call->arguments;
     if (read_proc(thread->id, "syscall", text, sizeof text) <= 0) return false;
@@ -110,55 +112,58 @@ static bool is_sleeping(const struct thread *thread) {
     return state != NULL && *state == 'S';
 }
 
-static struct want read_want(uint64_t bytes) {
-    return (struct want){.bytes = bytes < READ_MOST_BYTES ? (size_t)bytes : READ_MOST_BYTES};
+static struct read_demand sized_demand(uint64_t bytes) {
+    return (struct read_demand){.bytes = bytes < MAX_DEMAND_BYTES ? (size_t)bytes : MAX_DEMAND_BYTES};
 }
 
-static struct want vector_want(const struct thread *thread, uint64_t address, uint64_t count) {
-    static struct iovec vector[IOVECS_MOST];
+static struct read_demand iovec_demand(const struct thread *thread, uint64_t address, uint64_t count) {
+    static struct iovec vector[MAX_IOVECS];
     uint64_t sum = 0;
-    if (count > IOVECS_MOST || !read_memory(thread, address, vector, (size_t)count * sizeof *vector))
-        return read_want(1);
-    for (uint64_t i = 0; i < count && sum < READ_MOST_BYTES; i++) sum += vector[i].iov_len;
-    return read_want(sum);
+    if (count > MAX_IOVECS || !read_memory(thread, address, vector, (size_t)count * sizeof *vector))
+        return sized_demand(1);
+    for (uint64_t i = 0; i < count && sum < MAX_DEMAND_BYTES; i++) sum += vector[i].iov_len;
+    return sized_demand(sum);
 }
 
-static struct want message_want(const struct thread *thread, uint64_t address) {
+static struct read_demand msghdr_demand(const struct thread *thread, uint64_t address) {
     struct msghdr message;
-    if (!read_memory(thread, address, &message, sizeof message)) return read_want(1);
-    return vector_want(thread, (uint64_t)message.msg_iov, (uint64_t)message.msg_iovlen);
+    if (!read_memory(thread, address, &message, sizeof message)) return sized_demand(1);
+    return iovec_demand(thread, (uint64_t)message.msg_iov, (uint64_t)message.msg_iovlen);
 }
 
 /* Looking at what will come takes nothing. */
-static struct want unless_peeking(uint64_t flags, struct want want) {
-    return (flags & MSG_PEEK) != 0 ? (struct want){.bytes = 1, .polled = true} : want;
+static struct read_demand unless_peeking(uint64_t flags, struct read_demand demand) {
+    return (flags & MSG_PEEK) != 0 ? (struct read_demand){.bytes = 1, .polled = true} : demand;
 }
 
 /* Calls whose first argument is the descriptor. */
-static struct want reading_want(const struct thread *thread, const struct call *call) {
+static struct read_demand read_syscall_demand(const struct thread *thread,
+                                              const struct blocked_syscall *call) {
     const uint64_t *arguments = call->arguments;
     switch (call->number) {
     case SYS_read:
-    case SYS_pread64: return read_want(arguments[2]);
-    case SYS_recvfrom: return unless_peeking(arguments[3], read_want(arguments[2]));
+    case SYS_pread64: return sized_demand(arguments[2]);
+    case SYS_recvfrom: return unless_peeking(arguments[3], sized_demand(arguments[2]));
     case SYS_readv:
     case SYS_preadv:
-    case SYS_preadv2: return vector_want(thread, arguments[1], arguments[2]);
-    case SYS_recvmsg: return unless_peeking(arguments[2], message_want(thread, arguments[1]));
-    case SYS_recvmmsg: return unless_peeking(arguments[3], message_want(thread, arguments[1]));
-    case SYS_splice: return read_want(arguments[4]);
-    case SYS_tee: return read_want(arguments[2]);
-    default: return read_want(0);
+    case SYS_preadv2: return iovec_demand(thread, arguments[1], arguments[2]);
+    case SYS_recvmsg: return unless_peeking(arguments[2], msghdr_demand(thread, arguments[1]));
+    case SYS_recvmmsg: return unless_peeking(arguments[3], msghdr_demand(thread, arguments[1]));
+    case SYS_splice: return sized_demand(arguments[4]);
+    case SYS_tee: return sized_demand(arguments[2]);
+    default: return sized_demand(0);
     }
 }
 
-static bool is_polling(const struct thread *thread, const struct call *call, const struct object *object) {
+static bool is_polling(const struct thread *thread, const struct blocked_syscall *call,
+                       const struct input_object *object) {
     const uint64_t *arguments = call->arguments;
     switch (call->number) {
     case SYS_poll:
     case SYS_ppoll: return poll_set_has(thread, arguments[0], arguments[1], object);
     case SYS_restart_syscall:
-        return arguments[1] < RESTARTED_POLL_MOST && poll_set_has(thread, arguments[0], arguments[1], object);
+        return arguments[1] < MAX_RESTARTED_POLL_FDS &&
+               poll_set_has(thread, arguments[0], arguments[1], object);
     case SYS_select:
     case SYS_pselect6: return select_set_has(thread, arguments[0], arguments[1], object);
     case SYS_epoll_wait:
@@ -168,18 +173,18 @@ static bool is_polling(const struct thread *thread, const struct call *call, con
     }
 }
 
-struct want thread_want(const struct thread *thread, const struct object *object) {
-    struct call call;
-    struct want want = {.bytes = 0};
-    if (!read_call(thread, &call)) return want;
+struct read_demand thread_read_demand(const struct thread *thread, const struct input_object *object) {
+    struct blocked_syscall call;
+    struct read_demand demand = {.bytes = 0};
+    if (!read_current_syscall(thread, &call)) return demand;
     if (call.number == SYS_sendfile) {
-        if (is_object(thread, (int)call.arguments[1], object)) want = read_want(call.arguments[3]);
+        if (fd_refers_to(thread, (int)call.arguments[1], object)) demand = sized_demand(call.arguments[3]);
     } else if (is_polling(thread, &call, object)) {
-        want = (struct want){.bytes = 1, .polled = true};
+        demand = (struct read_demand){.bytes = 1, .polled = true};
     } else {
-        want = reading_want(thread, &call);
-        if (want.bytes > 0 && !is_object(thread, (int)call.arguments[0], object)) want.bytes = 0;
+        demand = read_syscall_demand(thread, &call);
+        if (demand.bytes > 0 && !fd_refers_to(thread, (int)call.arguments[0], object)) demand.bytes = 0;
     }
-    if (want.bytes > 0 && !is_sleeping(thread)) want.bytes = 0;
-    return want;
+    if (demand.bytes > 0 && !is_sleeping(thread)) demand.bytes = 0;
+    return demand;
 }

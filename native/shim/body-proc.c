@@ -12,9 +12,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-static const int GENERATIONS = 4096;
+static const int MAX_ANCESTOR_DEPTH = 4096;
 
-bool body_owner(uint32_t pid, uid_t *user, gid_t *group) {
+bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group) {
     char text[4096];
     if (read_proc((pid_t)pid, "status", text, sizeof text) <= 0) return false;
     const char *users = strstr(text, "\nUid:"), *groups = strstr(text, "\nGid:");
@@ -34,7 +34,7 @@ bool may_user_signal(uid_t user, pid_t pid) {
 
 bool is_descendant(uint32_t pid, uint32_t ancestor) {
     char text[4096];
-    for (int i = 0; i < GENERATIONS && pid > 1; i++) {
+    for (int i = 0; i < MAX_ANCESTOR_DEPTH && pid > 1; i++) {
         if (pid == ancestor) return true;
         if (read_proc((pid_t)pid, "status", text, sizeof text) <= 0) return false;
         const char *parent = strstr(text, "\nPPid:");
@@ -69,10 +69,10 @@ int copy_descriptor(uint32_t pid, int number) {
     return fd;
 }
 
-int copy_body_socket(const struct plan *plan, ino_t inode) {
+int copy_guest_socket(const struct plan *plan, ino_t inode) {
     int fd = copy_descriptor(plan->root, find_socket(plan->root, inode));
-    for (int i = 0; fd < 0 && i < plan->member_count; i++)
-        fd = copy_descriptor(plan->members[i], find_socket(plan->members[i], inode));
+    for (int i = 0; fd < 0 && i < plan->pid_count; i++)
+        fd = copy_descriptor(plan->pids[i], find_socket(plan->pids[i], inode));
     return fd;
 }
 
@@ -94,7 +94,7 @@ static bool visit_process(pid_t process, thread_visitor *visit, void *context) {
     return found;
 }
 
-static bool visit_group(const char *path, thread_visitor *visit, void *context) {
+static bool visit_cgroup(const char *path, thread_visitor *visit, void *context) {
     FILE *list = fopen(path, "re");
     bool found = false;
     if (list == NULL) return false;
@@ -106,7 +106,7 @@ static bool visit_group(const char *path, thread_visitor *visit, void *context) 
 
 /* The body's cgroups, one for each set of capabilities, are those beside the one CRIU was put into. */
 struct cgroups {
-    char body[PATH_MAX];
+    char guest_path[PATH_MAX];
     DIR *directory; /* NULL: there are none */
 };
 
@@ -114,8 +114,8 @@ static struct cgroups open_cgroups(const struct plan *plan) {
     struct cgroups cgroups = {.directory = NULL};
     const char *end = plan->cgroup == NULL ? NULL : strrchr(plan->cgroup, '/');
     if (end == NULL) return cgroups;
-    snprintf(cgroups.body, sizeof cgroups.body, "%.*s", (int)(end - plan->cgroup), plan->cgroup);
-    cgroups.directory = opendir(cgroups.body);
+    snprintf(cgroups.guest_path, sizeof cgroups.guest_path, "%.*s", (int)(end - plan->cgroup), plan->cgroup);
+    cgroups.directory = opendir(cgroups.guest_path);
     return cgroups;
 }
 
@@ -124,7 +124,7 @@ static bool next_cgroup(struct cgroups *cgroups, const char *file, char *path, s
     struct dirent *entry;
     do entry = cgroups->directory == NULL ? NULL : readdir(cgroups->directory);
     while (entry != NULL && (entry->d_type != DT_DIR || entry->d_name[0] == '.'));
-    if (entry != NULL) snprintf(path, size, "%s/%s/%s", cgroups->body, entry->d_name, file);
+    if (entry != NULL) snprintf(path, size, "%s/%s/%s", cgroups->guest_path, entry->d_name, file);
     else if (cgroups->directory != NULL) closedir(cgroups->directory);
     return entry != NULL;
 }
@@ -135,7 +135,7 @@ bool visit_threads(const struct plan *plan, thread_visitor *visit, void *context
     bool found = false;
     for (struct cgroups cgroups = open_cgroups(plan);
          next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)
-        found = found || visit_group(path, visit, context);
+        found = found || visit_cgroup(path, visit, context);
     return found;
 }
 
@@ -145,17 +145,17 @@ void write_to_cgroups(const struct plan *plan, const char *file, const char *tex
         write_text(path, text);
 }
 
-static char state_of(pid_t process) {
+static char process_state(pid_t process) {
     char text[512];
     const char *state = read_stat(process, text, sizeof text);
     return state == NULL ? '\0' : *state;
 }
 
 bool is_zombie(pid_t process) {
-    return state_of(process) == 'Z';
+    return process_state(process) == 'Z';
 }
 
 bool is_stopped(pid_t process) {
-    char state = state_of(process);
+    char state = process_state(process);
     return state == 'T' || state == 't';
 }

@@ -7,7 +7,7 @@
 #include <sys/types.h>
 
 /* The effective user and group of `pid`. */
-bool body_owner(uint32_t pid, uid_t *user, gid_t *group);
+bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group);
 
 /* Whether the kernel lets a process with this effective user signal `pid`. */
 bool may_user_signal(uid_t user, pid_t pid);
@@ -16,7 +16,7 @@ bool may_user_signal(uid_t user, pid_t pid);
 bool is_descendant(uint32_t pid, uint32_t ancestor);
 
 /* A copy of the descriptor by which any member of the body holds the socket `inode`; -1 if none does. */
-int copy_body_socket(const struct plan *plan, ino_t inode);
+int copy_guest_socket(const struct plan *plan, ino_t inode);
 
 /* A copy of descriptor `number` of `pid`; -1 if there is none, or the number is negative. */
 int copy_descriptor(uint32_t pid, int number);

@@ -24,31 +24,31 @@ static bool send_as_user(uint32_t pid, const struct delivered_signal *delivered)
 }
 
 /* Runs in the child. */
-_Noreturn static void be_sender(uint32_t pid, const struct delivered_signal *delivered) {
+_Noreturn static void run_sender(uint32_t pid, const struct delivered_signal *delivered) {
     bool sent = send_as_user(pid, delivered);
     for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
 }
 
 /* The parent at home, whose number this process has. */
 static bool send_as_parent(uint32_t pid, const struct delivered_signal *delivered) {
-    uid_t own = getuid();
+    uid_t own_uid = getuid();
     bool sent = send_as_user(pid, delivered);
-    syscall(SYS_setresuid, own, UNCHANGED, UNCHANGED);
+    syscall(SYS_setresuid, own_uid, UNCHANGED, UNCHANGED);
     return sent;
 }
 
 /* False if the number cannot be had: it is out of sight (0), out of range, or its process is here itself. */
 static bool send_as_sender(uint32_t pid, const struct delivered_signal *delivered) {
-    pid_t wanted = (pid_t)delivered->sender;
+    pid_t sender_pid = (pid_t)delivered->sender;
     int status;
-    if (wanted <= 1) return false;
-    if (wanted == getpid()) return send_as_parent(pid, delivered);
+    if (sender_pid <= 1) return false;
+    if (sender_pid == getpid()) return send_as_parent(pid, delivered);
     /* No exit signal: the shim does not hear of it as of the body's end. */
     struct clone_args args = {
-        .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&wanted, .set_tid_size = 1};
+        .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
     pid_t child = clone3(&args);
     if (child < 0) return false;
-    if (child == 0) be_sender(pid, delivered);
+    if (child == 0) run_sender(pid, delivered);
     while (wait4(child, &status, __WALL, NULL) < 0)
         if (errno != EINTR) return false;
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
@@ -75,54 +75,54 @@ void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
 /* Signals for a whole process group at home: they reach those of it who were born here, for whom there is no
  * deputy. */
 
-struct receivers {
-    const struct body *body;
+struct recipients {
+    const struct guest *guest;
     const struct delivered_signal *delivered;
     pid_t group;
     uid_t user;
-    bool of_terminal; /* whose keys are for all users */
+    bool from_terminal; /* whose keys are for all users */
 };
 
-static bool has_deputy(const struct body *body, pid_t process) {
-    for (int i = 0; i < body->count; i++)
-        if (body->members[i].pid == (uint32_t)process) return body->members[i].has_deputy;
+static bool has_deputy(const struct guest *guest, pid_t process) {
+    for (int i = 0; i < guest->count; i++)
+        if (guest->processes[i].pid == (uint32_t)process) return guest->processes[i].has_deputy;
     return false;
 }
 
-static bool signal_one(void *context, const struct thread *thread) {
-    const struct receivers *receivers = context;
-    bool meant = thread->id == thread->process && getpgid(thread->process) == receivers->group &&
-                 !has_deputy(receivers->body, thread->process) &&
-                 (receivers->of_terminal || may_user_signal(receivers->user, thread->process));
-    if (meant) deliver_signal((uint32_t)thread->process, receivers->delivered);
+static bool signal_if_recipient(void *context, const struct thread *thread) {
+    const struct recipients *recipients = context;
+    bool is_recipient = thread->id == thread->process && getpgid(thread->process) == recipients->group &&
+                        !has_deputy(recipients->guest, thread->process) &&
+                        (recipients->from_terminal || may_user_signal(recipients->user, thread->process));
+    if (is_recipient) deliver_signal((uint32_t)thread->process, recipients->delivered);
     return false;
 }
 
 /* The kernel sends what a key means with this code. */
-static bool is_key(const struct delivered_signal *delivered) {
+static bool is_keyboard_signal(const struct delivered_signal *delivered) {
     return delivered->code == SI_KERNEL &&
            (delivered->number == SIGINT || delivered->number == SIGQUIT || delivered->number == SIGTSTP);
 }
 
-static pid_t foreground(const struct pty *pty) {
+static pid_t foreground_group(const struct pty *pty) {
     return pty->channel == NULL || pty->channel->io.fd < 0 ? -1 : tcgetpgrp(pty->channel->io.fd);
 }
 
-pid_t group_for(const struct pty *pty, pid_t group, const struct delivered_signal *delivered) {
-    pid_t shown = is_key(delivered) ? foreground(pty) : -1;
+pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_signal *delivered) {
+    pid_t foreground_pgid = is_keyboard_signal(delivered) ? foreground_group(pty) : -1;
     /* The shim's own group is there while home is in the background. */
-    return shown > 0 && shown != getpgrp() ? shown : group;
+    return foreground_pgid > 0 && foreground_pgid != getpgrp() ? foreground_pgid : group;
 }
 
-void signal_group(const struct body *body, const struct plan *plan, const struct pty *pty,
-                  const struct member *member, const struct delivered_signal *delivered) {
-    bool of_root = member == &body->members[0];
-    struct receivers receivers = {
-        .body = body,
+void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
+                  const struct guest_process *process, const struct delivered_signal *delivered) {
+    bool is_root = process == &guest->processes[0];
+    struct recipients recipients = {
+        .guest = guest,
         .delivered = delivered,
-        .group = of_root ? group_for(pty, member->group, delivered) : member->group,
-        .user = member->user,
-        .of_terminal = is_key(delivered) && foreground(pty) > 0,
+        .group = is_root ? target_group(pty, process->group, delivered) : process->group,
+        .user = process->user,
+        .from_terminal = is_keyboard_signal(delivered) && foreground_group(pty) > 0,
     };
-    if (receivers.group > 0) visit_threads(plan, signal_one, &receivers);
+    if (recipients.group > 0) visit_threads(plan, signal_if_recipient, &recipients);
 }

@@ -24,9 +24,9 @@ void deliver_signal(uint32_t pid, const struct delivered_signal *delivered);
 
 /* The group that a signal for the root's is meant for: a key (SIGINT, SIGQUIT, SIGTSTP from the kernel) is
  * for the one that the body has put into the foreground. */
-pid_t group_for(const struct pty *pty, pid_t group, const struct delivered_signal *delivered);
+pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_signal *delivered);
 
 /* Gives it to those without a deputy in the group that the member was in when it came here, as far as the
  * member's user may signal them: a deputy says what its user wants. */
-void signal_group(const struct body *body, const struct plan *plan, const struct pty *pty,
-                  const struct member *member, const struct delivered_signal *delivered);
+void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
+                  const struct guest_process *process, const struct delivered_signal *delivered);

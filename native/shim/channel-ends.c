@@ -37,22 +37,22 @@ static int make_terminal(struct ends *ends, struct channel *channel, const struc
 }
 
 static int make_end(struct ends *ends, struct channel *channel, const struct planned_channel *planned,
-                    const char *room) {
+                    const char *sandbox_pid) {
     switch (planned->kind) {
     case KIND_PIPE:
         if (planned->directions != (DIRECTION_IN | DIRECTION_OUT)) return make_pipe(channel);
         fail("chan=%u: a pipe goes one way", planned->id);
         return -1;
-    case KIND_SOCK: return make_socket(channel, room);
+    case KIND_SOCK: return make_socket(channel, sandbox_pid);
     default: return make_terminal(ends, channel, planned);
     }
 }
 
 static bool open_files(struct ends *ends, const struct plan *plan) {
-    for (int i = 0; i < plan->entrusted_count; i++) {
-        int wanted = -1, fd = open_entrusted(plan->entrusted[i], &wanted);
+    for (int i = 0; i < plan->root_opened_count; i++) {
+        int target_fd = -1, fd = reopen_root_opened(plan->root_opened[i], &target_fd);
         if (fd < 0) return false;
-        ends->bodies[ends->count++] = (struct body_end){.fd = fd, .wanted = wanted};
+        ends->guest_ends[ends->count++] = (struct guest_end){.fd = fd, .target_fd = target_fd};
     }
     return true;
 }
@@ -60,55 +60,55 @@ static bool open_files(struct ends *ends, const struct plan *plan) {
 bool make_ends(struct ends *ends, const struct plan *plan, struct streams *streams) {
     for (int i = 0; i < plan->channel_count; i++) {
         const struct planned_channel *planned = &plan->channels[i];
-        struct body_end *body = &ends->bodies[ends->count];
+        struct guest_end *end = &ends->guest_ends[ends->count];
         struct stat status;
         struct channel *channel =
             add_channel(streams, planned->id, planned->kind, planned->directions, DIRECTION_OUT);
         if (channel == NULL) return fail("chan=%u: too many channels", planned->id);
         channel->shared = planned->shared;
-        *body = (struct body_end){.fd = -1, .wanted = -1};
+        *end = (struct guest_end){.fd = -1, .target_fd = -1};
         ends->count++;
-        if (planned->fd == CLOSED_BY_BODY) {
+        if (planned->fd == CLOSED_BY_GUEST) {
             close_channel(channel);
             continue;
         }
         if (planned->kind == KIND_FILE) continue; /* CRIU opens it by its name */
-        body->fd = make_end(ends, channel, planned, plan->criu.room);
-        if (body->fd < 0) return false;
-        body->wanted = planned->fd;
-        if (fstat(body->fd, &status) != 0) continue;
-        body->device = status.st_dev;
-        body->inode = status.st_ino;
+        end->fd = make_end(ends, channel, planned, plan->criu.sandbox_pid);
+        if (end->fd < 0) return false;
+        end->target_fd = planned->fd;
+        if (fstat(end->fd, &status) != 0) continue;
+        end->device = status.st_dev;
+        end->inode = status.st_ino;
     }
     return open_files(ends, plan);
 }
 
 bool place_ends(const struct ends *ends) {
-    int free_number = 3, copies[MOST_CHANNELS + MOST_ENTRUSTED];
+    int first_free_fd = 3, copies[MAX_CHANNELS + MAX_ROOT_OPENED];
     for (int i = 0; i < ends->count; i++)
-        if (ends->bodies[i].wanted >= free_number) free_number = ends->bodies[i].wanted + 1;
+        if (ends->guest_ends[i].target_fd >= first_free_fd) first_free_fd = ends->guest_ends[i].target_fd + 1;
     /* First out of the way of the numbers that are wanted, then to them. */
     for (int i = 0; i < ends->count; i++) {
-        if (ends->bodies[i].fd < 0) continue;
-        copies[i] = fcntl(ends->bodies[i].fd, F_DUPFD_CLOEXEC, free_number);
+        if (ends->guest_ends[i].fd < 0) continue;
+        copies[i] = fcntl(ends->guest_ends[i].fd, F_DUPFD_CLOEXEC, first_free_fd);
         if (copies[i] < 0) return false;
     }
     for (int i = 0; i < ends->count; i++)
-        if (ends->bodies[i].fd >= 0 && dup2(copies[i], ends->bodies[i].wanted) < 0) return false;
+        if (ends->guest_ends[i].fd >= 0 && dup2(copies[i], ends->guest_ends[i].target_fd) < 0) return false;
     return true;
 }
 
-void close_body_ends(struct ends *ends) {
+void close_guest_ends(struct ends *ends) {
     for (int i = 0; i < ends->count; i++) {
-        if (ends->bodies[i].fd >= 0) close(ends->bodies[i].fd);
-        ends->bodies[i].fd = -1;
+        if (ends->guest_ends[i].fd >= 0) close(ends->guest_ends[i].fd);
+        ends->guest_ends[i].fd = -1;
     }
 }
 
-void give_ends_to(const struct ends *ends, const struct streams *streams, uint32_t pid) {
+void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t pid) {
     uid_t user;
     gid_t group;
-    if (!body_owner(pid, &user, &group)) return;
+    if (!read_process_owner(pid, &user, &group)) return;
     for (int i = 0; i < streams->count; i++) {
         const struct channel *channel = &streams->channels[i];
         /* Failure only means that the program cannot open its pipe a second time. */
@@ -125,17 +125,17 @@ void give_ends_to(const struct ends *ends, const struct streams *streams, uint32
 static int open_unread_socket(const struct ends *ends, const struct plan *plan,
                               const struct channel *channel) {
     for (int i = 0; i < plan->channel_count; i++)
-        if (plan->channels[i].id == channel->id) return copy_body_socket(plan, ends->bodies[i].inode);
+        if (plan->channels[i].id == channel->id) return copy_guest_socket(plan, ends->guest_ends[i].inode);
     return -1;
 }
 
-size_t take_unread(struct ends *ends, const struct plan *plan, struct channel *channel, unsigned char *buffer,
-                   size_t size) {
+size_t drain_unread(struct ends *ends, const struct plan *plan, struct channel *channel,
+                    unsigned char *buffer, size_t size) {
     size_t length = 0;
     if (channel->io.fd < 0) return 0;
-    if (channel->kind == KIND_TTY) return pty_take_unread(&ends->pty, buffer, size);
+    if (channel->kind == KIND_TTY) return pty_drain_unread(&ends->pty, buffer, size);
     bool socket = channel->kind == KIND_SOCK;
-    int fd = socket ? open_unread_socket(ends, plan, channel) : open_again(channel->io.fd, FDIO_READ);
+    int fd = socket ? open_unread_socket(ends, plan, channel) : reopen_nonblocking(channel->io.fd, FDIO_READ);
     if (fd < 0) return 0;
     while (length < size) {
         ssize_t count = socket ? recv(fd, buffer + length, size - length, MSG_DONTWAIT)
@@ -147,41 +147,42 @@ size_t take_unread(struct ends *ends, const struct plan *plan, struct channel *c
     return length;
 }
 
-void adopt_body_files(const struct plan *plan, struct streams *streams) {
+void adopt_guest_files(const struct plan *plan, struct streams *streams) {
     for (int i = 0; i < plan->channel_count; i++) {
         const struct planned_channel *planned = &plan->channels[i];
-        if (planned->kind == KIND_FILE && planned->fd != CLOSED_BY_BODY)
-            find_channel(streams, planned->id)->io.fd = copy_descriptor(planned->holder, planned->held);
+        if (planned->kind == KIND_FILE && planned->fd != CLOSED_BY_GUEST)
+            find_channel(streams, planned->id)->io.fd = copy_descriptor(planned->holder, planned->holder_fd);
     }
 }
 
 /* The streams of a body on the move: taken out of its pipes here, put into fresh ones there. */
 
-enum { STATE_IN_ENDED = 1, STATE_IN_UNWANTED = 2, STATE_OUT_ENDED = 4, STATE_OUT_UNWANTED = 8 };
+enum { STATE_IN_EOF = 1, STATE_IN_READER_CLOSED = 2, STATE_OUT_EOF = 4, STATE_OUT_READER_CLOSED = 8 };
 
 /* A pipe can be this large (fs.pipe-max-size), a socket's buffers hold less. */
-static const size_t UNREAD_MOST_BYTES = 1 << 20;
+static const size_t UNREAD_MAX_BYTES = 1 << 20;
 /* What one channel adds to one frame at most; two of them and the counts fit. */
-static const size_t PIECE_MOST_BYTES = 400000;
+static const size_t PIECE_MAX_BYTES = 400000;
 static const size_t ENTRY_BYTES = 27;
 
-static void take_input(struct ends *ends, const struct plan *plan, struct channel *channel,
-                       unsigned char *buffer) {
-    size_t size = take_unread(ends, plan, channel, buffer, UNREAD_MOST_BYTES);
+static void drain_input(struct ends *ends, const struct plan *plan, struct channel *channel,
+                        unsigned char *buffer) {
+    size_t size = drain_unread(ends, plan, channel, buffer, UNREAD_MAX_BYTES);
     channel->receiver.drained = size;
     ring_prepend(&channel->receiver.ring, buffer, size);
 }
 
-void take_streams(struct ends *ends, const struct plan *plan, struct streams *streams) {
-    unsigned char *buffer = malloc(UNREAD_MOST_BYTES);
-    if (buffer == NULL) give_up();
+void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams) {
+    unsigned char *buffer = malloc(UNREAD_MAX_BYTES);
+    if (buffer == NULL) kill_self();
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
         /* Output first: to read what a terminal has not delivered it is taken from the body for a moment. */
-        channel->read_held = false;
-        if (channel->sender.exists) channel_read(channel, channel->sender.ring.length + UNREAD_MOST_BYTES);
-        if (channel->kind == KIND_TTY) pty_release_return(&ends->pty);
-        if (channel->receiver.exists && !channel->receiver.unwanted) take_input(ends, plan, channel, buffer);
+        channel->read_paused = false;
+        if (channel->sender.exists) channel_read(channel, channel->sender.ring.length + UNREAD_MAX_BYTES);
+        if (channel->kind == KIND_TTY) pty_flush_pending_cr(&ends->pty);
+        if (channel->receiver.exists && !channel->receiver.reader_closed)
+            drain_input(ends, plan, channel, buffer);
     }
     free(buffer);
 }
@@ -191,28 +192,29 @@ struct progress {
     size_t in_done, out_done;
 };
 
-static size_t smaller(size_t a, size_t b) {
+static size_t min_size(size_t a, size_t b) {
     return a < b ? a : b;
 }
 
-static uint8_t flags_of(const struct channel *channel) {
+static uint8_t state_flags(const struct channel *channel) {
     const struct sender *sender = &channel->sender;
     const struct receiver *receiver = &channel->receiver;
     /* What came from home and is not yet with the body is left to be sent again, and so is the end behind
      * it. */
-    bool whole = receiver->drained == receiver->ring.length;
-    return (uint8_t)((receiver->ended && whole ? STATE_IN_ENDED : 0) |
-                     (receiver->unwanted ? STATE_IN_UNWANTED : 0) | (sender->ended ? STATE_OUT_ENDED : 0) |
-                     (sender->unwanted ? STATE_OUT_UNWANTED : 0));
+    bool fully_drained = receiver->drained == receiver->ring.length;
+    return (uint8_t)((receiver->eof && fully_drained ? STATE_IN_EOF : 0) |
+                     (receiver->reader_closed ? STATE_IN_READER_CLOSED : 0) |
+                     (sender->eof ? STATE_OUT_EOF : 0) |
+                     (sender->reader_closed ? STATE_OUT_READER_CLOSED : 0));
 }
 
 /* One entry: as much of the channel as fits a piece. Returns the place behind it. */
 static unsigned char *write_entry(unsigned char *at, const struct channel *channel,
                                   struct progress *progress) {
     const struct receiver *receiver = &channel->receiver;
-    size_t in = smaller(receiver->drained - progress->in_done, PIECE_MOST_BYTES);
-    size_t out = smaller(channel->sender.ring.length - progress->out_done, PIECE_MOST_BYTES - in);
-    at = write_u8(write_u16(at, channel->id), flags_of(channel));
+    size_t in = min_size(receiver->drained - progress->in_done, PIECE_MAX_BYTES);
+    size_t out = min_size(channel->sender.ring.length - progress->out_done, PIECE_MAX_BYTES - in);
+    at = write_u8(write_u16(at, channel->id), state_flags(channel));
     at = write_u64(at, written_bytes(receiver) + progress->in_done + in);
     at = write_u32(at, (uint32_t)in);
     ring_copy(&receiver->ring, progress->in_done, at, in);
@@ -234,12 +236,12 @@ static bool write_entries(unsigned char **at, const unsigned char *limit, struct
                           struct progress *progress) {
     unsigned char *count_at = *at;
     uint16_t count = 0;
-    bool room = true;
+    bool fits = true;
     *at += sizeof count;
-    for (; room && *next < streams->count; ++*next, *progress = (struct progress){0, 0}) {
+    for (; fits && *next < streams->count; ++*next, *progress = (struct progress){0, 0}) {
         const struct channel *channel = &streams->channels[*next];
         bool complete = channel->kind == KIND_FILE;
-        while (!complete && (room = (size_t)(limit - *at) >= PIECE_MOST_BYTES + ENTRY_BYTES)) {
+        while (!complete && (fits = (size_t)(limit - *at) >= PIECE_MAX_BYTES + ENTRY_BYTES)) {
             *at = write_entry(*at, channel, progress);
             count++;
             complete = is_complete(channel, progress);
@@ -253,24 +255,24 @@ static bool write_entries(unsigned char **at, const unsigned char *limit, struct
 void send_state(struct relay *relay) {
     struct streams *streams = &relay->streams;
     struct progress progress = {0, 0};
-    unsigned char *entries = malloc(FRAME_MOST_BYTES), head[2 + MOST_SIGNAL_COUNTS * 8];
-    size_t room = FRAME_MOST_BYTES - sizeof head - 1;
-    if (entries == NULL) give_up();
+    unsigned char *entries = malloc(FRAME_MAX_BYTES), head[2 + MAX_SIGNAL_COUNTS * 8];
+    size_t capacity = FRAME_MAX_BYTES - sizeof head - 1;
+    if (entries == NULL) kill_self();
     int next = 0;
     for (bool done = false; !done;) {
         unsigned char *at = entries;
-        done = write_entries(&at, entries + room, streams, &next, &progress);
+        done = write_entries(&at, entries + capacity, streams, &next, &progress);
         const unsigned char *head_end =
-            done ? write_signal_counts(head, streams) : write_u32(head, STATE_GOES_ON);
+            done ? write_signal_counts(head, streams) : write_u32(head, STATE_CONTINUES);
         queue_frame(&relay->connection, FRAME_STATE, head, (size_t)(head_end - head), entries,
                     (size_t)(at - entries));
     }
     free(entries);
 }
 
-void keep_state(struct saved_state *saved, const struct frame *frame) {
+void store_state_frame(struct saved_state *saved, const struct frame *frame) {
     unsigned char *data = realloc(saved->data, saved->size + sizeof(uint32_t) + frame->size);
-    if (data == NULL) give_up();
+    if (data == NULL) kill_self();
     unsigned char *at = write_u32(data + saved->size, (uint32_t)frame->size);
     write_bytes(at, frame->payload, frame->size);
     saved->data = data;
@@ -291,16 +293,16 @@ static struct channel *find_or_add(struct streams *streams, uint16_t id) {
 static void apply_input(struct receiver *receiver, uint64_t received, const unsigned char *pending,
                         size_t size, int flags) {
     receiver->received = received;
-    receiver->ended = (flags & STATE_IN_ENDED) != 0;
-    receiver->unwanted |= (flags & STATE_IN_UNWANTED) != 0;
-    if (receiver->exists && !receiver->unwanted && size > 0) ring_append(&receiver->ring, pending, size);
+    receiver->eof = (flags & STATE_IN_EOF) != 0;
+    receiver->reader_closed |= (flags & STATE_IN_READER_CLOSED) != 0;
+    if (receiver->exists && !receiver->reader_closed && size > 0) ring_append(&receiver->ring, pending, size);
 }
 
 static void apply_output(struct sender *sender, uint64_t base, const unsigned char *pending, size_t size,
                          int flags) {
-    sender->unwanted = (flags & STATE_OUT_UNWANTED) != 0;
-    sender->ended |= (flags & STATE_OUT_ENDED) != 0;
-    if (!sender->exists || sender->unwanted) return;
+    sender->reader_closed = (flags & STATE_OUT_READER_CLOSED) != 0;
+    sender->eof |= (flags & STATE_OUT_EOF) != 0;
+    if (!sender->exists || sender->reader_closed) return;
     /* The first entry of a channel sets the base, one that goes on adds to it. */
     if (sender->ring.length == 0) sender->base = sender->sent = base;
     if (size > 0) ring_append(&sender->ring, pending, size);
@@ -315,7 +317,7 @@ static bool apply_entry(struct streams *streams, struct reader *reader) {
     uint64_t base = read_u64(reader);
     uint32_t out_size = read_u32(reader);
     const unsigned char *out = read_bytes(reader, out_size);
-    if (!reader->good) return fail("STATE is cut short");
+    if (!reader->ok) return fail("STATE is cut short");
     struct channel *channel = find_or_add(streams, id);
     if (channel == NULL) return fail("STATE has too many channels");
     apply_input(&channel->receiver, received, in, in_size, flags);
@@ -323,9 +325,9 @@ static bool apply_entry(struct streams *streams, struct reader *reader) {
     return true;
 }
 
-static bool apply_counts(struct streams *streams, struct reader *reader) {
-    for (unsigned left = read_u16(reader); left > 0 && reader->good; left--) {
-        if (streams->signal_count_count == MOST_SIGNAL_COUNTS) return fail("STATE has too many processes");
+static bool apply_signal_counts(struct streams *streams, struct reader *reader) {
+    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
+        if (streams->signal_count_count == MAX_SIGNAL_COUNTS) return fail("STATE has too many processes");
         struct signal_count *count = &streams->signal_counts[streams->signal_count_count++];
         count->pid = read_u32(reader);
         count->last_seq = read_u32(reader);
@@ -334,25 +336,25 @@ static bool apply_counts(struct streams *streams, struct reader *reader) {
 }
 
 static bool apply_frame(struct streams *streams, struct reader *reader) {
-    struct reader ahead = *reader;
-    if (read_u32(&ahead) == STATE_GOES_ON && ahead.good) *reader = ahead;
-    else if (!apply_counts(streams, reader)) return false;
-    for (unsigned left = read_u16(reader); left > 0; left--)
+    struct reader lookahead = *reader;
+    if (read_u32(&lookahead) == STATE_CONTINUES && lookahead.ok) *reader = lookahead;
+    else if (!apply_signal_counts(streams, reader)) return false;
+    for (unsigned remaining = read_u16(reader); remaining > 0; remaining--)
         if (!apply_entry(streams, reader)) return false;
-    return reader->good || fail("STATE is cut short");
+    return reader->ok || fail("STATE is cut short");
 }
 
 bool apply_state(struct saved_state *saved, struct streams *streams) {
     struct reader all = make_reader(saved->data, saved->size);
-    bool good = true;
-    while (good && bytes_left(&all) > 0) {
+    bool ok = true;
+    while (ok && bytes_left(&all) > 0) {
         uint32_t size = read_u32(&all);
         const unsigned char *payload = read_bytes(&all, size);
         struct reader reader = make_reader(payload, size);
-        good = payload != NULL && apply_frame(streams, &reader);
+        ok = payload != NULL && apply_frame(streams, &reader);
     }
     free(saved->data);
     *saved = (struct saved_state){NULL, 0};
     for (int i = 0; i < streams->count; i++) close_finished(&streams->channels[i]);
-    return good;
+    return ok;
 }

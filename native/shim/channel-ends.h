@@ -9,16 +9,16 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct body_end {
-    int fd;       /* -1 once CRIU has it */
-    int wanted;   /* its number in CRIU */
-    dev_t device; /* how it is known again among the body's descriptors */
+struct guest_end {
+    int fd;        /* -1 once CRIU has it */
+    int target_fd; /* its number in CRIU */
+    dev_t device;  /* how it is known again among the body's descriptors */
     ino_t inode;
 };
 
 struct ends {
     /* In the order of the plan's channels, then its entrusted files, which have no other end. */
-    struct body_end bodies[MOST_CHANNELS + MOST_ENTRUSTED];
+    struct guest_end guest_ends[MAX_CHANNELS + MAX_ROOT_OPENED];
     int count;
     struct pty pty;
 };
@@ -30,29 +30,29 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
 bool place_ends(const struct ends *ends);
 
 /* The shim's copies would keep the body from ever seeing an end of file. */
-void close_body_ends(struct ends *ends);
+void close_guest_ends(struct ends *ends);
 
 /* Pipes and terminals belong to the body's user, as they did at home: a program may open /dev/stdout
  * again. */
-void give_ends_to(const struct ends *ends, const struct streams *streams, uint32_t pid);
+void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t pid);
 
 /* Reads back what the frozen body has not read yet: `channel` receives at this end. Returns the count. */
-size_t take_unread(struct ends *ends, const struct plan *plan, struct channel *channel, unsigned char *buffer,
-                   size_t size);
+size_t drain_unread(struct ends *ends, const struct plan *plan, struct channel *channel,
+                    unsigned char *buffer, size_t size);
 
 /* The open files of the body that others share at home: only they know how far it has come. The body is
  * held. */
-void adopt_body_files(const struct plan *plan, struct streams *streams);
+void adopt_guest_files(const struct plan *plan, struct streams *streams);
 
 /* The streams of a body on the move: taken out of its pipes here, put into fresh ones there. */
 
 /* A state that does not fit into one frame is sent as several; all but the last begin with this u32 in
  * place of the signal counts, and a channel that goes on in the next one is named there again. */
-#define STATE_GOES_ON 0xffffffffU
+#define STATE_CONTINUES 0xffffffffU
 
 /* The body is frozen: reads its pipes empty at both ends and keeps the bytes: what it had not read in
  * front of the channel's receiving queue, what it had written at the end of the sending one. */
-void take_streams(struct ends *ends, const struct plan *plan, struct streams *streams);
+void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams);
 
 /* Queues the STATE frame or frames. */
 void send_state(struct relay *relay);
@@ -64,7 +64,7 @@ struct saved_state {
 };
 
 /* Keeps a STATE frame. */
-void keep_state(struct saved_state *saved, const struct frame *frame);
+void store_state_frame(struct saved_state *saved, const struct frame *frame);
 
 /* Begins with what was kept. Channels the body has closed since are added without descriptors. False after
  * fail(). */

@@ -11,11 +11,11 @@
 enum phase {
     PHASE_IDLE,      /* waits for START; after PLAN with CRIU */
     PHASE_RESTORING, /* CRIU works */
-    PHASE_HELD,      /* restored, nothing has run */
+    PHASE_PAUSED,    /* restored, nothing has run */
     PHASE_RELEASED,  /* CRIU has its yes and has not finished */
     PHASE_RUNNING,
     PHASE_DETACHED, /* the body is frozen and leaves */
-    PHASE_VETOED,   /* CRIU kills what it restored */
+    PHASE_ABORTED,  /* CRIU kills what it restored */
     PHASE_FAILED,   /* FAILED is on its way */
 };
 
@@ -24,18 +24,18 @@ struct shim {
     enum phase phase;
     struct plan plan;
     struct ends ends;
-    struct own_terminals own;
+    struct internal_ptys own;
     struct restore restore;
-    struct body body;
+    struct guest guest;
     struct demands demands;
     struct lease lease;
     struct saved_state saved;
-    int children;          /* signalfd of SIGCHLD */
-    long long deadline_ms; /* of the phase; 0: none */
-    long long look_ms;     /* when to look next whether CRIU waits for a dead root */
-    bool root_dead;        /* it was at the last look */
-    bool phase_told;       /* HELD, RUNNING or FAILED, over this connection */
-    int failure_status;    /* of FAILED */
+    int children;                 /* signalfd of SIGCHLD */
+    long long deadline_ms;        /* of the phase; 0: none */
+    long long next_root_check_ms; /* when to look next whether CRIU waits for a dead root */
+    bool root_dead;               /* it was at the last look */
+    bool phase_sent;              /* HELD, RUNNING or FAILED, over this connection */
+    int failure_status;           /* of FAILED */
     char failure_text[1024];
 };
 
@@ -50,10 +50,10 @@ void handle_shim_frame(struct relay *relay, const struct frame *frame);
 void send_phase(struct shim *shim);
 
 /* Nothing of this body may run: has CRIU kill what it restored, and then leaves. */
-void veto(struct shim *shim);
+void abort_guest(struct shim *shim);
 
 /* Takes the news of CRIU. */
-void look_at_restore(struct shim *shim);
+void handle_restore_events(struct shim *shim);
 
 /* Takes the news of children: CRIU and the root. */
 void reap_children(struct shim *shim);

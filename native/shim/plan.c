@@ -24,13 +24,14 @@ static bool parse_root(struct plan *plan, char *value) {
     return true;
 }
 
-static bool parse_members(struct plan *plan, char *value) {
+static bool parse_pids(struct plan *plan, char *value) {
     long pid;
     while (value != NULL && *value != '\0') {
         char *item = strsep(&value, ",");
         if (!parse_number(item, 2, PID_LIMIT, &pid)) return fail("pids: %s is no process number", item);
-        if (plan->member_count == MOST_MEMBERS) return fail("pids: more than %d processes", MOST_MEMBERS);
-        plan->members[plan->member_count++] = (uint32_t)pid;
+        if (plan->pid_count == MAX_TREE_PROCESSES)
+            return fail("pids: more than %d processes", MAX_TREE_PROCESSES);
+        plan->pids[plan->pid_count++] = (uint32_t)pid;
     }
     return true;
 }
@@ -40,11 +41,11 @@ static bool parse_channel(struct plan *plan, char *value) {
     char kind[8], directions[4];
     int used = 0;
     if (sscanf(value, "%u:%7[a-z]:%3[a-z]:%d%n", &channel.id, kind, directions, &channel.fd, &used) != 4 ||
-        !parse_shared(value + used, &channel.shared) || channel.id >= MOST_CHANNELS ||
-        (channel.fd < 3 && channel.fd != CLOSED_BY_BODY) || !parse_kind(kind, &channel.kind) ||
+        !parse_shared(value + used, &channel.shared) || channel.id >= MAX_CHANNELS ||
+        (channel.fd < 3 && channel.fd != CLOSED_BY_GUEST) || !parse_kind(kind, &channel.kind) ||
         !parse_directions(directions, &channel.directions))
         return fail("chan=%s: wanted <id>:<kind>:<dir>:<fd>[:s]", value);
-    if (plan->channel_count == MOST_CHANNELS || find_planned(plan, channel.id) != NULL)
+    if (plan->channel_count == MAX_CHANNELS || find_planned(plan, channel.id) != NULL)
         return fail("chan=%s: too many or twice", value);
     plan->channels[plan->channel_count++] = channel;
     return true;
@@ -53,13 +54,13 @@ static bool parse_channel(struct plan *plan, char *value) {
 static bool parse_file(struct plan *plan, char *value) {
     unsigned id;
     uint32_t holder;
-    int held;
-    if (sscanf(value, "%u:%u:%d", &id, &holder, &held) != 3)
+    int holder_fd;
+    if (sscanf(value, "%u:%u:%d", &id, &holder, &holder_fd) != 3)
         return fail("file=%s: wanted <id>:<pid>:<fd>", value);
     struct planned_channel *channel = find_planned(plan, id);
     if (channel == NULL) return fail("file=%s: there is no such channel", value);
     channel->holder = holder;
-    channel->held = held;
+    channel->holder_fd = holder_fd;
     return true;
 }
 
@@ -81,99 +82,101 @@ static bool parse_terminal(struct plan *plan, char *value) {
     return true;
 }
 
-static bool parse_own(struct plan *plan, char *value) {
-    struct own_terminal own = {.index = -1};
+static bool parse_internal_pty(struct plan *plan, char *value) {
+    struct internal_pty pty = {.index = -1};
     int used = 0;
-    if (sscanf(value, "%d:%n", &own.index, &used) != 1 || used == 0 || own.index < 0 || value[used] != '/')
+    if (sscanf(value, "%d:%n", &pty.index, &used) != 1 || used == 0 || pty.index < 0 || value[used] != '/')
         return fail("own=%s: wanted <index>:<path of the master>", value);
-    if (plan->own_count == MOST_OWN_TERMINALS) return fail("own: more than %d terminals", MOST_OWN_TERMINALS);
-    own.path = value + used;
-    plan->own[plan->own_count++] = own;
+    if (plan->internal_pty_count == MAX_INTERNAL_PTYS)
+        return fail("own: more than %d terminals", MAX_INTERNAL_PTYS);
+    pty.path = value + used;
+    plan->internal_ptys[plan->internal_pty_count++] = pty;
     return true;
 }
 
-static bool parse_own_size(struct plan *plan, const char *value) {
+static bool parse_internal_pty_size(struct plan *plan, const char *value) {
     int index;
     struct winsize size;
     if (sscanf(value, "%d:%hu:%hu:%hu:%hu", &index, &size.ws_row, &size.ws_col, &size.ws_xpixel,
                &size.ws_ypixel) != 5)
         return fail("size=%s: wanted <index>:<rows>:<cols>:<xpixel>:<ypixel>", value);
-    for (int i = 0; i < plan->own_count; i++)
-        if (plan->own[i].index == index) plan->own[i].size = size;
+    for (int i = 0; i < plan->internal_pty_count; i++)
+        if (plan->internal_ptys[i].index == index) plan->internal_ptys[i].size = size;
     return true;
 }
 
-static bool parse_relation(struct own_relation *relations, int *count, int most, const char *value) {
-    struct own_relation relation;
+static bool parse_relation(struct pty_relation *relations, int *count, int max_count, const char *value) {
+    struct pty_relation relation;
     if (sscanf(value, "%u:%d", &relation.pid, &relation.index) != 2 || relation.pid < 2)
         return fail("%s: wanted <pid>:<index>", value);
-    if (*count == most) return fail("more than %d processes have terminals", most);
+    if (*count == max_count) return fail("more than %d processes have terminals", max_count);
     relations[(*count)++] = relation;
     return true;
 }
 
 static bool parse_argument(struct plan *plan, char *value) {
-    if (plan->argument_count == MOST_ARGUMENTS) return fail("arg: more than %d", MOST_ARGUMENTS);
+    if (plan->argument_count == MAX_ARGUMENTS) return fail("arg: more than %d", MAX_ARGUMENTS);
     plan->arguments[plan->argument_count++] = value;
     return true;
 }
 
 static bool parse_socket(struct plan *plan, char *value) {
-    if (plan->socket_count == MOST_CHANNELS) return fail("socket: more than %d", MOST_CHANNELS);
+    if (plan->socket_count == MAX_CHANNELS) return fail("socket: more than %d", MAX_CHANNELS);
     plan->sockets[plan->socket_count++] = value;
     return true;
 }
 
-static bool parse_entrusted(struct plan *plan, char *value) {
-    if (plan->entrusted_count == MOST_ENTRUSTED)
-        return fail("it has more than %d files open that its user may not open there", MOST_ENTRUSTED);
-    plan->entrusted[plan->entrusted_count++] = value;
+static bool parse_root_opened(struct plan *plan, char *value) {
+    if (plan->root_opened_count == MAX_ROOT_OPENED)
+        return fail("it has more than %d files open that its user may not open there", MAX_ROOT_OPENED);
+    plan->root_opened[plan->root_opened_count++] = value;
     return true;
 }
 
-static bool parse_rank(struct plan *plan, char *value) {
-    if (plan->rank_count == MOST_RANKS) return fail("rank: more than %d", MOST_RANKS);
-    plan->ranks[plan->rank_count++] = value;
+static bool parse_sched_attributes(struct plan *plan, char *value) {
+    if (plan->sched_attribute_count == MAX_SCHED_ATTRIBUTES)
+        return fail("rank: more than %d", MAX_SCHED_ATTRIBUTES);
+    plan->sched_attributes[plan->sched_attribute_count++] = value;
     return true;
 }
 
 static bool parse_request(struct plan *plan, const char *value) {
     plan->request_size = strlen(value) / 2;
     plan->request = malloc(plan->request_size + 1);
-    if (plan->request == NULL) give_up();
+    if (plan->request == NULL) kill_self();
     return parse_hex(value, plan->request, plan->request_size) || fail("request: wanted hexadecimal digits");
 }
 
 static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "root") == 0) return parse_root(plan, value);
-    if (strcmp(name, "pids") == 0) return parse_members(plan, value);
+    if (strcmp(name, "pids") == 0) return parse_pids(plan, value);
     if (strcmp(name, "chan") == 0) return parse_channel(plan, value);
     if (strcmp(name, "file") == 0) return parse_file(plan, value);
     if (strcmp(name, "tty") == 0) return parse_terminal(plan, value);
     if (strcmp(name, "arg") == 0) return parse_argument(plan, value);
     if (strcmp(name, "socket") == 0) return parse_socket(plan, value);
-    if (strcmp(name, "entrusted") == 0) return parse_entrusted(plan, value);
+    if (strcmp(name, "entrusted") == 0) return parse_root_opened(plan, value);
     if (strcmp(name, "directory") == 0)
         return parse_number(value, 3, INT32_MAX, &plan->directory) ||
                fail("directory=%s: wanted a descriptor", value);
-    if (strcmp(name, "rank") == 0) return parse_rank(plan, value);
+    if (strcmp(name, "rank") == 0) return parse_sched_attributes(plan, value);
     if (strcmp(name, "request") == 0) return parse_request(plan, value);
-    if (strcmp(name, "own") == 0) return parse_own(plan, value);
-    if (strcmp(name, "size") == 0) return parse_own_size(plan, value);
+    if (strcmp(name, "own") == 0) return parse_internal_pty(plan, value);
+    if (strcmp(name, "size") == 0) return parse_internal_pty_size(plan, value);
     if (strcmp(name, "leader") == 0)
-        return parse_relation(plan->leaders, &plan->leader_count, MOST_OWN_TERMINALS, value);
+        return parse_relation(plan->leaders, &plan->leader_count, MAX_INTERNAL_PTYS, value);
     if (strcmp(name, "holds") == 0)
-        return parse_relation(plan->holdings, &plan->holding_count, MOST_HOLDINGS, value);
+        return parse_relation(plan->master_holders, &plan->master_holder_count, MAX_MASTER_HOLDERS, value);
     if (strcmp(name, "detached") == 0) plan->detached = value;
     if (strcmp(name, "preload") == 0) plan->preload = value;
-    if (strcmp(name, "birth") == 0) plan->born = true;
+    if (strcmp(name, "birth") == 0) plan->is_launch = true;
     if (strcmp(name, "cgroup") == 0) plan->cgroup = value;
     if (strcmp(name, "log") == 0) plan->log = value;
     if (strcmp(name, "user") == 0) plan->criu.user = value;
-    if (strcmp(name, "place") == 0) plan->criu.place = value;
-    if (strcmp(name, "clocks") == 0) plan->criu.clocks = value;
-    if (strcmp(name, "filter") == 0) plan->criu.filter = true;
-    if (strcmp(name, "room") == 0) plan->criu.room = value;
+    if (strcmp(name, "place") == 0) plan->criu.images_dir = value;
+    if (strcmp(name, "clocks") == 0) plan->criu.clock_offsets = value;
+    if (strcmp(name, "filter") == 0) plan->criu.seccomp_filter = true;
+    if (strcmp(name, "room") == 0) plan->criu.sandbox_pid = value;
     return true;
 }
 
@@ -187,23 +190,23 @@ bool parse_plan(const struct frame *frame, struct plan *plan) {
 
 void add_program(const struct frame *frame, struct plan *plan) {
     char *text = realloc(plan->program, plan->program_size + frame->size + 1);
-    if (text == NULL) give_up();
+    if (text == NULL) kill_self();
     memcpy(text + plan->program_size, frame->payload, frame->size);
     plan->program = text;
     plan->program_size += frame->size;
 }
 
-bool is_planned(const struct plan *plan) {
-    if (plan->argument_count == 0 && !plan->born) return fail("PLAN: arg= is missing");
+bool validate_plan(const struct plan *plan) {
+    if (plan->argument_count == 0 && !plan->is_launch) return fail("PLAN: arg= is missing");
     for (int i = 0; i < plan->channel_count; i++)
-        if (plan->channels[i].kind == KIND_FILE && plan->channels[i].fd != CLOSED_BY_BODY &&
+        if (plan->channels[i].kind == KIND_FILE && plan->channels[i].fd != CLOSED_BY_GUEST &&
             plan->channels[i].holder == 0)
             return fail("PLAN: file=%u:<pid>:<fd> is missing", plan->channels[i].id);
     return true;
 }
 
-bool is_startable(const struct plan *plan) {
+bool validate_start(const struct plan *plan) {
     if (plan->root == 0) return fail("START: root= is missing");
-    if (plan->born) return plan->program_size > 0 || fail("START: there was no PROGRAM");
+    if (plan->is_launch) return plan->program_size > 0 || fail("START: there was no PROGRAM");
     return plan->request_size > 0 || fail("START: request= is missing");
 }

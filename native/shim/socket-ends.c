@@ -38,33 +38,34 @@ static ssize_t write_as_nobody(struct channel *channel, const void *buffer, size
 static const struct channel_operations socket_operations = {.read = read_socket, .write = write_as_nobody};
 
 /* Makes it in the network of the room: there CRIU looks for its other end when the program moves on. */
-static bool make_pair(const char *room, int pair[2]) {
+static bool make_pair(const char *sandbox_pid, int pair[2]) {
     char path[64];
-    int own = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), there = -1;
-    snprintf(path, sizeof path, "/proc/%.12s/ns/net", room == NULL ? "self" : room);
-    if (own >= 0) there = open(path, O_RDONLY | O_CLOEXEC);
+    int own_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), sandbox_netns = -1;
+    snprintf(path, sizeof path, "/proc/%.12s/ns/net", sandbox_pid == NULL ? "self" : sandbox_pid);
+    if (own_netns >= 0) sandbox_netns = open(path, O_RDONLY | O_CLOEXEC);
     /* The kernel notes who makes the pair: SO_PEERCRED. */
-    bool good = there >= 0 && setns(there, CLONE_NEWNET) == 0 && setegid(NOBODY) == 0 &&
-                seteuid(NOBODY) == 0 && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0;
+    bool ok = sandbox_netns >= 0 && setns(sandbox_netns, CLONE_NEWNET) == 0 && setegid(NOBODY) == 0 &&
+              seteuid(NOBODY) == 0 && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0;
     int error = errno;
-    if (seteuid(0) != 0 || setegid(0) != 0 || (there >= 0 && setns(own, CLONE_NEWNET) != 0)) give_up();
-    close(own);
-    close(there);
+    if (seteuid(0) != 0 || setegid(0) != 0 || (sandbox_netns >= 0 && setns(own_netns, CLONE_NEWNET) != 0))
+        kill_self();
+    close(own_netns);
+    close(sandbox_netns);
     errno = error;
-    return good;
+    return ok;
 }
 
-int make_socket(struct channel *channel, const char *room) {
+int make_socket(struct channel *channel, const char *sandbox_pid) {
     int pair[2];
-    bool good = make_pair(room, pair);
+    bool ok = make_pair(sandbox_pid, pair);
     int error = errno;
-    if (!good) {
+    if (!ok) {
         fail("cannot make a socket: %s", strerror(error));
         return -1;
     }
-    channel->io = (struct fdio){.fd = pair[0], .own = -1, .socket = true};
+    channel->io = (struct fdio){.fd = pair[0], .private_fd = -1, .socket = true};
     channel->operations = &socket_operations;
-    refuse_descriptors(pair[0]);
+    disable_fd_passing(pair[0]);
     return pair[1];
 }
 
@@ -78,13 +79,13 @@ static void set_option(int fd, const char *text) {
         setsockopt(fd, SOL_SOCKET, option, value, (socklen_t)size);
 }
 
-void set_sockets(const struct ends *ends, const struct plan *plan) {
+void apply_socket_options(const struct ends *ends, const struct plan *plan) {
     for (int i = 0; i < plan->socket_count; i++) {
         char *rest = plan->sockets[i], *first = strsep(&rest, ",");
         unsigned id, flags;
         if (sscanf(first, "%u:%o", &id, &flags) != 2) continue;
         for (int j = 0; j < plan->channel_count; j++) {
-            int fd = ends->bodies[j].fd;
+            int fd = ends->guest_ends[j].fd;
             if (plan->channels[j].id != id || plan->channels[j].kind != KIND_SOCK || fd < 0) continue;
             fcntl(fd, F_SETFL, flags & (O_NONBLOCK | O_ASYNC));
             while (rest != NULL) set_option(fd, strsep(&rest, ","));

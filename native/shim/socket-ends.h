@@ -3,7 +3,7 @@
 #include "shim/channel-ends.h"
 
 /* Makes the two ends of a socket: `channel` gets one, the body's is returned. -1 after fail(). */
-int make_socket(struct channel *channel, const char *room);
+int make_socket(struct channel *channel, const char *sandbox_pid);
 
 /* Gives the body's ends, which CRIU has not been told to use yet, the flags and options that START names. */
-void set_sockets(const struct ends *ends, const struct plan *plan);
+void apply_socket_options(const struct ends *ends, const struct plan *plan);

@@ -31,10 +31,10 @@ int pty_create(struct pty *pty, struct channel *channel, const struct winsize *s
     }
     fcntl(slave, F_SETFD, FD_CLOEXEC);
     pty->channel = channel;
-    channel->io = (struct fdio){.fd = master, .own = -1, .terminal = true};
+    channel->io = (struct fdio){.fd = master, .private_fd = -1, .terminal = true};
     /* Until home says otherwise: a program put into the background by mistake would stop. */
     pty->foreground = true;
-    pty_take_flow(pty);
+    pty_install_operations(pty);
     if (settings != NULL) pty->settings = *settings;
     else get_termios(slave, &pty->settings);
     pty->settings.local |= EXTPROC;
@@ -45,95 +45,96 @@ int pty_create(struct pty *pty, struct channel *channel, const struct winsize *s
     return slave;
 }
 
-void pty_place_groups(struct pty *pty) {
-    if (pty->channel == NULL || pty->channel->io.fd < 0 || pty->body_group <= 0) return;
-    pid_t group = pty->foreground ? pty->body_group : getpgrp();
+void pty_update_foreground(struct pty *pty) {
+    if (pty->channel == NULL || pty->channel->io.fd < 0 || pty->guest_group <= 0) return;
+    pid_t group = pty->foreground ? pty->guest_group : getpgrp();
     ioctl(pty->channel->io.fd, TIOCSPGRP, &group);
 }
 
 /* In the background the settings were somebody else's: those of a shell at its prompt know neither lines nor
  * Ctrl-D. What the body has set itself and home has yet to hear of stands. */
-static void take_settings(struct pty *pty, struct kernel_termios settings) {
-    if (pty->changes.count > 0) return;
+static void adopt_home_settings(struct pty *pty, struct kernel_termios settings) {
+    if (pty->pending_settings.count > 0) return;
     settings.local |= EXTPROC;
     set_termios(pty->channel->io.fd, &settings);
     get_termios(pty->channel->io.fd, &pty->settings);
 }
 
 void pty_handle(struct pty *pty, const struct frame *frame) {
-    struct tty_news news;
+    struct tty_update update;
     if (pty->channel == NULL || pty->channel->io.fd < 0 ||
-        !parse_tty_news(frame->payload, frame->size, &news))
+        !parse_tty_update(frame->payload, frame->size, &update))
         return;
-    if (news.channel != pty->channel->id) return;
-    if (news.size.ws_row != 0 || news.size.ws_col != 0) ioctl(pty->channel->io.fd, TIOCSWINSZ, &news.size);
-    if (news.foreground == pty->foreground) return;
-    pty->foreground = news.foreground;
-    if (news.foreground && news.has_termios) take_settings(pty, news.termios);
-    pty_place_groups(pty);
+    if (update.channel != pty->channel->id) return;
+    if (update.size.ws_row != 0 || update.size.ws_col != 0)
+        ioctl(pty->channel->io.fd, TIOCSWINSZ, &update.size);
+    if (update.foreground == pty->foreground) return;
+    pty->foreground = update.foreground;
+    if (update.foreground && update.has_termios) adopt_home_settings(pty, update.termios);
+    pty_update_foreground(pty);
 }
 
-static void set_bar(struct pty *pty) {
+static void update_barrier(struct pty *pty) {
     struct sender *sender = &pty->channel->sender;
-    sender->barred = pty->changes.count > 0;
-    if (sender->barred) sender->bar = pty->changes.offsets[0];
+    sender->has_barrier = pty->pending_settings.count > 0;
+    if (sender->has_barrier) sender->barrier = pty->pending_settings.offsets[0];
 }
 
-void pty_note_change(struct pty *pty) {
+void pty_queue_settings(struct pty *pty) {
     pty->changed = true;
-    push_settings(&pty->changes, sender_end(&pty->channel->sender), &pty->settings);
-    set_bar(pty);
+    push_settings(&pty->pending_settings, sender_end(&pty->channel->sender), &pty->settings);
+    update_barrier(pty);
 }
 
 void pty_rewind(struct pty *pty) {
-    if (pty->channel != NULL && pty->changed && pty->changes.count == 0) pty_note_change(pty);
+    if (pty->channel != NULL && pty->changed && pty->pending_settings.count == 0) pty_queue_settings(pty);
 }
 
 bool pty_send(struct pty *pty, struct relay *relay) {
-    unsigned char payload[TTY_NEWS_BYTES];
-    if (pty->channel == NULL || pty->changes.count == 0 || !may_send(&relay->streams)) return false;
-    if (pty->channel->sender.sent < pty->changes.offsets[0]) return false;
-    struct tty_news news = {
-        .channel = pty->channel->id, .has_termios = true, .termios = pty->changes.settings[0]};
-    queue_frame(&relay->connection, FRAME_TTY, payload, pack_tty_news(&news, payload), NULL, 0);
-    drop_first_settings(&pty->changes);
-    set_bar(pty);
+    unsigned char payload[TTY_UPDATE_BYTES];
+    if (pty->channel == NULL || pty->pending_settings.count == 0 || !may_send(&relay->streams)) return false;
+    if (pty->channel->sender.sent < pty->pending_settings.offsets[0]) return false;
+    struct tty_update update = {
+        .channel = pty->channel->id, .has_termios = true, .termios = pty->pending_settings.settings[0]};
+    queue_frame(&relay->connection, FRAME_TTY, payload, pack_tty_update(&update, payload), NULL, 0);
+    drop_first_settings(&pty->pending_settings);
+    update_barrier(pty);
     return true;
 }
 
 static int until_ms(long long when) {
-    long long left = when - now_ms();
-    return left < 0 ? 0 : (int)left;
+    long long remaining = when - now_ms();
+    return remaining < 0 ? 0 : (int)remaining;
 }
 
 int pty_timeout_ms(const struct pty *pty) {
     int timeout = -1;
     if (pty->channel == NULL || pty->channel->io.fd < 0) return timeout;
-    if (pty->read_again_ms != 0) timeout = until_ms(pty->read_again_ms);
-    if (pty->write_again_ms != 0 && (timeout < 0 || until_ms(pty->write_again_ms) < timeout))
-        timeout = until_ms(pty->write_again_ms);
+    if (pty->read_retry_ms != 0) timeout = until_ms(pty->read_retry_ms);
+    if (pty->write_retry_ms != 0 && (timeout < 0 || until_ms(pty->write_retry_ms) < timeout))
+        timeout = until_ms(pty->write_retry_ms);
     return timeout;
 }
 
-void pty_release_return(struct pty *pty) {
-    if (pty->held_return) ring_append(&pty->channel->sender.ring, "\r", 1);
-    pty->held_return = false;
+void pty_flush_pending_cr(struct pty *pty) {
+    if (pty->pending_cr) ring_append(&pty->channel->sender.ring, "\r", 1);
+    pty->pending_cr = false;
 }
 
 void pty_work(struct pty *pty) {
     long long now = now_ms();
-    if (pty->read_again_ms != 0 && now >= pty->read_again_ms) {
-        pty->read_again_ms = 0;
-        pty->channel->read_held = false;
-        pty_release_return(pty);
+    if (pty->read_retry_ms != 0 && now >= pty->read_retry_ms) {
+        pty->read_retry_ms = 0;
+        pty->channel->read_paused = false;
+        pty_flush_pending_cr(pty);
     }
-    if (pty->write_again_ms != 0 && now >= pty->write_again_ms) {
-        pty->write_again_ms = 0;
-        pty->channel->write_held = false;
+    if (pty->write_retry_ms != 0 && now >= pty->write_retry_ms) {
+        pty->write_retry_ms = 0;
+        pty->channel->write_paused = false;
     }
 }
 
-size_t pty_take_unread(struct pty *pty, unsigned char *buffer, size_t size) {
+size_t pty_drain_unread(struct pty *pty, unsigned char *buffer, size_t size) {
     size_t length = 0;
     pid_t group = getpgrp();
     int slave = pty_open_slave(pty, O_RDONLY);
@@ -146,7 +147,7 @@ size_t pty_take_unread(struct pty *pty, unsigned char *buffer, size_t size) {
         length += (size_t)count;
     }
     close(slave);
-    pty_place_groups(pty);
+    pty_update_foreground(pty);
     pty->written_ms = 0;
     return length;
 }
@@ -156,13 +157,13 @@ size_t pty_take_unread(struct pty *pty, unsigned char *buffer, size_t size) {
 enum { PACKET_BYTES = 4096 };
 
 /* A terminal that nobody holds open may be opened again: looked at this often. */
-static const int REOPEN_MS = 100;
+static const int REOPEN_POLL_INTERVAL_MS = 100;
 /* A line that waits for the one before it looks after as long as it has waited, within these. */
-static const int CONSUMED_LEAST_MS = 1, CONSUMED_MOST_MS = 100;
-static const int RETURN_MS = 5;
+static const int MIN_LINE_POLL_MS = 1, MAX_LINE_POLL_MS = 100;
+static const int PENDING_CR_TIMEOUT_MS = 5;
 
 /* There is one terminal in a unit, and operations of channels get no context. */
-static struct pty *the_pty;
+static struct pty *active_pty;
 
 static bool translates_newlines(const struct pty *pty) {
     return (pty->settings.output & (OPOST | ONLCR)) == (OPOST | ONLCR);
@@ -174,33 +175,33 @@ static bool is_canonical(const struct pty *pty) {
 
 /* The body's pty has made \r\n of every \n and the terminal at home would do so again. Returns the bytes
  * left. */
-static size_t undo_newlines(struct pty *pty, const unsigned char *from, size_t size, unsigned char *to) {
+static size_t reverse_onlcr(struct pty *pty, const unsigned char *from, size_t size, unsigned char *to) {
     unsigned char *start = to;
     for (size_t i = 0; i < size; i++) {
-        if (pty->held_return && from[i] != '\n') *to++ = '\r';
-        pty->held_return = from[i] == '\r';
-        if (!pty->held_return) *to++ = from[i];
+        if (pty->pending_cr && from[i] != '\n') *to++ = '\r';
+        pty->pending_cr = from[i] == '\r';
+        if (!pty->pending_cr) *to++ = from[i];
     }
     return (size_t)(to - start);
 }
 
 /* The body, or CRIU restoring it, has set the terminal: home follows, and EXTPROC stays. */
-static void follow_settings(struct pty *pty) {
-    struct kernel_termios now;
+static void sync_settings(struct pty *pty) {
+    struct kernel_termios current;
     int master = pty->channel->io.fd;
-    if (!get_termios(master, &now)) return;
-    if ((now.local & EXTPROC) == 0) {
-        now.local |= EXTPROC;
-        set_termios(master, &now);
+    if (!get_termios(master, &current)) return;
+    if ((current.local & EXTPROC) == 0) {
+        current.local |= EXTPROC;
+        set_termios(master, &current);
     }
-    if (memcmp(&now, &pty->settings, sizeof now) == 0) return;
-    pty->settings = now;
-    pty_note_change(pty);
+    if (memcmp(&current, &pty->settings, sizeof current) == 0) return;
+    pty->settings = current;
+    pty_queue_settings(pty);
 }
 
 static void handle_packet_status(struct pty *pty, unsigned char status) {
     struct receiver *receiver = &pty->channel->receiver;
-    if ((status & TIOCPKT_IOCTL) != 0) follow_settings(pty);
+    if ((status & TIOCPKT_IOCTL) != 0) sync_settings(pty);
     if ((status & TIOCPKT_FLUSHREAD) == 0) return;
     /* The body threw away what it had not read: what is still on its way into its queue belongs to that. */
     ring_drop(&receiver->ring, receiver->ring.length);
@@ -208,7 +209,7 @@ static void handle_packet_status(struct pty *pty, unsigned char status) {
     receiver->ack_due = true;
 }
 
-static ssize_t none_now(void) {
+static ssize_t would_block(void) {
     errno = EAGAIN;
     return -1;
 }
@@ -223,29 +224,29 @@ static ssize_t read_packet(struct pty *pty, unsigned char *packet, size_t size) 
 }
 
 /* While the body lives a terminal that nobody holds open may be opened again: nothing now, and no end. */
-static ssize_t handle_nothing(struct pty *pty, ssize_t count) {
+static ssize_t handle_empty_read(struct pty *pty, ssize_t count) {
     if (count < 0 && errno != EIO) return count;
     if (pty->closing) return 0;
-    pty->channel->read_held = true;
-    pty->read_again_ms = now_ms() + REOPEN_MS;
-    return none_now();
+    pty->channel->read_paused = true;
+    pty->read_retry_ms = now_ms() + REOPEN_POLL_INTERVAL_MS;
+    return would_block();
 }
 
 static ssize_t read_master(struct channel *channel, void *buffer, size_t size) {
-    struct pty *pty = the_pty;
+    struct pty *pty = active_pty;
     (void)channel;
     unsigned char packet[PACKET_BYTES + 1];
     /* One byte may have been held back, one is the status. */
-    if (size < 2) return none_now();
+    if (size < 2) return would_block();
     ssize_t count = read_packet(pty, packet, size < sizeof packet ? size : sizeof packet);
-    if (count <= 0) return handle_nothing(pty, count);
-    if (!translates_newlines(pty) && !pty->held_return) {
+    if (count <= 0) return handle_empty_read(pty, count);
+    if (!translates_newlines(pty) && !pty->pending_cr) {
         memcpy(buffer, packet + 1, (size_t)count - 1);
         return count - 1;
     }
-    size_t left = undo_newlines(pty, packet + 1, (size_t)count - 1, buffer);
-    if (pty->held_return) pty->read_again_ms = now_ms() + RETURN_MS;
-    return left > 0 ? (ssize_t)left : none_now();
+    size_t remaining = reverse_onlcr(pty, packet + 1, (size_t)count - 1, buffer);
+    if (pty->pending_cr) pty->read_retry_ms = now_ms() + PENDING_CR_TIMEOUT_MS;
+    return remaining > 0 ? (ssize_t)remaining : would_block();
 }
 
 /* The kernel hands input over in a worker. To poll the slave waits for that worker, so that what was
@@ -261,36 +262,36 @@ static size_t unread_bytes(const struct pty *pty) {
     return (size_t)count;
 }
 
-bool pty_is_read(const struct pty *pty) {
-    size_t least = is_canonical(pty) ? 1 : pty->settings.characters[VMIN];
-    return unread_bytes(pty) < (least > 1 ? least : 1);
+bool pty_is_input_consumed(const struct pty *pty) {
+    size_t min_bytes = is_canonical(pty) ? 1 : pty->settings.characters[VMIN];
+    return unread_bytes(pty) < (min_bytes > 1 ? min_bytes : 1);
 }
 
 /* Under EXTPROC the kernel knows no lines: whoever reads would get two typed lines at once, and takes VEOF
  * for an end of input only if it is alone. So the next line waits until the last one was read. */
-static bool is_last_line_taken(struct pty *pty) {
+static bool is_last_line_consumed(struct pty *pty) {
     long long now = now_ms();
     if (pty->written_ms == 0) return true;
     long long since = now - pty->written_ms;
-    if (pty_is_read(pty)) {
+    if (pty_is_input_consumed(pty)) {
         pty->written_ms = 0;
         return true;
     }
-    long long wait = since < CONSUMED_LEAST_MS  ? CONSUMED_LEAST_MS
-                     : since < CONSUMED_MOST_MS ? since
-                                                : CONSUMED_MOST_MS;
-    pty->channel->write_held = true;
-    pty->write_again_ms = now + wait;
+    long long wait = since < MIN_LINE_POLL_MS   ? MIN_LINE_POLL_MS
+                     : since < MAX_LINE_POLL_MS ? since
+                                                : MAX_LINE_POLL_MS;
+    pty->channel->write_paused = true;
+    pty->write_retry_ms = now + wait;
     return false;
 }
 
 static ssize_t write_line(struct pty *pty, const unsigned char *data, size_t size) {
-    struct marks *marks = &pty->channel->receiver.marks;
+    struct eof_marks *marks = &pty->channel->receiver.marks;
     uint64_t at = written_bytes(&pty->channel->receiver);
-    if (!is_last_line_taken(pty)) return none_now();
+    if (!is_last_line_consumed(pty)) return would_block();
     if (marks->count > 0 && marks->offsets[0] <= at) {
         if (write(pty->channel->io.fd, &pty->settings.characters[VEOF], 1) != 1) return -1;
-        drop_first_mark(marks);
+        drop_first_eof_mark(marks);
         pty->written_ms = now_ms();
         return 0;
     }
@@ -303,10 +304,10 @@ static ssize_t write_line(struct pty *pty, const unsigned char *data, size_t siz
 }
 
 static ssize_t write_master(struct channel *channel, const void *buffer, size_t size) {
-    struct pty *pty = the_pty;
+    struct pty *pty = active_pty;
     if (is_canonical(pty)) return write_line(pty, buffer, size);
     channel->receiver.marks.count = 0;
-    if (size == 0) return none_now();
+    if (size == 0) return would_block();
     ssize_t count = write(channel->io.fd, buffer, size);
     if (count > 0) pty->written_ms = now_ms();
     return count;
@@ -314,7 +315,7 @@ static ssize_t write_master(struct channel *channel, const void *buffer, size_t 
 
 static const struct channel_operations pty_operations = {.read = read_master, .write = write_master};
 
-void pty_take_flow(struct pty *pty) {
-    the_pty = pty;
+void pty_install_operations(struct pty *pty) {
+    active_pty = pty;
     pty->channel->operations = &pty_operations;
 }

@@ -4,8 +4,8 @@
 #include "shim/restore.h"
 
 /* In the shim, before CRIU is started. Returns false after fail(). */
-bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct own_terminals *own);
+bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct internal_ptys *ptys);
 
 /* In the process that will be CRIU, while it is root's: gives it the body's ends and what memory needs that
  * follows. */
-void give_to_user_criu(const struct plan *plan, const struct ends *ends);
+void grant_to_user_criu(const struct plan *plan, const struct ends *ends);

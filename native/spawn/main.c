@@ -17,9 +17,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { AGENT = 3, STREAMS = 3, NO_DESCRIPTOR = -1 };
+enum { AGENT_FD = 3, STREAMS = 3, NO_DESCRIPTOR = -1 };
 /* Of the flags of SPAWN: the lowest bits are the streams that the agent wants, by their numbers. */
-enum { OWN_SESSION = 1 << STREAMS };
+enum { NEW_SESSION = 1 << STREAMS };
 
 /* A program that has not ended. `ends`: the agent's of its streams, until the agent has opened them. */
 struct child {
@@ -43,49 +43,51 @@ static void close_ends(int *ends) {
 
 /* Connects a stream of the program with the agent, or with nothing. `theirs` is to be closed once the program
  * has it. False with errno if there is no pipe. */
-static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool wanted, int *own, int *theirs) {
+static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool piped, int *agent_end,
+                        int *child_end) {
     int ends[2], flags = stream == 0 ? O_RDONLY : O_WRONLY;
-    *own = *theirs = NO_DESCRIPTOR;
-    if (!wanted) return posix_spawn_file_actions_addopen(files, stream, "/dev/null", flags, 0) == 0;
+    *agent_end = *child_end = NO_DESCRIPTOR;
+    if (!piped) return posix_spawn_file_actions_addopen(files, stream, "/dev/null", flags, 0) == 0;
     if (pipe2(ends, O_CLOEXEC) != 0) return false;
-    *own = ends[stream == 0];
-    *theirs = ends[stream != 0];
-    return posix_spawn_file_actions_adddup2(files, *theirs, stream) == 0;
+    *agent_end = ends[stream == 0];
+    *child_end = ends[stream != 0];
+    return posix_spawn_file_actions_adddup2(files, *child_end, stream) == 0;
 }
 
 /* What the agent adds to the environment comes first, and is what getenv(3) finds. */
-static char **read_words(struct reader *reader, size_t count, char **behind) {
-    size_t more = 0;
-    while (behind != NULL && behind[more] != NULL) more++;
-    char **words = calloc(count + more + 1, sizeof *words);
-    if (words == NULL) give_up();
+static char **read_strings(struct reader *reader, size_t count, char **suffix) {
+    size_t suffix_count = 0;
+    while (suffix != NULL && suffix[suffix_count] != NULL) suffix_count++;
+    char **args = calloc(count + suffix_count + 1, sizeof *args);
+    if (args == NULL) kill_self();
     for (size_t i = 0; i < count; i++) {
-        size_t size = strnlen((const char *)reader->at, bytes_left(reader)) + 1;
-        words[i] = (char *)(uintptr_t)read_bytes(reader, size);
+        size_t size = strnlen((const char *)reader->pos, bytes_left(reader)) + 1;
+        args[i] = (char *)(uintptr_t)read_bytes(reader, size);
     }
-    if (more > 0) memcpy(words + count, behind, more * sizeof *words);
-    return words;
+    if (suffix_count > 0) memcpy(args + count, suffix, suffix_count * sizeof *args);
+    return args;
 }
 
 /* Returns the PID, or 0 with errno. */
-static pid_t start(char **words, char **environment, uint8_t flags, int *ends) {
-    int theirs[STREAMS] = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR};
-    bool own_session = (flags & OWN_SESSION) != 0, planned = true;
+static pid_t start_process(char **args, char **environment, uint8_t flags, int *ends) {
+    int child_end[STREAMS] = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR};
+    bool new_session = (flags & NEW_SESSION) != 0, planned = true;
     pid_t pid = 0;
-    sigset_t none;
+    sigset_t empty_set;
     posix_spawn_file_actions_t files;
-    posix_spawnattr_t how;
-    sigemptyset(&none);
+    posix_spawnattr_t attributes;
+    sigemptyset(&empty_set);
     posix_spawn_file_actions_init(&files);
-    posix_spawnattr_init(&how);
-    posix_spawnattr_setsigmask(&how, &none);
-    posix_spawnattr_setflags(&how, (short)(POSIX_SPAWN_SETSIGMASK | (own_session ? POSIX_SPAWN_SETSID : 0)));
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &empty_set);
+    posix_spawnattr_setflags(&attributes,
+                             (short)(POSIX_SPAWN_SETSIGMASK | (new_session ? POSIX_SPAWN_SETSID : 0)));
     for (int i = 0; i < STREAMS && planned; i++)
-        planned = plan_stream(&files, i, (flags & 1 << i) != 0, &ends[i], &theirs[i]);
-    int error = planned ? posix_spawnp(&pid, words[0], &files, &how, words, environment) : errno;
-    close_ends(theirs);
+        planned = plan_stream(&files, i, (flags & 1 << i) != 0, &ends[i], &child_end[i]);
+    int error = planned ? posix_spawnp(&pid, args[0], &files, &attributes, args, environment) : errno;
+    close_ends(child_end);
     posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&how);
+    posix_spawnattr_destroy(&attributes);
     errno = error;
     return error == 0 ? pid : 0;
 }
@@ -94,25 +96,25 @@ static pid_t start(char **words, char **environment, uint8_t flags, int *ends) {
 static void spawn_program(struct spawner *spawner, struct reader reader) {
     extern char **environ;
     struct child *child = calloc(1, sizeof *child);
-    if (child == NULL) give_up();
+    if (child == NULL) kill_self();
     *child = (struct child){.id = read_u32(&reader), .ends = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR}};
     uint8_t flags = read_u8(&reader);
     size_t count = read_u16(&reader), variables = read_u16(&reader);
-    char **words = read_words(&reader, count, NULL);
-    char **environment = read_words(&reader, variables, environ);
+    char **args = read_strings(&reader, count, NULL);
+    char **environment = read_strings(&reader, variables, environ);
     errno = EINVAL;
-    if (reader.good && count > 0) child->pid = start(words, environment, flags, child->ends);
+    if (reader.ok && count > 0) child->pid = start_process(args, environment, flags, child->ends);
     if (child->pid == 0) close_ends(child->ends);
-    int32_t answer[] = {(int32_t)child->id, child->pid,     child->pid == 0 ? errno : 0,
-                        child->ends[0],     child->ends[1], child->ends[2]};
-    queue_frame(&spawner->agent, FRAME_SPAWNED, answer, sizeof answer, NULL, 0);
-    free(words);
+    int32_t response[] = {(int32_t)child->id, child->pid,     child->pid == 0 ? errno : 0,
+                          child->ends[0],     child->ends[1], child->ends[2]};
+    queue_frame(&spawner->agent, FRAME_SPAWNED, response, sizeof response, NULL, 0);
+    free(args);
     free(environment);
     child->next = spawner->children;
     spawner->children = child;
 }
 
-static void hear(void *context, const struct frame *frame) {
+static void handle_frame(void *context, const struct frame *frame) {
     struct spawner *spawner = context;
     struct reader reader = make_reader(frame->payload, frame->size);
     if (frame->type == FRAME_SPAWN) return spawn_program(spawner, reader);
@@ -130,14 +132,14 @@ static void reap(struct spawner *spawner) {
         struct child *child = spawner->children;
         while (child != NULL && child->pid != pid) child = child->next;
         if (child == NULL) continue;
-        uint32_t words[] = {child->id, (uint32_t)status};
-        queue_frame(&spawner->agent, FRAME_STATUS, words, sizeof words, NULL, 0);
+        uint32_t payload[] = {child->id, (uint32_t)status};
+        queue_frame(&spawner->agent, FRAME_STATUS, payload, sizeof payload, NULL, 0);
         child->pid = 0;
     }
 }
 
 /* Who has ended stays known until the agent has opened the streams: what was written is still in them. */
-static void forget_ended(struct spawner *spawner) {
+static void remove_exited(struct spawner *spawner) {
     for (struct child **at = &spawner->children; *at != NULL;) {
         struct child *child = *at;
         bool is_open = child->ends[0] >= 0 || child->ends[1] >= 0 || child->ends[2] >= 0;
@@ -152,25 +154,25 @@ static void forget_ended(struct spawner *spawner) {
 
 int main(void) {
     struct spawner spawner = {.agent = {.fd = -1}};
-    struct signalfd_siginfo ended;
+    struct signalfd_siginfo info;
     sigset_t watched;
     program_name = "krg-spawn";
-    if (fcntl(AGENT, F_SETFD, FD_CLOEXEC) != 0) die(EXIT_USAGE, "the agent starts this program");
+    if (fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC) != 0) die(EXIT_USAGE, "the agent starts this program");
     sigemptyset(&watched);
     sigaddset(&watched, SIGCHLD);
     sigprocmask(SIG_BLOCK, &watched, NULL);
-    int ends = signalfd(-1, &watched, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (ends < 0) die(EXIT_REFUSED, "cannot hear of programs that end: %m");
-    connection_open(&spawner.agent, AGENT);
+    int signal_fd = signalfd(-1, &watched, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (signal_fd < 0) die(EXIT_REFUSED, "cannot hear of programs that end: %m");
+    connection_open(&spawner.agent, AGENT_FD);
     for (;;) {
-        short wanted = spawner.agent.output.length > 0 ? POLLIN | POLLOUT : POLLIN;
-        struct pollfd waiting[] = {{.fd = AGENT, .events = wanted}, {.fd = ends, .events = POLLIN}};
-        if (poll(waiting, 2, -1) < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot wait: %m");
-        if (waiting[0].revents != 0 && !receive_frames(&spawner.agent, hear, &spawner)) return 0;
-        while (read(ends, &ended, sizeof ended) > 0) {
+        short events = spawner.agent.output.length > 0 ? POLLIN | POLLOUT : POLLIN;
+        struct pollfd pollfds[] = {{.fd = AGENT_FD, .events = events}, {.fd = signal_fd, .events = POLLIN}};
+        if (poll(pollfds, 2, -1) < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot wait: %m");
+        if (pollfds[0].revents != 0 && !receive_frames(&spawner.agent, handle_frame, &spawner)) return 0;
+        while (read(signal_fd, &info, sizeof info) > 0) {
         }
         reap(&spawner);
-        forget_ended(&spawner);
+        remove_exited(&spawner);
         flush_frames(&spawner.agent);
     }
 }

@@ -8,10 +8,10 @@
 #include <stddef.h>
 #include <time.h>
 
-enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_END_SEEN = 1, HELLO_UNWANTED = 2 };
+enum { HELLO_VERSION = 1, HELLO_ENTRY_BYTES = 11, HELLO_EOF_SEEN = 1, HELLO_READER_CLOSED = 2 };
 
-enum { DATA_MOST_BYTES = 65536 };
-static const size_t QUEUE_BYTES = 131072;
+enum { DATA_MAX_BYTES = 65536 };
+static const size_t SEND_QUEUE_LIMIT_BYTES = 131072;
 
 struct channel *find_channel(struct streams *streams, unsigned id) {
     for (int i = 0; i < streams->count; i++)
@@ -20,14 +20,14 @@ struct channel *find_channel(struct streams *streams, unsigned id) {
 }
 
 struct channel *add_channel(struct streams *streams, unsigned id, enum channel_kind kind, int directions,
-                            int sends) {
-    if (streams->count == MOST_CHANNELS || find_channel(streams, id) != NULL) return NULL;
+                            int send_directions) {
+    if (streams->count == MAX_CHANNELS || find_channel(streams, id) != NULL) return NULL;
     struct channel *channel = &streams->channels[streams->count++];
     *channel = (struct channel){
         .id = (uint16_t)id, .kind = kind, .directions = directions, .operations = &plain_operations};
-    channel->io = (struct fdio){.fd = -1, .own = -1};
-    channel->sender.exists = kind != KIND_FILE && (directions & sends) != 0;
-    channel->receiver.exists = kind != KIND_FILE && (directions & ~sends) != 0;
+    channel->io = (struct fdio){.fd = -1, .private_fd = -1};
+    channel->sender.exists = kind != KIND_FILE && (directions & send_directions) != 0;
+    channel->receiver.exists = kind != KIND_FILE && (directions & ~send_directions) != 0;
     return channel;
 }
 
@@ -35,11 +35,11 @@ void unlink_streams(struct streams *streams) {
     streams->linked = false;
     streams->hello_seen = false;
     streams->hello_due = false;
-    for (int i = 0; i < streams->count; i++) demand_met(&streams->channels[i].sender);
+    for (int i = 0; i < streams->count; i++) clear_demand(&streams->channels[i].sender);
 }
 
-bool has_room(const struct connection *connection) {
-    return connection->output.length < QUEUE_BYTES;
+bool can_queue_more(const struct connection *connection) {
+    return connection->output.length < SEND_QUEUE_LIMIT_BYTES;
 }
 
 /* A new link: all that was told over the old one may be lost. */
@@ -49,9 +49,9 @@ static void handle_link(struct streams *streams) {
     streams->hello_due = true;
     for (int i = 0; i < streams->count; i++) {
         streams->channels[i].receiver.ack_due = streams->channels[i].receiver.received > 0;
-        streams->channels[i].receiver.unwanted_told = false;
+        streams->channels[i].receiver.hup_sent = false;
         streams->channels[i].sender.linked = false;
-        demand_met(&streams->channels[i].sender);
+        clear_demand(&streams->channels[i].sender);
     }
 }
 
@@ -60,20 +60,20 @@ static void handle_hello_channel(struct streams *streams, struct reader *reader)
     uint64_t received = read_u64(reader);
     uint8_t flags = read_u8(reader);
     struct channel *channel = find_channel(streams, id);
-    if (!reader->good || channel == NULL || !channel->sender.exists) return;
+    if (!reader->ok || channel == NULL || !channel->sender.exists) return;
     sender_rewind(&channel->sender, received);
     channel->sender.linked = true;
-    if ((flags & HELLO_END_SEEN) != 0) channel->sender.end_seen = true;
-    if ((flags & HELLO_UNWANTED) != 0) stop_sender(channel);
+    if ((flags & HELLO_EOF_SEEN) != 0) channel->sender.eof_acked = true;
+    if ((flags & HELLO_READER_CLOSED) != 0) stop_sender(channel);
 }
 
 /* Several deputies hear the same HELLO: each looks for its own process. No count means that no signal has
  * arrived. */
 static uint32_t read_signal_count(struct reader *reader, uint32_t own_pid) {
     uint32_t found = 0;
-    for (unsigned left = read_u16(reader); left > 0 && reader->good; left--) {
+    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
         uint32_t pid = read_u32(reader), last_seq = read_u32(reader);
-        if (reader->good && pid == own_pid) found = last_seq;
+        if (reader->ok && pid == own_pid) found = last_seq;
     }
     return found;
 }
@@ -82,13 +82,13 @@ static uint32_t read_signal_count(struct reader *reader, uint32_t own_pid) {
  * have not heard of all my channels". It heals a HELLO that came before the other end's LINK. An answer
  * asks only if something is still missing. */
 static void handle_hello(struct streams *streams, struct reader *reader, uint32_t own_pid,
-                         struct hello_news *news) {
+                         struct hello_result *result) {
     if (read_u8(reader) != HELLO_VERSION) return;
-    news->last_signal_seq = read_signal_count(reader, own_pid);
-    for (unsigned left = read_u16(reader); left > 0 && reader->good; left--)
+    result->last_signal_seq = read_signal_count(reader, own_pid);
+    for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--)
         handle_hello_channel(streams, reader);
-    if (!reader->good) return;
-    news->arrived = true;
+    if (!reader->ok) return;
+    result->received = true;
     streams->hello_seen = true;
     streams->hello_ms = now_ms();
     if (read_u8(reader) != 0) streams->hello_due = streams->linked;
@@ -97,42 +97,42 @@ static void handle_hello(struct streams *streams, struct reader *reader, uint32_
 static void handle_data(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
     uint64_t offset = read_u64(reader);
-    if (!reader->good || channel == NULL || !channel->receiver.exists || channel->receiver.ended) return;
-    receiver_take(&channel->receiver, offset, reader->at, bytes_left(reader));
+    if (!reader->ok || channel == NULL || !channel->receiver.exists || channel->receiver.eof) return;
+    receiver_accept(&channel->receiver, offset, reader->pos, bytes_left(reader));
 }
 
 /* The end counts once all before it is here. */
-static void handle_end(struct streams *streams, struct reader *reader) {
+static void handle_eof(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
     uint64_t total = read_u64(reader);
-    if (!reader->good || channel == NULL || !channel->receiver.exists || channel->receiver.received != total)
+    if (!reader->ok || channel == NULL || !channel->receiver.exists || channel->receiver.received != total)
         return;
-    channel->receiver.ended = true;
+    channel->receiver.eof = true;
     close_finished(channel);
 }
 
 static void handle_ack(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
     uint64_t offset = read_u64(reader);
-    if (reader->good && channel != NULL && channel->sender.exists)
+    if (reader->ok && channel != NULL && channel->sender.exists)
         sender_acknowledged(&channel->sender, offset);
 }
 
 static void handle_hup(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
-    if (reader->good && channel != NULL) take_hup(channel, reader);
+    if (reader->ok && channel != NULL) apply_hup(channel, reader);
 }
 
 bool handle_stream_frame(struct streams *streams, const struct frame *frame, uint32_t own_pid,
-                         struct hello_news *news) {
+                         struct hello_result *result) {
     struct reader reader = make_reader(frame->payload, frame->size);
     switch (frame->type) {
     case FRAME_LINK: handle_link(streams); return true;
     case FRAME_UNLINK: unlink_streams(streams); return true;
-    case FRAME_HELLO: handle_hello(streams, &reader, own_pid, news); return true;
+    case FRAME_HELLO: handle_hello(streams, &reader, own_pid, result); return true;
     case FRAME_DATA: handle_data(streams, &reader); return true;
     case FRAME_ACK: handle_ack(streams, &reader); return true;
-    case FRAME_EOF: handle_end(streams, &reader); return true;
+    case FRAME_EOF: handle_eof(streams, &reader); return true;
     case FRAME_HUP: handle_hup(streams, &reader); return true;
     default: return false;
     }
@@ -140,8 +140,8 @@ bool handle_stream_frame(struct streams *streams, const struct frame *frame, uin
 
 static unsigned char *write_hello_channel(unsigned char *at, const struct channel *channel) {
     const struct receiver *receiver = &channel->receiver;
-    int flags = (receiver->ended ? HELLO_END_SEEN : 0) |
-                (receiver->unwanted && receiver->left.length == 0 ? HELLO_UNWANTED : 0);
+    int flags = (receiver->eof ? HELLO_EOF_SEEN : 0) |
+                (receiver->reader_closed && receiver->unread.length == 0 ? HELLO_READER_CLOSED : 0);
     at = write_u16(at, channel->id);
     at = write_u64(at, receiver->received);
     return write_u8(at, (uint8_t)flags);
@@ -155,17 +155,17 @@ unsigned char *write_signal_counts(unsigned char *at, const struct streams *stre
 }
 
 /* Whether a channel has something to say to an end that has not yet said that it listens. */
-static bool misses_hello(const struct streams *streams) {
+static bool needs_hello(const struct streams *streams) {
     if (!streams->hello_seen) return true;
     for (int i = 0; i < streams->count; i++) {
         const struct sender *sender = &streams->channels[i].sender;
-        if (sender->exists && !sender->linked && !sender->unwanted && !sender->end_seen) return true;
+        if (sender->exists && !sender->linked && !sender->reader_closed && !sender->eof_acked) return true;
     }
     return false;
 }
 
 static void send_hello(struct streams *streams, struct connection *connection) {
-    static unsigned char payload[1 + 2 + MOST_SIGNAL_COUNTS * 8 + 2 + MOST_CHANNELS * HELLO_ENTRY_BYTES + 1];
+    static unsigned char payload[1 + 2 + MAX_SIGNAL_COUNTS * 8 + 2 + MAX_CHANNELS * HELLO_ENTRY_BYTES + 1];
     unsigned char *at = write_signal_counts(write_u8(payload, HELLO_VERSION), streams);
     unsigned char *count_at = at;
     uint16_t count = 0;
@@ -176,27 +176,28 @@ static void send_hello(struct streams *streams, struct connection *connection) {
         count++;
     }
     write_u16(count_at, count);
-    at = write_u8(at, misses_hello(streams));
+    at = write_u8(at, needs_hello(streams));
     queue_frame(connection, FRAME_HELLO, payload, (size_t)(at - payload), NULL, 0);
     streams->hello_due = false;
 }
 
-static void send_short(struct connection *connection, enum frame_type type, uint16_t id, uint64_t value) {
+static void send_offset_frame(struct connection *connection, enum frame_type type, uint16_t id,
+                              uint64_t value) {
     unsigned char payload[10];
     write_u64(write_u16(payload, id), value);
     queue_frame(connection, type, payload, sizeof payload, NULL, 0);
 }
 
-static void send_receiver_news(struct channel *channel, struct connection *connection) {
+static void send_ack_and_hup(struct channel *channel, struct connection *connection) {
     struct receiver *receiver = &channel->receiver;
     if (!receiver->exists) return;
     if (is_ack_due(receiver)) {
-        send_short(connection, FRAME_ACK, channel->id, taken_bytes(receiver));
+        send_offset_frame(connection, FRAME_ACK, channel->id, ack_offset(receiver));
         receiver->ack_due = false;
         receiver->unacknowledged = 0;
     }
-    if (receiver->unwanted && !receiver->unwanted_told) send_hup(channel, connection);
-    receiver->unwanted_told = receiver->unwanted;
+    if (receiver->reader_closed && !receiver->hup_sent) send_hup(channel, connection);
+    receiver->hup_sent = receiver->reader_closed;
 }
 
 /* One DATA frame from where the link stands, up to the next mark; at a mark an empty one. */
@@ -205,11 +206,11 @@ static void send_data(struct channel *channel, struct connection *connection) {
     unsigned char head[10];
     size_t offset = (size_t)(sender->sent - sender->base), size = 0;
     const unsigned char *data = ring_span(&sender->ring, offset, &size);
-    if (size > DATA_MOST_BYTES) size = DATA_MOST_BYTES;
+    if (size > DATA_MAX_BYTES) size = DATA_MAX_BYTES;
     if (sendable_end(sender) - sender->sent < size) size = (size_t)(sendable_end(sender) - sender->sent);
     if (sender->marks.count > 0 && sender->marks.offsets[0] <= sender->sent) {
         size = 0;
-        drop_first_mark(&sender->marks);
+        drop_first_eof_mark(&sender->marks);
     } else if (sender->marks.count > 0 && sender->marks.offsets[0] - sender->sent < size) {
         size = (size_t)(sender->marks.offsets[0] - sender->sent);
     }
@@ -220,9 +221,9 @@ static void send_data(struct channel *channel, struct connection *connection) {
 
 /* To a pipe that others write to as well: lines go as a whole. Returns whether anything was sent. */
 static bool send_lines(struct channel *channel, struct connection *connection) {
-    static unsigned char lines[DATA_MOST_BYTES];
+    static unsigned char lines[DATA_MAX_BYTES];
     unsigned char head[10];
-    size_t size = take_lines(channel, lines, sizeof lines);
+    size_t size = copy_next_lines(channel, lines, sizeof lines);
     if (size == 0) return false;
     write_u64(write_u16(head, channel->id), channel->sender.sent);
     queue_frame(connection, FRAME_DATA, head, sizeof head, lines, size);
@@ -233,26 +234,26 @@ static bool send_lines(struct channel *channel, struct connection *connection) {
 /* Returns whether anything was sent. */
 static bool send_channel(struct channel *channel, struct connection *connection) {
     struct sender *sender = &channel->sender;
-    if (!sender->exists || sender->unwanted || !sender->linked) return false;
+    if (!sender->exists || sender->reader_closed || !sender->linked) return false;
     if (sender->sent < sendable_end(sender) && keeps_lines(channel)) return send_lines(channel, connection);
     if (sender->sent < sendable_end(sender) || sender->marks.count > 0) {
         send_data(channel, connection);
         return true;
     }
-    if (!sender->ended || sender->end_told || sender->end_seen || sender->sent < sender_end(sender))
+    if (!sender->eof || sender->eof_sent || sender->eof_acked || sender->sent < sender_end(sender))
         return false;
-    send_short(connection, FRAME_EOF, channel->id, sender_end(sender));
-    sender->end_told = true;
+    send_offset_frame(connection, FRAME_EOF, channel->id, sender_end(sender));
+    sender->eof_sent = true;
     return true;
 }
 
 void send_streams(struct streams *streams, struct connection *connection) {
     if (!is_connected(connection) || !streams->linked || !streams->ready) return;
     if (streams->hello_due) send_hello(streams, connection);
-    for (int i = 0; i < streams->count; i++) send_receiver_news(&streams->channels[i], connection);
+    for (int i = 0; i < streams->count; i++) send_ack_and_hup(&streams->channels[i], connection);
     if (!may_send(streams)) return;
     /* In turns, so that one stream that never ends does not keep the others waiting. */
-    for (int silent = 0; silent < streams->count && has_room(connection);
+    for (int idle_count = 0; idle_count < streams->count && can_queue_more(connection);
          streams->next = (streams->next + 1) % streams->count)
-        silent = send_channel(&streams->channels[streams->next], connection) ? 0 : silent + 1;
+        idle_count = send_channel(&streams->channels[streams->next], connection) ? 0 : idle_count + 1;
 }

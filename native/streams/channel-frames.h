@@ -11,10 +11,10 @@ struct signal_count {
     uint32_t last_seq;
 };
 
-enum { MOST_SIGNAL_COUNTS = 1088 };
+enum { MAX_SIGNAL_COUNTS = 1088 };
 
 struct streams {
-    struct channel channels[MOST_CHANNELS];
+    struct channel channels[MAX_CHANNELS];
     int count;
     int next;           /* whose turn it is to send */
     bool linked;        /* the agent says that there is a path */
@@ -23,13 +23,13 @@ struct streams {
     long long hello_ms; /* the last one */
     bool hello_due;
     /* Of what a shim received, by the process it was for. */
-    struct signal_count signal_counts[MOST_SIGNAL_COUNTS];
+    struct signal_count signal_counts[MAX_SIGNAL_COUNTS];
     int signal_count_count;
 };
 
 /* What the other side's HELLO said about signals of this deputy's process. */
-struct hello_news {
-    bool arrived;
+struct hello_result {
+    bool received;
     uint32_t last_signal_seq;
 };
 
@@ -38,7 +38,7 @@ struct channel *find_channel(struct streams *streams, unsigned id);
 /* Adds a channel of the given directions (as the body sees them); `sends` are the ones this end reads.
  * NULL if there are too many. */
 struct channel *add_channel(struct streams *streams, unsigned id, enum channel_kind kind, int directions,
-                            int sends);
+                            int send_directions);
 
 /* How the counts stand in HELLO and STATE: u16 m, m x (u32 pid, u32 seq). Returns the place behind them. */
 unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams);
@@ -49,13 +49,13 @@ void unlink_streams(struct streams *streams);
 /* Handles a frame if it is one of streams' own and says so. After a HELLO `news` tells about the signals
  * of `own_pid`. */
 bool handle_stream_frame(struct streams *streams, const struct frame *frame, uint32_t own_pid,
-                         struct hello_news *news);
+                         struct hello_result *result);
 
 /* Queues what may be sent now, as long as the connection's queue is short. */
 void send_streams(struct streams *streams, struct connection *connection);
 
 /* Whether a frame of this kind of work still fits: queues stay short so that what is due first goes first. */
-bool has_room(const struct connection *connection);
+bool can_queue_more(const struct connection *connection);
 
 /* Whether signals and data may be sent: a path, and the other side has said HELLO. */
 static inline bool may_send(const struct streams *streams) {

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-static const size_t READ_LEAST_BYTES = 4096, READ_MOST_BYTES = 65536;
+static const size_t MIN_READ_BYTES = 4096, MAX_READ_BYTES = 65536;
 
 static ssize_t plain_read(struct channel *channel, void *buffer, size_t size) {
     return fdio_read(&channel->io, buffer, size);
@@ -44,18 +44,18 @@ bool parse_shared(const char *text, bool *shared) {
     return *shared || *text == '\0';
 }
 
-void add_mark(struct marks *marks, uint64_t offset) {
-    if (marks->count < MOST_MARKS) marks->offsets[marks->count++] = offset;
+void add_eof_mark(struct eof_marks *marks, uint64_t offset) {
+    if (marks->count < MAX_EOF_MARKS) marks->offsets[marks->count++] = offset;
 }
 
-void drop_first_mark(struct marks *marks) {
+void drop_first_eof_mark(struct eof_marks *marks) {
     marks->count--;
     memmove(marks->offsets, marks->offsets + 1, (size_t)marks->count * sizeof *marks->offsets);
 }
 
 void sender_acknowledged(struct sender *sender, uint64_t offset) {
     if (offset <= sender->base || offset > sender_end(sender)) return;
-    past_give(sender->past, &sender->ring, (size_t)(offset - sender->base));
+    replay_record_input(sender->replay, &sender->ring, (size_t)(offset - sender->base));
     ring_drop(&sender->ring, (size_t)(offset - sender->base));
     sender->base = offset;
     if (sender->sent < offset) sender->sent = offset;
@@ -64,31 +64,31 @@ void sender_acknowledged(struct sender *sender, uint64_t offset) {
 void sender_rewind(struct sender *sender, uint64_t offset) {
     sender->sent = offset < sender->base ? sender->base : offset;
     if (sender->sent > sender_end(sender)) sender->sent = sender_end(sender);
-    sender->end_told = false;
+    sender->eof_sent = false;
 }
 
-void receiver_take(struct receiver *receiver, uint64_t offset, const unsigned char *data, size_t size) {
-    if (receiver->unwanted || offset > receiver->received) return;
+void receiver_accept(struct receiver *receiver, uint64_t offset, const unsigned char *data, size_t size) {
+    if (receiver->reader_closed || offset > receiver->received) return;
     receiver->arrivals++;
-    if (size == 0 && offset == receiver->received) add_mark(&receiver->marks, offset);
-    uint64_t known = receiver->received - offset;
-    if (known >= size) return;
-    data += known;
-    size -= (size_t)known;
-    size_t repeated = past_hear(receiver->past, receiver->received, data, size);
+    if (size == 0 && offset == receiver->received) add_eof_mark(&receiver->marks, offset);
+    uint64_t duplicate_bytes = receiver->received - offset;
+    if (duplicate_bytes >= size) return;
+    data += duplicate_bytes;
+    size -= (size_t)duplicate_bytes;
+    size_t repeated = replay_filter_output(receiver->replay, receiver->received, data, size);
     ring_append(&receiver->ring, data + repeated, size - repeated);
     receiver->received += size;
-    receiver->ack_due |= repeated > 0 || is_held(receiver);
+    receiver->ack_due |= repeated > 0 || has_held_output(receiver);
 }
 
 static bool sender_done(const struct channel *channel) {
-    return !channel->sender.exists || channel->sender.ended || channel->sender.unwanted;
+    return !channel->sender.exists || channel->sender.eof || channel->sender.reader_closed;
 }
 
 static bool receiver_done(const struct channel *channel) {
     const struct receiver *receiver = &channel->receiver;
-    return !receiver->exists || receiver->unwanted ||
-           (receiver->ended && receiver->ring.length == 0 && receiver->marks.count == 0);
+    return !receiver->exists || receiver->reader_closed ||
+           (receiver->eof && receiver->ring.length == 0 && receiver->marks.count == 0);
 }
 
 /* Closing harms nobody else who holds the descriptor, shutting down does: for the writing half it is what
@@ -98,80 +98,80 @@ void close_finished(struct channel *channel) {
     if (channel->io.fd < 0 || channel->kind == KIND_FILE) return;
     if (sender_done(channel) && receiver_done(channel)) {
         fdio_close(&channel->io);
-    } else if (channel->io.socket && channel->sender.unwanted && !channel->borrowed) {
+    } else if (channel->io.socket && channel->sender.reader_closed && !channel->shares_description) {
         shutdown(channel->io.fd, SHUT_RD);
-    } else if (channel->io.socket && receiver_done(channel) && channel->receiver.ended) {
+    } else if (channel->io.socket && receiver_done(channel) && channel->receiver.eof) {
         shutdown(channel->io.fd, SHUT_WR);
     }
 }
 
 void stop_sender(struct channel *channel) {
     struct sender *sender = &channel->sender;
-    if (!sender->exists || sender->unwanted) return;
-    past_give(sender->past, &sender->ring, (size_t)(sender->sent - sender->base));
+    if (!sender->exists || sender->reader_closed) return;
+    replay_record_input(sender->replay, &sender->ring, (size_t)(sender->sent - sender->base));
     ring_drop(&sender->ring, sender->ring.length);
     sender->base = sender->sent;
-    sender->unwanted = true;
+    sender->reader_closed = true;
     close_finished(channel);
 }
 
 void stop_receiver(struct channel *channel) {
     struct receiver *receiver = &channel->receiver;
-    if (!receiver->exists || receiver->unwanted) return;
-    keep_unread(channel);
+    if (!receiver->exists || receiver->reader_closed) return;
+    collect_unread(channel);
     ring_drop(&receiver->ring, receiver->ring.length);
     receiver->marks.count = 0;
-    receiver->unwanted = true;
+    receiver->reader_closed = true;
     close_finished(channel);
 }
 
 void close_channel(struct channel *channel) {
-    channel->sender.ended = true;
-    channel->receiver.unwanted = true;
+    channel->sender.eof = true;
+    channel->receiver.reader_closed = true;
     close_finished(channel);
 }
 
 /* A terminal is not read into a single byte. */
 static bool wants_read(const struct channel *channel) {
-    return !sender_done(channel) && !channel->read_held && channel->sender.ring.length + 1 < WINDOW_BYTES &&
-           asked_bytes(&channel->sender) > 0 && !is_past_full(channel->sender.past);
+    return !sender_done(channel) && !channel->read_paused && channel->sender.ring.length + 1 < WINDOW_BYTES &&
+           demanded_bytes(&channel->sender) > 0 && !is_replay_full(channel->sender.replay);
 }
 
 static bool wants_write(const struct channel *channel) {
-    return !receiver_done(channel) && !channel->write_held &&
+    return !receiver_done(channel) && !channel->write_paused &&
            (writable_bytes(&channel->receiver) > 0 || channel->receiver.marks.count > 0);
 }
 
 /* A terminal's reader cannot go away other than by a hang-up, which reading tells; a pty not yet opened
  * looks like one. A named pipe without a reader may get one before it is written: only writing tells. */
 static bool watches_reader(const struct channel *channel) {
-    return !receiver_done(channel) && channel->kind != KIND_TTY && !channel->io.named;
+    return !receiver_done(channel) && channel->kind != KIND_TTY && !channel->io.named_pipe;
 }
 
 struct pollfd channel_poll(const struct channel *channel) {
-    struct pollfd waiting = {.fd = -1, .events = 0};
-    if (channel->io.fd < 0 || channel->kind == KIND_FILE) return waiting;
-    if (wants_read(channel)) waiting.events |= POLLIN;
-    if (wants_write(channel)) waiting.events |= POLLOUT;
-    if (waiting.events != 0 || watches_reader(channel)) waiting.fd = fdio_poll_fd(&channel->io);
-    return waiting;
+    struct pollfd poll_entry = {.fd = -1, .events = 0};
+    if (channel->io.fd < 0 || channel->kind == KIND_FILE) return poll_entry;
+    if (wants_read(channel)) poll_entry.events |= POLLIN;
+    if (wants_write(channel)) poll_entry.events |= POLLOUT;
+    if (poll_entry.events != 0 || watches_reader(channel)) poll_entry.fd = fdio_poll_fd(&channel->io);
+    return poll_entry;
 }
 
 /* One read. False when there is nothing more now. */
-static bool read_once(struct channel *channel, size_t most) {
+static bool read_once(struct channel *channel, size_t max_bytes) {
     struct sender *sender = &channel->sender;
     size_t span;
     ring_reserve(&sender->ring, 1);
     unsigned char *to = ring_free_span(&sender->ring, &span);
-    size_t room = span < most ? span : most;
-    ssize_t count = channel->operations->read(channel, to, room);
+    size_t space = span < max_bytes ? span : max_bytes;
+    ssize_t count = channel->operations->read(channel, to, space);
     if (count > 0) {
         ring_commit(&sender->ring, (size_t)count);
-        demand_met(sender);
-        return !channel->gives_all || (size_t)count == room;
+        clear_demand(sender);
+        return !channel->read_drains || (size_t)count == space;
     }
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return false;
-    sender->ended = true;
+    sender->eof = true;
     channel->failed = channel->failed || count < 0;
     return false;
 }
@@ -183,28 +183,28 @@ static bool is_hung_up(const struct channel *channel) {
 }
 
 /* Room for as much at once as the queue has shown that it is used, and for all that was asked for. */
-static void make_room(struct sender *sender, size_t wanted) {
-    size_t most = sender->limited ? READ_MOST_BYTES : sender->ring.capacity;
-    if (most < READ_LEAST_BYTES) most = READ_LEAST_BYTES;
-    if (most > READ_MOST_BYTES) most = READ_MOST_BYTES;
-    ring_reserve(&sender->ring, wanted < most ? wanted : most);
+static void reserve_read_buffer(struct sender *sender, size_t requested) {
+    size_t max_bytes = sender->demand_driven ? MAX_READ_BYTES : sender->ring.capacity;
+    if (max_bytes < MIN_READ_BYTES) max_bytes = MIN_READ_BYTES;
+    if (max_bytes > MAX_READ_BYTES) max_bytes = MAX_READ_BYTES;
+    ring_reserve(&sender->ring, requested < max_bytes ? requested : max_bytes);
 }
 
-static size_t larger(size_t a, size_t b) {
+static size_t max_size(size_t a, size_t b) {
     return a > b ? a : b;
 }
 
-void channel_read(struct channel *channel, size_t most) {
+void channel_read(struct channel *channel, size_t max_bytes) {
     struct sender *sender = &channel->sender;
-    while (!sender_done(channel) && !channel->read_held && sender->ring.length < most &&
-           asked_bytes(sender) > 0) {
-        size_t room = most - sender->ring.length, asked = asked_bytes(sender);
-        if (sender->by_line) asked = larger(asked, next_line(channel));
-        if (room > asked) room = asked;
-        make_room(sender, room);
-        if (!read_once(channel, room)) break;
+    while (!sender_done(channel) && !channel->read_paused && sender->ring.length < max_bytes &&
+           demanded_bytes(sender) > 0) {
+        size_t space = max_bytes - sender->ring.length, demanded = demanded_bytes(sender);
+        if (sender->by_line) demanded = max_size(demanded, peek_line_length(channel));
+        if (space > demanded) space = demanded;
+        reserve_read_buffer(sender, space);
+        if (!read_once(channel, space)) break;
     }
-    if (sender->ended && is_hung_up(channel)) stop_receiver(channel);
+    if (sender->eof && is_hung_up(channel)) stop_receiver(channel);
     close_finished(channel);
 }
 

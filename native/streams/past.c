@@ -3,113 +3,120 @@
 
 #include <stdlib.h>
 
-static size_t smaller(uint64_t a, size_t b) {
+static size_t min_size(uint64_t a, size_t b) {
     return a < b ? (size_t)a : b;
 }
 
-static void drop(struct ring *ring, uint64_t size) {
-    ring_drop(ring, smaller(size, ring->length));
+static void drop_at_most(struct ring *ring, uint64_t size) {
+    ring_drop(ring, min_size(size, ring->length));
 }
 
-void past_give(struct past *past, const struct ring *ring, size_t size) {
+void replay_record_input(struct replay_buffer *replay, const struct ring *ring, size_t size) {
     size_t part;
-    for (size_t done = 0; past != NULL && done < size; done += part) {
+    for (size_t done = 0; replay != NULL && done < size; done += part) {
         const unsigned char *bytes = ring_span(ring, done, &part);
-        part = smaller(part, size - done);
-        ring_append(&past->given, bytes, part);
+        part = min_size(part, size - done);
+        ring_append(&replay->input, bytes, part);
     }
 }
 
-void past_hide(struct past *past, uint64_t from, size_t size) {
-    if (past == NULL) return;
-    if (past->secret_until == 0) past->secret_from = from;
-    past->secret_until = from + size;
+void replay_mark_secret(struct replay_buffer *replay, uint64_t from, size_t size) {
+    if (replay == NULL) return;
+    if (replay->secret_until == 0) replay->secret_from = from;
+    replay->secret_until = from + size;
 }
 
-static uint64_t said_bytes(const struct past *past) {
-    return past->before + past->said.length + past->behind;
+static uint64_t output_bytes(const struct replay_buffer *replay) {
+    return replay->unstored_before + replay->output.length + replay->unstored_after;
 }
 
 /* How many of these bytes are those that came before. */
-static size_t count_same(const struct past *past, const unsigned char *data, size_t size) {
-    size_t same = 0, span;
-    for (uint64_t at = past->repeated; same < size && at < said_bytes(past); same++, at++) {
-        if (at < past->before || at - past->before >= past->said.length) continue;
-        if (*ring_span(&past->said, (size_t)(at - past->before), &span) != data[same]) break;
+static size_t count_matching(const struct replay_buffer *replay, const unsigned char *data, size_t size) {
+    size_t matching = 0, span;
+    for (uint64_t at = replay->matched_bytes; matching < size && at < output_bytes(replay);
+         matching++, at++) {
+        if (at < replay->unstored_before || at - replay->unstored_before >= replay->output.length) continue;
+        if (*ring_span(&replay->output, (size_t)(at - replay->unstored_before), &span) != data[matching])
+            break;
     }
-    return same;
+    return matching;
 }
 
 /* It says something else from here on, or has caught up. Only what was kept can differ. */
-static void end_repeating(struct past *past) {
-    past->repeats = false;
-    if (past->repeated >= said_bytes(past)) return;
-    past->behind = 0;
-    past->said.length = (size_t)(past->repeated - past->before);
+static void stop_deduplicating(struct replay_buffer *replay) {
+    replay->deduplicating = false;
+    if (replay->matched_bytes >= output_bytes(replay)) return;
+    replay->unstored_after = 0;
+    replay->output.length = (size_t)(replay->matched_bytes - replay->unstored_before);
 }
 
-static void note_said(struct past *past, const unsigned char *data, size_t size) {
-    size_t kept = past->behind > 0 ? 0 : smaller(MOST_SAID_BYTES - past->said.length, size);
-    ring_append(&past->said, data, kept);
-    past->behind += size - kept;
+static void record_output(struct replay_buffer *replay, const unsigned char *data, size_t size) {
+    size_t stored =
+        replay->unstored_after > 0 ? 0 : min_size(MAX_REPLAY_OUTPUT_BYTES - replay->output.length, size);
+    ring_append(&replay->output, data, stored);
+    replay->unstored_after += size - stored;
 }
 
-size_t past_hear(struct past *past, uint64_t offset, const unsigned char *data, size_t size) {
-    size_t same = 0;
-    if (past == NULL) return 0;
-    if (past->repeats) {
-        same = count_same(past, data, size);
-        past->repeated += same;
-        if (same < size) end_repeating(past);
+size_t replay_filter_output(struct replay_buffer *replay, uint64_t offset, const unsigned char *data,
+                            size_t size) {
+    size_t matching = 0;
+    if (replay == NULL) return 0;
+    if (replay->deduplicating) {
+        matching = count_matching(replay, data, size);
+        replay->matched_bytes += matching;
+        if (matching < size) stop_deduplicating(replay);
     }
     /* The save may have been heard of before all that was said until then. */
-    uint64_t next = offset + same;
-    size_t early = next < past->said_from ? smaller(past->said_from - next, size - same) : 0;
-    note_said(past, data + same + early, size - same - early);
-    return past->deaf ? size : same;
+    uint64_t next = offset + matching;
+    size_t early = next < replay->output_start ? min_size(replay->output_start - next, size - matching) : 0;
+    record_output(replay, data + matching + early, size - matching - early);
+    return replay->discards_output ? size : matching;
 }
 
-void past_saved(struct past *past, uint64_t acknowledged, uint64_t given, uint64_t said) {
-    uint64_t given_from = acknowledged - past->given.length;
-    if (given > given_from) drop(&past->given, given - given_from);
-    if (past->secret_until <= given) past->secret_from = past->secret_until = 0;
-    if (said <= past->said_from || (past->repeats && said > past->said_from + past->repeated)) return;
-    uint64_t forgotten = said - past->said_from, all = said_bytes(past);
-    if (forgotten <= past->before) {
-        past->before -= forgotten;
-    } else if (forgotten <= past->before + past->said.length) {
-        drop(&past->said, forgotten - past->before);
-        past->before = 0;
+void replay_checkpointed(struct replay_buffer *replay, uint64_t acknowledged, uint64_t input_offset,
+                         uint64_t output_offset) {
+    uint64_t input_start = acknowledged - replay->input.length;
+    if (input_offset > input_start) drop_at_most(&replay->input, input_offset - input_start);
+    if (replay->secret_until <= input_offset) replay->secret_from = replay->secret_until = 0;
+    if (output_offset <= replay->output_start ||
+        (replay->deduplicating && output_offset > replay->output_start + replay->matched_bytes))
+        return;
+    uint64_t dropped = output_offset - replay->output_start, total = output_bytes(replay);
+    if (dropped <= replay->unstored_before) {
+        replay->unstored_before -= dropped;
+    } else if (dropped <= replay->unstored_before + replay->output.length) {
+        drop_at_most(&replay->output, dropped - replay->unstored_before);
+        replay->unstored_before = 0;
     } else {
-        drop(&past->said, past->said.length);
-        past->before = forgotten < all ? all - forgotten : 0;
-        past->behind = 0;
+        drop_at_most(&replay->output, replay->output.length);
+        replay->unstored_before = dropped < total ? total - dropped : 0;
+        replay->unstored_after = 0;
     }
-    if (past->repeats) past->repeated -= forgotten;
-    past->said_from = said;
+    if (replay->deduplicating) replay->matched_bytes -= dropped;
+    replay->output_start = output_offset;
 }
 
-void past_unsay(struct past *past, size_t size) {
-    size_t part = smaller(past->behind, size);
-    past->behind -= part;
+void replay_retract_output(struct replay_buffer *replay, size_t size) {
+    size_t part = min_size(replay->unstored_after, size);
+    replay->unstored_after -= part;
     size -= part;
-    part = smaller(past->said.length, size);
-    past->said.length -= part;
-    past->before -= smaller(past->before, size - part);
+    part = min_size(replay->output.length, size);
+    replay->output.length -= part;
+    replay->unstored_before -= min_size(replay->unstored_before, size - part);
 }
 
-size_t past_give_again(struct past *past, struct ring *ring, uint64_t acknowledged) {
-    size_t size = past->given.length, left = 0;
+size_t replay_requeue_input(struct replay_buffer *replay, struct ring *ring, uint64_t acknowledged) {
+    size_t size = replay->input.length, retained = 0;
     uint64_t from = acknowledged - size;
     if (size == 0) return 0;
     unsigned char *bytes = malloc(size);
-    if (bytes == NULL) give_up();
-    ring_copy(&past->given, 0, bytes, size);
+    if (bytes == NULL) kill_self();
+    ring_copy(&replay->input, 0, bytes, size);
     for (size_t i = 0; i < size; i++)
-        if (from + i < past->secret_from || from + i >= past->secret_until) bytes[left++] = bytes[i];
-    ring_prepend(ring, bytes, left);
+        if (from + i < replay->secret_from || from + i >= replay->secret_until) bytes[retained++] = bytes[i];
+    ring_prepend(ring, bytes, retained);
     free(bytes);
-    drop(&past->given, size);
-    past->secret_from = past->secret_until = 0;
-    return size - left;
+    drop_at_most(&replay->input, size);
+    replay->secret_from = replay->secret_until = 0;
+    return size - retained;
 }

@@ -9,12 +9,12 @@ enum {
     SLOT_LISTENER,
     SLOT_CONNECTION,
     SLOT_CHANNELS,
-    SLOT_COUNT = SLOT_CHANNELS + MOST_CHANNELS + MOST_EXTRA
+    SLOT_COUNT = SLOT_CHANNELS + MAX_CHANNELS + MAX_ROLE_POLLFDS
 };
 
 /* How long nothing happens before memory is given back. */
-static const long long REST_US = 500000;
-static const int FAILED_MS = 20;
+static const long long SHRINK_AFTER_US = 500000;
+static const int POLL_ERROR_DELAY_MS = 20;
 
 void relay_prepare(struct relay *relay, const struct relay_role *role, int listener, uint32_t own_pid) {
     relay->role = role;
@@ -23,19 +23,19 @@ void relay_prepare(struct relay *relay, const struct relay_role *role, int liste
     relay->connection = (struct connection){.fd = -1};
 }
 
-static void lose_connection(struct relay *relay) {
+static void handle_disconnect(struct relay *relay) {
     unlink_streams(&relay->streams);
     relay->role->connected(relay, false);
 }
 
 /* A new connection replaces the old one: the agent was started again and the old one may not yet know that
  * it is dead. */
-static void take_connection(struct relay *relay) {
+static void accept_connection(struct relay *relay) {
     int fd = accept_root(relay->listener);
     if (fd < 0) return;
     if (is_connected(&relay->connection)) {
         connection_close(&relay->connection);
-        lose_connection(relay);
+        handle_disconnect(relay);
     }
     connection_open(&relay->connection, fd);
     unlink_streams(&relay->streams);
@@ -44,11 +44,12 @@ static void take_connection(struct relay *relay) {
 
 static void handle_frame(void *context, const struct frame *frame) {
     struct relay *relay = context;
-    struct hello_news news = {.arrived = false};
+    struct hello_result result = {.received = false};
     /* While the descriptors are left alone nothing from the other end counts: it will be sent again. */
     if (relay->paused && frame->type < FRAME_LINK) return;
-    if (!handle_stream_frame(&relay->streams, frame, relay->own_pid, &news)) relay->role->frame(relay, frame);
-    if (news.arrived) relay->role->hello(relay, news.last_signal_seq);
+    if (!handle_stream_frame(&relay->streams, frame, relay->own_pid, &result))
+        relay->role->frame(relay, frame);
+    if (result.received) relay->role->hello(relay, result.last_signal_seq);
 }
 
 void relay_send(struct relay *relay) {
@@ -65,52 +66,52 @@ void relay_send(struct relay *relay) {
 
 /* What to wait for: two slots of the relay's own, one for each channel, then the role's. */
 struct slots {
-    struct pollfd waiting[SLOT_COUNT];
+    struct pollfd pollfds[SLOT_COUNT];
     int channels, extra;
 };
 
-static void gather(struct relay *relay, struct slots *slots) {
+static void fill_slots(struct relay *relay, struct slots *slots) {
     const struct connection *connection = &relay->connection;
-    short wanted = POLLIN | (connection->output.length > 0 ? POLLOUT : 0);
-    slots->waiting[SLOT_LISTENER] = (struct pollfd){.fd = relay->listener, .events = POLLIN};
-    slots->waiting[SLOT_CONNECTION] = (struct pollfd){.fd = connection->fd, .events = wanted};
+    short events = POLLIN | (connection->output.length > 0 ? POLLOUT : 0);
+    slots->pollfds[SLOT_LISTENER] = (struct pollfd){.fd = relay->listener, .events = POLLIN};
+    slots->pollfds[SLOT_CONNECTION] = (struct pollfd){.fd = connection->fd, .events = events};
     slots->channels = relay->streams.count;
     for (int i = 0; i < slots->channels; i++)
-        slots->waiting[SLOT_CHANNELS + i] =
+        slots->pollfds[SLOT_CHANNELS + i] =
             relay->paused ? (struct pollfd){.fd = -1} : channel_poll(&relay->streams.channels[i]);
-    slots->extra = relay->role->watch(relay, slots->waiting + SLOT_CHANNELS + slots->channels);
+    slots->extra = relay->role->watch(relay, slots->pollfds + SLOT_CHANNELS + slots->channels);
 }
 
-static void work(struct relay *relay, const struct slots *slots) {
-    const struct pollfd *channels = slots->waiting + SLOT_CHANNELS;
-    if (slots->waiting[SLOT_CONNECTION].revents != 0 &&
+static void handle_events(struct relay *relay, const struct slots *slots) {
+    const struct pollfd *channels = slots->pollfds + SLOT_CHANNELS;
+    if (slots->pollfds[SLOT_CONNECTION].revents != 0 &&
         !receive_frames(&relay->connection, handle_frame, relay))
-        lose_connection(relay);
+        handle_disconnect(relay);
     for (int i = 0; i < slots->channels && !relay->paused; i++)
         if (channels[i].revents != 0) channel_work(&relay->streams.channels[i], channels[i].revents);
     relay->role->work(relay, channels + slots->channels, slots->extra);
-    if (slots->waiting[SLOT_LISTENER].revents != 0) take_connection(relay);
+    if (slots->pollfds[SLOT_LISTENER].revents != 0) accept_connection(relay);
 }
 
 /* Whether empty queues hold memory that they do not need while nothing happens; gives it back if they
  * shall `rest`. */
-static bool have_spare(struct relay *relay, bool rest) {
-    bool spare = ring_is_spare(&relay->connection.output);
-    if (rest) ring_rest(&relay->connection.output);
+static bool check_idle_buffers(struct relay *relay, bool shrink) {
+    bool can_shrink = ring_can_shrink(&relay->connection.output);
+    if (shrink) ring_shrink(&relay->connection.output);
     for (int i = 0; i < relay->streams.count; i++) {
         struct ring *in = &relay->streams.channels[i].sender.ring,
                     *out = &relay->streams.channels[i].receiver.ring;
-        spare |= ring_is_spare(in) || ring_is_spare(out);
-        if (!rest) continue;
-        ring_rest(in);
-        ring_rest(out);
+        can_shrink |= ring_can_shrink(in) || ring_can_shrink(out);
+        if (!shrink) continue;
+        ring_shrink(in);
+        ring_shrink(out);
     }
-    return spare;
+    return can_shrink;
 }
 
-static int wait_for(struct pollfd *waiting, nfds_t count, long long timeout_us) {
+static int poll_with_timeout(struct pollfd *pollfds, nfds_t count, long long timeout_us) {
     struct timespec timeout = {.tv_sec = timeout_us / 1000000, .tv_nsec = timeout_us % 1000000 * 1000};
-    return ppoll(waiting, count, timeout_us < 0 ? NULL : &timeout, NULL);
+    return ppoll(pollfds, count, timeout_us < 0 ? NULL : &timeout, NULL);
 }
 
 void relay_run(struct relay *relay) {
@@ -118,17 +119,18 @@ void relay_run(struct relay *relay) {
     long long idle_us = 0;
     for (;;) {
         relay_send(relay);
-        gather(relay, &slots);
+        fill_slots(relay, &slots);
         int count = SLOT_CHANNELS + slots.channels + slots.extra;
-        bool spare = have_spare(relay, false);
+        bool can_shrink = check_idle_buffers(relay, false);
         long long timeout = relay->role->timeout_us(relay);
-        if (spare && (timeout < 0 || timeout > REST_US)) timeout = REST_US;
-        int ready = wait_for(slots.waiting, (nfds_t)count, timeout);
+        if (can_shrink && (timeout < 0 || timeout > SHRINK_AFTER_US)) timeout = SHRINK_AFTER_US;
+        int ready = poll_with_timeout(slots.pollfds, (nfds_t)count, timeout);
         idle_us = ready == 0 ? idle_us + timeout : 0;
-        if (spare && idle_us >= REST_US) have_spare(relay, true);
-        if (ready < 0 && errno != EINTR) poll(NULL, 0, FAILED_MS); /* more channels than RLIMIT_NOFILE */
+        if (can_shrink && idle_us >= SHRINK_AFTER_US) check_idle_buffers(relay, true);
+        if (ready < 0 && errno != EINTR)
+            poll(NULL, 0, POLL_ERROR_DELAY_MS); /* more channels than RLIMIT_NOFILE */
         if (ready < 0)
-            for (int i = 0; i < count; i++) slots.waiting[i].revents = 0;
-        work(relay, &slots);
+            for (int i = 0; i < count; i++) slots.pollfds[i].revents = 0;
+        handle_events(relay, &slots);
     }
 }

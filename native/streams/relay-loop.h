@@ -6,7 +6,7 @@
 #include <poll.h>
 #include <stdbool.h>
 
-enum { MOST_EXTRA = 1088 };
+enum { MAX_ROLE_POLLFDS = 1088 };
 
 struct relay;
 
@@ -14,9 +14,9 @@ struct relay;
 struct relay_role {
     /* Descriptors of the role's own to wait for; returns how many were written to `waiting` (at most
      * MOST_EXTRA). */
-    int (*watch)(struct relay *relay, struct pollfd *waiting);
+    int (*watch)(struct relay *relay, struct pollfd *pollfds);
     /* After each wait: `waiting` as watch wrote it, with what happened. */
-    void (*work)(struct relay *relay, const struct pollfd *waiting, int count);
+    void (*work)(struct relay *relay, const struct pollfd *pollfds, int count);
     /* Microseconds until work wants to be called though nothing happened; -1: never. */
     long long (*timeout_us)(struct relay *relay);
     /* A frame that is not one of the streams'. */
@@ -27,7 +27,7 @@ struct relay_role {
     void (*send_before)(struct relay *relay);
     void (*send_after)(struct relay *relay);
     /* A connection was accepted (true) or lost (false). */
-    void (*connected)(struct relay *relay, bool now);
+    void (*connected)(struct relay *relay, bool is_up);
 };
 
 struct relay {

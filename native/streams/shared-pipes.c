@@ -10,28 +10,28 @@
 #include <unistd.h>
 
 /* The length up to and with the last newline; 0 if there is none. */
-static size_t whole_lines(const unsigned char *bytes, size_t size) {
+static size_t complete_lines_length(const unsigned char *bytes, size_t size) {
     const unsigned char *newline = memrchr(bytes, '\n', size);
     return newline == NULL ? 0 : (size_t)(newline - bytes) + 1;
 }
 
-static size_t smaller(size_t a, size_t b) {
+static size_t min_size(size_t a, size_t b) {
     return a < b ? a : b;
 }
 
-static bool is_more_written(const struct channel *channel) {
+static bool has_unread_bytes(const struct channel *channel) {
     int unread = 0;
     return channel->io.fd >= 0 && ioctl(channel->io.fd, FIONREAD, &unread) == 0 && unread > 0;
 }
 
-size_t take_lines(const struct channel *channel, unsigned char *lines, size_t size) {
+size_t copy_next_lines(const struct channel *channel, unsigned char *lines, size_t size) {
     const struct sender *sender = &channel->sender;
-    size_t length = smaller((size_t)(sender_end(sender) - sender->sent), size);
+    size_t length = min_size((size_t)(sender_end(sender) - sender->sent), size);
     ring_copy(&sender->ring, (size_t)(sender->sent - sender->base), lines, length);
-    size_t whole = whole_lines(lines, length);
-    if (whole > 0) return whole;
+    size_t complete_length = complete_lines_length(lines, length);
+    if (complete_length > 0) return complete_length;
     /* A longer line is mixed with others at home too. */
-    return length < PIPE_BUF && is_more_written(channel) ? 0 : length;
+    return length < PIPE_BUF && has_unread_bytes(channel) ? 0 : length;
 }
 
 static ssize_t read_plain(struct channel *channel, void *buffer, size_t size) {
@@ -42,15 +42,15 @@ static ssize_t write_lines(struct channel *channel, const void *buffer, size_t s
     unsigned char piece[PIPE_BUF];
     const struct ring *ring = &channel->receiver.ring;
     (void)buffer; /* ends where the ring's memory does, not with a line */
-    size = smaller(writable_bytes(&channel->receiver), sizeof piece);
+    size = min_size(writable_bytes(&channel->receiver), sizeof piece);
     ring_copy(ring, 0, piece, size);
-    size_t whole = whole_lines(piece, size);
-    return fdio_write(&channel->io, piece, whole > 0 ? whole : size);
+    size_t complete_length = complete_lines_length(piece, size);
+    return fdio_write(&channel->io, piece, complete_length > 0 ? complete_length : size);
 }
 
 const struct channel_operations line_operations = {.read = read_plain, .write = write_lines};
 
-size_t next_line(const struct channel *channel) {
+size_t peek_line_length(const struct channel *channel) {
     unsigned char bytes[PIPE_BUF];
     int ends[2];
     ssize_t size = 0;
@@ -67,7 +67,7 @@ size_t next_line(const struct channel *channel) {
  * from the shim by the HUP that tells of the end, from the deputy into the pipe. */
 
 /* More than a pipe holds, but where root has made it larger. */
-enum { MOST_BYTES = 1 << 20, ONCE_BYTES = 65536 };
+enum { MAX_UNREAD_BYTES = 1 << 20, READ_CHUNK_BYTES = 65536 };
 
 /* Sockets and terminals take nothing back. */
 static bool is_shared_input(const struct channel *channel) {
@@ -76,9 +76,9 @@ static bool is_shared_input(const struct channel *channel) {
 }
 
 static void read_all(int fd, struct ring *into) {
-    static unsigned char bytes[ONCE_BYTES];
+    static unsigned char bytes[READ_CHUNK_BYTES];
     ssize_t count;
-    while (into->length < MOST_BYTES && (count = read(fd, bytes, sizeof bytes)) > 0)
+    while (into->length < MAX_UNREAD_BYTES && (count = read(fd, bytes, sizeof bytes)) > 0)
         ring_append(into, bytes, (size_t)count);
 }
 
@@ -90,23 +90,23 @@ static void append_ring(struct ring *to, const struct ring *from, size_t offset)
     }
 }
 
-void keep_unread(struct channel *channel) {
+void collect_unread(struct channel *channel) {
     struct receiver *receiver = &channel->receiver;
     if (!is_shared_input(channel) || !receiver->exists) return;
-    int fd = open_again(channel->io.fd, FDIO_READ);
+    int fd = reopen_nonblocking(channel->io.fd, FDIO_READ);
     if (fd < 0) return;
-    read_all(fd, &receiver->left);
+    read_all(fd, &receiver->unread);
     close(fd);
-    append_ring(&receiver->left, &receiver->ring, 0);
+    append_ring(&receiver->unread, &receiver->ring, 0);
 }
 
 void send_hup(const struct channel *channel, struct connection *connection) {
     unsigned char head[10];
-    const struct ring *left = &channel->receiver.left;
+    const struct ring *unread = &channel->receiver.unread;
     size_t size = 0;
-    const unsigned char *bytes = left->length > 0 ? ring_span(left, 0, &size) : NULL;
+    const unsigned char *bytes = unread->length > 0 ? ring_span(unread, 0, &size) : NULL;
     /* A longer frame would end every connection that it comes by. */
-    size = smaller(size, FRAME_MOST_BYTES - 1 - sizeof head);
+    size = min_size(size, FRAME_MAX_BYTES - 1 - sizeof head);
     write_u64(write_u16(head, channel->id), channel->receiver.received);
     /* Never removed from, the ring has one piece. */
     queue_frame(connection, FRAME_HUP, head, sizeof head, bytes, size);
@@ -125,19 +125,19 @@ static void write_all(int fd, const struct ring *from) {
 }
 
 /* In a full pipe its writer waits, and would write between what is taken out and what is put in. */
-static bool has_room_for_more(int fd) {
+static bool is_writable(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLOUT};
     return poll(&state, 1, 0) == 1 && (state.revents & POLLOUT) != 0;
 }
 
-static void give_back(const struct channel *channel, struct reader *left) {
+static void push_back_unread(const struct channel *channel, struct reader *unread) {
     const struct sender *sender = &channel->sender;
-    uint64_t received = read_u64(left);
-    if (!left->good || !is_shared_input(channel) || !sender->exists || sender->unwanted ||
+    uint64_t received = read_u64(unread);
+    if (!unread->ok || !is_shared_input(channel) || !sender->exists || sender->reader_closed ||
         received < sender->base)
         return;
     struct ring all = {0};
-    ring_append(&all, left->at, bytes_left(left));
+    ring_append(&all, unread->pos, bytes_left(unread));
     /* Read here, and not there when the reader went. */
     append_ring(&all, &sender->ring, (size_t)(received - sender->base));
     /* Where it was read from a file it is still there. */
@@ -146,9 +146,9 @@ static void give_back(const struct channel *channel, struct reader *left) {
         free(all.data);
         return;
     }
-    int writing = all.length == 0 ? -1 : open_again(channel->io.fd, FDIO_WRITE);
-    int reading = writing < 0 ? -1 : open_again(channel->io.fd, FDIO_READ);
-    if (reading >= 0 && has_room_for_more(writing)) {
+    int writing = all.length == 0 ? -1 : reopen_nonblocking(channel->io.fd, FDIO_WRITE);
+    int reading = writing < 0 ? -1 : reopen_nonblocking(channel->io.fd, FDIO_READ);
+    if (reading >= 0 && is_writable(writing)) {
         read_all(reading, &all); /* it was behind these */
         write_all(writing, &all);
     }
@@ -157,7 +157,7 @@ static void give_back(const struct channel *channel, struct reader *left) {
     free(all.data);
 }
 
-void take_hup(struct channel *channel, struct reader *left) {
-    give_back(channel, left);
+void apply_hup(struct channel *channel, struct reader *unread) {
+    push_back_unread(channel, unread);
     stop_sender(channel);
 }

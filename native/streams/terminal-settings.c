@@ -6,7 +6,7 @@
 #include <string.h>
 
 void push_settings(struct settings_queue *queue, uint64_t offset, const struct kernel_termios *settings) {
-    if (queue->count == MOST_SETTINGS) queue->count--;
+    if (queue->count == MAX_SETTINGS) queue->count--;
     queue->offsets[queue->count] = offset;
     queue->settings[queue->count] = *settings;
     queue->count++;
@@ -18,26 +18,26 @@ void drop_first_settings(struct settings_queue *queue) {
     memmove(queue->settings, queue->settings + 1, (size_t)queue->count * sizeof *queue->settings);
 }
 
-unsigned pack_tty_news(const struct tty_news *news, unsigned char *payload) {
-    int flags = (news->has_termios ? TTY_HAS_TERMIOS : 0) | (news->foreground ? TTY_FOREGROUND : 0);
-    unsigned char *at = write_u16(payload, news->channel);
-    at = write_u16(write_u16(at, news->size.ws_row), news->size.ws_col);
-    at = write_u16(write_u16(at, news->size.ws_xpixel), news->size.ws_ypixel);
+unsigned pack_tty_update(const struct tty_update *update, unsigned char *payload) {
+    int flags = (update->has_termios ? TTY_HAS_TERMIOS : 0) | (update->foreground ? TTY_FOREGROUND : 0);
+    unsigned char *at = write_u16(payload, update->channel);
+    at = write_u16(write_u16(at, update->size.ws_row), update->size.ws_col);
+    at = write_u16(write_u16(at, update->size.ws_xpixel), update->size.ws_ypixel);
     at = write_u8(at, (uint8_t)flags);
-    if (news->has_termios) at = write_bytes(at, &news->termios, sizeof news->termios);
+    if (update->has_termios) at = write_bytes(at, &update->termios, sizeof update->termios);
     return (unsigned)(at - payload);
 }
 
-bool parse_tty_news(const unsigned char *payload, unsigned long size, struct tty_news *news) {
+bool parse_tty_update(const unsigned char *payload, unsigned long size, struct tty_update *update) {
     struct reader reader = make_reader(payload, size);
-    news->channel = read_u16(&reader);
-    news->size.ws_row = read_u16(&reader);
-    news->size.ws_col = read_u16(&reader);
-    news->size.ws_xpixel = read_u16(&reader);
-    news->size.ws_ypixel = read_u16(&reader);
+    update->channel = read_u16(&reader);
+    update->size.ws_row = read_u16(&reader);
+    update->size.ws_col = read_u16(&reader);
+    update->size.ws_xpixel = read_u16(&reader);
+    update->size.ws_ypixel = read_u16(&reader);
     uint8_t flags = read_u8(&reader);
-    news->foreground = (flags & TTY_FOREGROUND) != 0;
-    news->has_termios = (flags & TTY_HAS_TERMIOS) != 0;
-    if (news->has_termios) read_field(&reader, &news->termios, sizeof news->termios);
-    return reader.good;
+    update->foreground = (flags & TTY_FOREGROUND) != 0;
+    update->has_termios = (flags & TTY_HAS_TERMIOS) != 0;
+    if (update->has_termios) read_field(&reader, &update->termios, sizeof update->termios);
+    return reader.ok;
 }

@@ -19,11 +19,11 @@ _Static_assert(sizeof(struct kernel_termios) == KERNEL_TERMIOS_BYTES,
 
 /* Settings that take effect at a place in a stream of output: not before what was written earlier, not
  * after what came later. */
-enum { MOST_SETTINGS = 8 };
+enum { MAX_SETTINGS = 8 };
 struct settings_queue {
     int count;
-    uint64_t offsets[MOST_SETTINGS];
-    struct kernel_termios settings[MOST_SETTINGS];
+    uint64_t offsets[MAX_SETTINGS];
+    struct kernel_termios settings[MAX_SETTINGS];
 };
 
 /* A queue that is full forgets the last but one. */
@@ -34,7 +34,7 @@ void drop_first_settings(struct settings_queue *queue);
 enum { TTY_HAS_TERMIOS = 1, TTY_FOREGROUND = 2 };
 
 /* A TTY frame. */
-struct tty_news {
+struct tty_update {
     uint16_t channel;
     struct winsize size; /* all 0: unknown */
     bool foreground;
@@ -42,13 +42,13 @@ struct tty_news {
     struct kernel_termios termios;
 };
 
-enum { TTY_NEWS_BYTES = 11 + KERNEL_TERMIOS_BYTES };
+enum { TTY_UPDATE_BYTES = 11 + KERNEL_TERMIOS_BYTES };
 
 /* Returns the number of bytes written to `payload` (TTY_NEWS_BYTES at most). */
-unsigned pack_tty_news(const struct tty_news *news, unsigned char *payload);
+unsigned pack_tty_update(const struct tty_update *update, unsigned char *payload);
 
 /* False if the payload is too short. */
-bool parse_tty_news(const unsigned char *payload, unsigned long size, struct tty_news *news);
+bool parse_tty_update(const unsigned char *payload, unsigned long size, struct tty_update *update);
 
 static inline bool get_termios(int fd, struct kernel_termios *termios) {
     return ioctl(fd, TCGETS, termios) == 0;

@@ -18,47 +18,47 @@
 /* AES first: it is what processors have instructions for. */
 static const char CIPHERS[] = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 /* One recv(2) for many records, and one send(2). */
-enum { READ_AHEAD_BYTES = 1 << 18, GATHERED_BYTES = 1 << 17 };
+enum { READ_AHEAD_BYTES = 1 << 18, WRITE_BUFFER_BYTES = 1 << 17 };
 
 static __thread char reason[256];
 
 void tune_socket(int fd) {
-    static const int YES = 1, SILENCE_MS = 8000, IDLE_S = 2, INTERVAL_S = 2;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &YES, sizeof YES);
-    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &SILENCE_MS, sizeof SILENCE_MS);
-    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &YES, sizeof YES);
+    static const int ENABLED = 1, USER_TIMEOUT_MS = 8000, IDLE_S = 2, INTERVAL_S = 2;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &ENABLED, sizeof ENABLED);
+    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &USER_TIMEOUT_MS, sizeof USER_TIMEOUT_MS);
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &ENABLED, sizeof ENABLED);
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &IDLE_S, sizeof IDLE_S);
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &INTERVAL_S, sizeof INTERVAL_S);
 }
 
-const char *tls_reason(void) {
+const char *tls_last_error(void) {
     return reason;
 }
 
-static void keep_reason(const char *what) {
+static void record_error(const char *operation) {
     unsigned long code = ERR_get_error();
     const char *text = code != 0 ? ERR_reason_error_string(code) : NULL;
-    snprintf(reason, sizeof reason, "%s: %s", what,
+    snprintf(reason, sizeof reason, "%s: %s", operation,
              text != NULL ? text
              : errno != 0 ? strerror(errno)
                           : "connection closed");
 }
 
-static bool refuse(SSL_CTX *context, const char *what, const char *file) {
-    keep_reason(what);
+static bool fail_context(SSL_CTX *context, const char *operation, const char *file) {
+    record_error(operation);
     fail("%s %s", reason, file);
     SSL_CTX_free(context);
     return false;
 }
 
-static bool load(SSL_CTX *context, const struct credentials *credentials) {
+static bool load_credentials(SSL_CTX *context, const struct credentials *credentials) {
     errno = 0;
     if (SSL_CTX_use_certificate_chain_file(context, credentials->cert) != 1)
-        return refuse(context, "cannot use the certificate", credentials->cert);
+        return fail_context(context, "cannot use the certificate", credentials->cert);
     if (SSL_CTX_use_PrivateKey_file(context, credentials->key, SSL_FILETYPE_PEM) != 1)
-        return refuse(context, "cannot use the key", credentials->key);
+        return fail_context(context, "cannot use the key", credentials->key);
     if (SSL_CTX_load_verify_locations(context, credentials->ca, NULL) != 1)
-        return refuse(context, "cannot use the authority", credentials->ca);
+        return fail_context(context, "cannot use the authority", credentials->ca);
     return true;
 }
 
@@ -66,7 +66,7 @@ static SSL_CTX *make_context(bool server, const char *ciphers) {
     /* What the machine's openssl.cnf says is not for us. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
-    if (context == NULL) give_up();
+    if (context == NULL) kill_self();
     SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION);
     SSL_CTX_set_ciphersuites(context, ciphers);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
@@ -80,35 +80,35 @@ static SSL_CTX *make_context(bool server, const char *ciphers) {
 
 SSL_CTX *tls_context(const struct credentials *credentials, bool server) {
     SSL_CTX *context = make_context(server, CIPHERS);
-    return load(context, credentials) ? context : NULL;
+    return load_credentials(context, credentials) ? context : NULL;
 }
 
 /* The token as what RFC 8446 calls an external PSK. */
 static SSL_SESSION *token_session(SSL *session) {
     static const unsigned char AES_128_GCM_SHA256[] = {0x13, 0x01};
     const unsigned char *token = SSL_CTX_get_app_data(SSL_get_SSL_CTX(session));
-    SSL_SESSION *known = SSL_SESSION_new();
-    if (known == NULL || SSL_SESSION_set1_master_key(known, token, TLS_TOKEN_BYTES) != 1 ||
-        SSL_SESSION_set_cipher(known, SSL_CIPHER_find(session, AES_128_GCM_SHA256)) != 1 ||
-        SSL_SESSION_set_protocol_version(known, TLS1_3_VERSION) != 1)
-        give_up();
-    return known;
+    SSL_SESSION *psk_session = SSL_SESSION_new();
+    if (psk_session == NULL || SSL_SESSION_set1_master_key(psk_session, token, TLS_TOKEN_BYTES) != 1 ||
+        SSL_SESSION_set_cipher(psk_session, SSL_CIPHER_find(session, AES_128_GCM_SHA256)) != 1 ||
+        SSL_SESSION_set_protocol_version(psk_session, TLS1_3_VERSION) != 1)
+        kill_self();
+    return psk_session;
 }
 
-static const char TOKEN_NAME[] = "krg";
+static const char PSK_IDENTITY[] = "krg";
 
 static int offer_token(SSL *session, const EVP_MD *digest, const unsigned char **name, size_t *length,
-                       SSL_SESSION **known) {
-    bool fits = digest == NULL || EVP_MD_is_a(digest, "SHA256");
-    *name = (const unsigned char *)TOKEN_NAME;
-    *length = strlen(TOKEN_NAME);
-    *known = fits ? token_session(session) : NULL;
+                       SSL_SESSION **psk_session) {
+    bool is_digest_supported = digest == NULL || EVP_MD_is_a(digest, "SHA256");
+    *name = (const unsigned char *)PSK_IDENTITY;
+    *length = strlen(PSK_IDENTITY);
+    *psk_session = is_digest_supported ? token_session(session) : NULL;
     return 1;
 }
 
-static int find_token(SSL *session, const unsigned char *name, size_t length, SSL_SESSION **known) {
-    bool ours = length == strlen(TOKEN_NAME) && memcmp(name, TOKEN_NAME, length) == 0;
-    *known = ours ? token_session(session) : NULL;
+static int find_token(SSL *session, const unsigned char *name, size_t length, SSL_SESSION **psk_session) {
+    bool is_our_identity = length == strlen(PSK_IDENTITY) && memcmp(name, PSK_IDENTITY, length) == 0;
+    *psk_session = is_our_identity ? token_session(session) : NULL;
     return 1;
 }
 
@@ -124,32 +124,32 @@ SSL_CTX *tls_token_context(const unsigned char *token, bool server) {
 
 SSL *tls_session(SSL_CTX *context, int fd, bool server) {
     SSL *session = SSL_new(context);
-    BIO *plain = BIO_new_socket(fd, BIO_NOCLOSE), *gathering = BIO_new(BIO_f_buffer());
-    if (session == NULL || plain == NULL || gathering == NULL ||
-        BIO_set_write_buffer_size(gathering, GATHERED_BYTES) != 1)
-        give_up();
-    BIO_up_ref(plain);
-    SSL_set_bio(session, plain, BIO_push(gathering, plain));
+    BIO *socket_bio = BIO_new_socket(fd, BIO_NOCLOSE), *buffer_bio = BIO_new(BIO_f_buffer());
+    if (session == NULL || socket_bio == NULL || buffer_bio == NULL ||
+        BIO_set_write_buffer_size(buffer_bio, WRITE_BUFFER_BYTES) != 1)
+        kill_self();
+    BIO_up_ref(socket_bio);
+    SSL_set_bio(session, socket_bio, BIO_push(buffer_bio, socket_bio));
     if (server) SSL_set_accept_state(session);
     else SSL_set_connect_state(session);
     return session;
 }
 
-static bool is_peer(SSL *session, const char *wanted) {
+static bool verify_peer(SSL *session, const char *expected_name) {
     char name[128] = "";
     /* With the token there are no certificates, and without it there is no way in. */
-    if (wanted == NULL) return SSL_session_reused(session) == 1;
+    if (expected_name == NULL) return SSL_session_reused(session) == 1;
     X509 *certificate = SSL_get1_peer_certificate(session);
     if (certificate == NULL) return false;
     X509_NAME *subject = X509_get_subject_name(certificate);
     int length = X509_NAME_get_text_by_NID(subject, NID_commonName, name, sizeof name);
     X509_free(certificate);
-    if (length == (int)strlen(wanted) && strcmp(name, wanted) == 0) return true;
-    snprintf(reason, sizeof reason, "the other side is %.100s, not %.100s", name, wanted);
+    if (length == (int)strlen(expected_name) && strcmp(name, expected_name) == 0) return true;
+    snprintf(reason, sizeof reason, "the other side is %.100s, not %.100s", name, expected_name);
     return false;
 }
 
-enum tls_result tls_shake(SSL *session, const char *peer, short *events) {
+enum tls_result tls_handshake(SSL *session, const char *peer, short *events) {
     ERR_clear_error();
     errno = 0;
     int result = SSL_do_handshake(session);
@@ -158,38 +158,38 @@ enum tls_result tls_shake(SSL *session, const char *peer, short *events) {
         *events = POLLOUT;
         return TLS_AGAIN;
     }
-    if (result == 1) return is_peer(session, peer) ? TLS_DONE : TLS_BROKEN;
+    if (result == 1) return verify_peer(session, peer) ? TLS_DONE : TLS_BROKEN;
     int error = SSL_get_error(session, result);
     *events = error == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) return TLS_AGAIN;
-    keep_reason("no handshake");
+    record_error("no handshake");
     return TLS_BROKEN;
 }
 
-static ssize_t outcome(SSL *session, int result) {
+static ssize_t io_result(SSL *session, int result) {
     if (result > 0) return result;
     int error = SSL_get_error(session, result);
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) return 0;
-    keep_reason("the connection broke");
+    record_error("the connection broke");
     return -1;
 }
 
 ssize_t tls_read(SSL *session, void *buffer, size_t size) {
     ERR_clear_error();
     errno = 0;
-    return outcome(session, SSL_read(session, buffer, size > INT_MAX ? INT_MAX : (int)size));
+    return io_result(session, SSL_read(session, buffer, size > INT_MAX ? INT_MAX : (int)size));
 }
 
 ssize_t tls_write(SSL *session, const void *buffer, size_t size) {
     ERR_clear_error();
     errno = 0;
-    return outcome(session, SSL_write(session, buffer, size > INT_MAX ? INT_MAX : (int)size));
+    return io_result(session, SSL_write(session, buffer, size > INT_MAX ? INT_MAX : (int)size));
 }
 
 int tls_flush(SSL *session) {
     errno = 0;
     if (BIO_wpending(SSL_get_wbio(session)) == 0 || BIO_flush(SSL_get_wbio(session)) == 1) return 1;
     if (BIO_should_retry(SSL_get_wbio(session))) return 0;
-    keep_reason("the connection broke");
+    record_error("the connection broke");
     return -1;
 }

@@ -29,7 +29,7 @@ enum tls_result { TLS_DONE, TLS_AGAIN, TLS_BROKEN };
 
 /* Goes on with the handshake; TLS_BROKEN also when the peer is somebody else than `peer` (NULL: whoever knows
  * the token). `events` is what to poll for next. */
-enum tls_result tls_shake(SSL *session, const char *peer, short *events);
+enum tls_result tls_handshake(SSL *session, const char *peer, short *events);
 
 /* As read(2) and write(2) of a non-blocking descriptor: 0 when nothing can be done now, -1 when the
  * connection is broken. */
@@ -41,4 +41,4 @@ ssize_t tls_write(SSL *session, const void *buffer, size_t size);
 int tls_flush(SSL *session);
 
 /* Why the last of these failed. */
-const char *tls_reason(void);
+const char *tls_last_error(void);

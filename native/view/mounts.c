@@ -23,17 +23,17 @@
 #include <unistd.h>
 
 const char LIVE_VIEW[] = "/run/krg/proc";
-static const char REAL[] = "/proc/.krg/real";
+static const char REAL_PROC[] = "/proc/.krg/real";
 static const char PROCESSORS[] = "/sys/devices/system/cpu";
 static const char *const LOCAL_FILES[] = {"stat", "meminfo", "loadavg", "cpuinfo", "vmstat"};
 
-static int copy_of(const char *path, unsigned flags) {
+static int clone_mount(const char *path, unsigned flags) {
     int fd = (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | O_CLOEXEC | flags);
     if (fd < 0) die(EXIT_REFUSED, "cannot take %s along: %m", path);
     return fd;
 }
 
-static void put(int tree, const char *path) {
+static void attach_mount(int tree, const char *path) {
     if (syscall(SYS_move_mount, tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) != 0)
         die(EXIT_REFUSED, "cannot mount at %s: %m", path);
     close(tree);
@@ -44,42 +44,42 @@ static bool is_root(void) {
 }
 
 /* All numbers of users mean somebody here from then on; only this process's own is who it was. */
-static void have_users_mapped(void) {
+static void request_id_mapping(void) {
     size_t size;
     uint32_t error;
     int agent = view_connect();
-    char *answer = agent < 0 ? NULL : view_ask(agent, "map", &size);
-    if (answer == NULL || size < sizeof error) die(EXIT_REFUSED, "this node's agent did not answer: %m");
-    memcpy(&error, answer, sizeof error);
+    char *response = agent < 0 ? NULL : view_request(agent, "map", &size);
+    if (response == NULL || size < sizeof error) die(EXIT_REFUSED, "this node's agent did not answer: %m");
+    memcpy(&error, response, sizeof error);
     close(agent);
     if (error != 0)
         die(EXIT_REFUSED, "this node's agent cannot map the users of a namespace: %s", strerror((int)error));
 }
 
-static void leave_namespace(void) {
+static void unshare_mounts(void) {
     bool root = is_root();
     if (!root && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
         die(EXIT_REFUSED,
             "only root can see the cluster's /proc on this node, which gives users no namespaces (user.max_user_namespaces, kernel.unprivileged_userns_clone, AppArmor): %m");
-    if (!root) have_users_mapped();
+    if (!root) request_id_mapping();
     if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot take a mount namespace: %m");
     if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
         die(EXIT_REFUSED, "cannot shield the mounts outside: %m");
 }
 
 /* What is mounted below it a user must not take away. */
-static int real_proc(void) {
-    return copy_of("/proc", is_root() ? 0 : AT_RECURSIVE);
+static int clone_real_proc(void) {
+    return clone_mount("/proc", is_root() ? 0 : AT_RECURSIVE);
 }
 
 int enter_empty_view(void) {
-    leave_namespace();
-    int real = real_proc();
+    unshare_mounts();
+    int real = clone_real_proc();
     if (mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
         die(EXIT_REFUSED, "cannot mount over /proc: %m");
-    if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL, 0555) != 0)
-        die(EXIT_REFUSED, "cannot make %s: %m", REAL);
-    put(real, REAL);
+    if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL_PROC, 0555) != 0)
+        die(EXIT_REFUSED, "cannot make %s: %m", REAL_PROC);
+    attach_mount(real, REAL_PROC);
     int directory = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) die(EXIT_REFUSED, "cannot open the view: %m");
     return directory;
@@ -89,16 +89,16 @@ void enter_live_view(int local) {
     struct statfs file_system;
     if (is_root() && (statfs(LIVE_VIEW, &file_system) != 0 || file_system.f_type != FUSE_SUPER_MAGIC))
         die(EXIT_REFUSED, "the cluster's /proc is not mounted at %s; krgadm log may say why", LIVE_VIEW);
-    leave_namespace();
-    int real = real_proc();
-    if (is_root()) put(copy_of(LIVE_VIEW, 0), "/proc");
-    else show_own_view("/proc");
-    put(real, REAL);
+    unshare_mounts();
+    int real = clone_real_proc();
+    if (is_root()) attach_mount(clone_mount(LIVE_VIEW, 0), "/proc");
+    else mount_private_view("/proc");
+    attach_mount(real, REAL_PROC);
     for (size_t i = 0; local && i < sizeof LOCAL_FILES / sizeof *LOCAL_FILES; i++) {
         char from[64], to[64];
         snprintf(from, sizeof from, "/proc/.krg/local/%s", LOCAL_FILES[i]);
         snprintf(to, sizeof to, "/proc/%s", LOCAL_FILES[i]);
-        put(copy_of(from, 0), to);
+        attach_mount(clone_mount(from, 0), to);
     }
 }
 
@@ -112,7 +112,7 @@ static unsigned count_processors(void) {
     return count;
 }
 
-void show_processors(void) {
+void mount_cpu_directories(void) {
     unsigned count = count_processors();
     if (count == 0 ||
         mount("krg", PROCESSORS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)

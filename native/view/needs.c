@@ -7,35 +7,36 @@
 
 /* Columns of krg's own form that ps has as well; test/unit/cli/processes/own-form.test.ts compares with
  * text/process-columns.ts. */
-static const char OWN_COLUMNS[] =
+static const char COMMON_COLUMNS[] =
     " pid ppid stat time cputime comm ucmd ucomm args command cmd uid euid user uname euser rss rsz rssize etime tty tt tname ";
 /* And those that no ps knows. */
-static const char KRG_COLUMNS[] = " node where home nmigs cantmove lock saved load unit allow deny progress ";
+static const char KRG_ONLY_COLUMNS[] =
+    " node where home nmigs cantmove lock saved load unit allow deny progress ";
 /* What ps has from stat, status and cmdline. */
 static const char PLAIN_COLUMNS[] =
     " pid ppid pgid pgrp sid sess session tid lwp spid tty tt tname user uname euser ruser suser uid euid ruid suid gid egid rgid sgid group egroup rgroup comm ucmd ucomm cmd args "
     "command time cputime times cputimes etime etimes start start_time stime lstart bsdstart bsdtime %cpu pcpu c cp %mem pmem rss rsz rssize vsz vsize sz stat state s ni nice pri "
     "nlwp thcount psr cls policy rtprio f flags fname maj_flt min_flt ";
 
-enum { MOST_ITEM = 64 };
+enum { MAX_ITEM = 64 };
 
-static bool is_listed(const char *list, const char *word, size_t length) {
-    char wanted[MOST_ITEM + 3];
-    if (length == 0 || length > MOST_ITEM) return false;
-    wanted[0] = ' ';
-    memcpy(wanted + 1, word, length);
-    strcpy(wanted + 1 + length, " ");
-    return strstr(list, wanted) != NULL;
+static bool is_listed(const char *list, const char *token, size_t length) {
+    char padded[MAX_ITEM + 3];
+    if (length == 0 || length > MAX_ITEM) return false;
+    padded[0] = ' ';
+    memcpy(padded + 1, token, length);
+    strcpy(padded + 1 + length, " ");
+    return strstr(list, padded) != NULL;
 }
 
 /* Whether all (or any) of the columns of a list such as pid,-time or node=WHERE are in one of two lists. */
-static bool columns_in(const char *columns, const char *list, const char *other, bool any) {
+static bool columns_in(const char *columns, const char *list, const char *second_list, bool any) {
     for (const char *at = columns; *at != '\0';) {
         at += strspn(at, ", \t");
         if (*at == '\0') break;
         const char *name = at + (*at == '+' || *at == '-');
-        bool listed =
-            is_listed(list, name, strcspn(name, "=:, \t")) || is_listed(other, name, strcspn(name, "=:, \t"));
+        bool listed = is_listed(list, name, strcspn(name, "=:, \t")) ||
+                      is_listed(second_list, name, strcspn(name, "=:, \t"));
         if (listed == any) return any;
         at += strcspn(at, ", \t");
     }
@@ -43,69 +44,70 @@ static bool columns_in(const char *columns, const char *list, const char *other,
 }
 
 struct option {
-    const char *value; /* of the option; NULL: it has none */
-    int words;         /* it takes of the arguments */
+    const char *value;  /* of the option; NULL: it has none */
+    int argument_count; /* it takes of the arguments */
 };
 
 /* An option with a value, in any of the forms -oX, -o X, --format=X, --format X. */
-static bool take_value(char **at, char letter, const char *name, struct option *option) {
+static bool parse_option_value(char **at, char letter, const char *name, struct option *option) {
     size_t length = strlen(name);
-    const char *word = *at;
+    const char *token = *at;
     const char *rest = NULL;
-    if (letter != '\0' && word[0] == '-' && word[1] == letter) rest = word + 2;
-    else if (strncmp(word, "--", 2) == 0 && strncmp(word + 2, name, length) == 0 &&
-             (word[2 + length] == '=' || word[2 + length] == '\0'))
-        rest = word + 2 + length + (word[2 + length] == '=');
+    if (letter != '\0' && token[0] == '-' && token[1] == letter) rest = token + 2;
+    else if (strncmp(token, "--", 2) == 0 && strncmp(token + 2, name, length) == 0 &&
+             (token[2 + length] == '=' || token[2 + length] == '\0'))
+        rest = token + 2 + length + (token[2 + length] == '=');
     if (rest == NULL) return false;
-    bool apart = *rest == '\0';
-    option->value = apart ? at[1] : rest;
-    option->words = apart && at[1] != NULL ? 2 : 1;
+    bool is_separate = *rest == '\0';
+    option->value = is_separate ? at[1] : rest;
+    option->argument_count = is_separate && at[1] != NULL ? 2 : 1;
     return option->value != NULL;
 }
 
-static bool takes_columns(char **at, struct option *option) {
-    return take_value(at, 'o', "format", option) || take_value(at, '\0', "sort", option);
+static bool parse_columns_option(char **at, struct option *option) {
+    return parse_option_value(at, 'o', "format", option) || parse_option_value(at, '\0', "sort", option);
 }
 
-static bool is_one_of(const char *word, const char *const *words) {
-    for (; *words != NULL; words++)
-        if (strcmp(word, *words) == 0) return true;
+static bool is_one_of(const char *token, const char *const *choices) {
+    for (; *choices != NULL; choices++)
+        if (strcmp(token, *choices) == 0) return true;
     return false;
 }
 
-bool is_own_form(char **arguments) {
+bool uses_builtin_format(char **arguments) {
     static const char *const plain[] = {"--no-headers", "-w", "--wide", "-h", "--help", "--version", NULL};
     static const char *const every[] = {"-e", "-A", "--every", NULL};
-    bool known = true, has_columns = false, wants_all = false;
+    bool all_supported = true, has_columns = false, wants_all = false;
     struct option option;
-    for (char **at = arguments; *at != NULL; at += option.words) {
-        option.words = 1;
-        if (takes_columns(at, &option)) {
-            if (columns_in(option.value, KRG_COLUMNS, "", true)) return true;
-            known = known && columns_in(option.value, KRG_COLUMNS, OWN_COLUMNS, false);
+    for (char **at = arguments; *at != NULL; at += option.argument_count) {
+        option.argument_count = 1;
+        if (parse_columns_option(at, &option)) {
+            if (columns_in(option.value, KRG_ONLY_COLUMNS, "", true)) return true;
+            all_supported =
+                all_supported && columns_in(option.value, KRG_ONLY_COLUMNS, COMMON_COLUMNS, false);
             has_columns = true;
         } else if (is_one_of(*at, every)) {
             wants_all = true;
-        } else if (!take_value(at, 'p', "pid", &option) && !is_one_of(*at, plain)) {
-            known = false;
+        } else if (!parse_option_value(at, 'p', "pid", &option) && !is_one_of(*at, plain)) {
+            all_supported = false;
         }
     }
-    return known && (has_columns || !wants_all);
+    return all_supported && (has_columns || !wants_all);
 }
 
 /* The letters of options that go together, such as -ef or aux; every one that is not known needs
  * everything. */
-static void read_letters(const char *letters, const char *known, struct needs *needs) {
+static void parse_option_letters(const char *letters, const char *known_letters, struct needs *needs) {
     for (; *letters != '\0'; letters++) {
         if (strchr("LTmH", *letters) != NULL) needs->threads = true;
         else if (*letters == 'l') needs->wchan = true;
-        else if (strchr(known, *letters) == NULL) needs->everything = true;
+        else if (strchr(known_letters, *letters) == NULL) needs->everything = true;
     }
 }
 
 /* An option of ps's that chooses processes; whether its value is a word of its own. */
-static bool chooses(const char *word) {
-    return word[0] == '-' && word[1] != '\0' && strchr("pCuUgGst", word[1]) != NULL;
+static bool is_selection_option(const char *token) {
+    return token[0] == '-' && token[1] != '\0' && strchr("pCuUgGst", token[1]) != NULL;
 }
 
 struct needs ps_needs(char **arguments) {
@@ -113,20 +115,20 @@ struct needs ps_needs(char **arguments) {
                                         "--forest",     "--deselect",   NULL};
     struct needs needs = {.threads = false};
     struct option option;
-    for (char **at = arguments; *at != NULL; at += option.words) {
-        option.words = 1;
-        if (takes_columns(at, &option)) {
+    for (char **at = arguments; *at != NULL; at += option.argument_count) {
+        option.argument_count = 1;
+        if (parse_columns_option(at, &option)) {
             if (!columns_in(option.value, PLAIN_COLUMNS, "", false)) needs.everything = true;
         } else if (is_one_of(*at, plain) || strspn(*at, "0123456789,") == strlen(*at)) {
             continue;
-        } else if (chooses(*at)) {
-            option.words = (*at)[2] == '\0' && at[1] != NULL ? 2 : 1;
+        } else if (is_selection_option(*at)) {
+            option.argument_count = (*at)[2] == '\0' && at[1] != NULL ? 2 : 1;
         } else if (strncmp(*at, "--", 2) == 0) {
             needs.everything = true;
         } else if ((*at)[0] == '-') {
-            read_letters(*at + 1, "AadefFNwHjcy", &needs);
+            parse_option_letters(*at + 1, "AadefFNwHjcy", &needs);
         } else {
-            read_letters(*at, "axufwrnhcT", &needs);
+            parse_option_letters(*at, "axufwrnhcT", &needs);
         }
     }
     if (needs.everything) needs.threads = needs.memory = needs.machine = true;
@@ -143,9 +145,10 @@ struct needs pgrep_needs(char **arguments) {
 }
 
 bool names_process(char **arguments) {
-    static const char *const valued[] = {"-H", "-N", "-C", "--highlight-pid", "--ns-sort", "--color", NULL};
+    static const char *const options_with_value[] = {"-H",        "-N",      "-C", "--highlight-pid",
+                                                     "--ns-sort", "--color", NULL};
     for (; *arguments != NULL; arguments++) {
-        if (is_one_of(*arguments, valued) && arguments[1] != NULL) arguments++;
+        if (is_one_of(*arguments, options_with_value) && arguments[1] != NULL) arguments++;
         else if ((*arguments)[0] != '-') return true;
     }
     return false;

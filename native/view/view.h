@@ -17,7 +17,7 @@ void enter_live_view(int local);
 
 /* Has /sys name as many processors as the /proc that was put in place: htop counts them there. Without
  * them it shows those of the node, so nothing is said. */
-void show_processors(void);
+void mount_cpu_directories(void);
 
 /* needs.c: what a tool's arguments need: krg's own form, a picture of one moment and how much in it, or a
  * view that lives. */
@@ -30,7 +30,7 @@ struct needs {
 };
 
 /* krgps: only options and columns that krg's own form has, or a column that only krg knows. */
-bool is_own_form(char **arguments);
+bool uses_builtin_format(char **arguments);
 
 /* ps: what it will read. In doubt everything. */
 struct needs ps_needs(char **arguments);

@@ -3,7 +3,7 @@
 #include "network/flows.h"
 
 /* `epoll` is where to wait. */
-void connect_flow(struct flow *flow, int epoll);
+void connect_flow(struct flow *flow, int epoll_fd);
 
 /* The flow's socket connects already. */
-void await_connection(struct flow *flow, int epoll);
+void await_connection(struct flow *flow, int epoll_fd);

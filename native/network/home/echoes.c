@@ -8,72 +8,73 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-enum { MOST_ASKING = 64, MOST_BYTES = 65536, ICMP_BYTES = 8 };
+enum { MAX_PING_SOCKETS = 64, MAX_BYTES = 65536, ICMP_BYTES = 8 };
 
 /* The one that has asked nothing for longest makes room. */
-static struct asking {
-    struct watched watched;
+static struct ping_socket {
+    struct event_handler handler;
     int fd; /* 0: none */
     struct address local;
-    long long since_ms;
-} all[MOST_ASKING];
+    long long last_used_ms;
+} ping_sockets[MAX_PING_SOCKETS];
 
 /* The program hears it as it would here: by an ICMP message. */
-static void say_unanswered(const struct ends *ends, int error, const unsigned char *asked, size_t size) {
-    unsigned char head[4 + sizeof *ends];
-    memcpy(write_u32(head, (uint32_t)error), ends, sizeof *ends);
-    if (link_has_room(&peer)) link_say(&peer, MESSAGE_UNANSWERED, 0, head, sizeof head, asked, size);
+static void send_echo_error(const struct endpoints *endpoints, int error, const unsigned char *request,
+                            size_t size) {
+    unsigned char head[4 + sizeof *endpoints];
+    memcpy(write_u32(head, (uint32_t)error), endpoints, sizeof *endpoints);
+    if (link_has_capacity(&peer)) link_send(&peer, MESSAGE_ECHO_ERROR, 0, head, sizeof head, request, size);
 }
 
-static void take_errors(const struct asking *asking) {
-    static unsigned char bytes[MOST_BYTES];
-    union place remote;
+static void forward_errors(const struct ping_socket *ping) {
+    static unsigned char bytes[MAX_BYTES];
+    union socket_address remote;
     int error;
-    for (ssize_t size; (size = take_error(asking->fd, bytes, sizeof bytes, &remote, &error)) >= 0;) {
-        const struct ends ends = {asking->local, address_of(&remote)};
-        if (error != 0 && size >= ICMP_BYTES) say_unanswered(&ends, error, bytes, (size_t)size);
+    for (ssize_t size; (size = read_error_queue(ping->fd, bytes, sizeof bytes, &remote, &error)) >= 0;) {
+        const struct endpoints endpoints = {ping->local, from_sockaddr(&remote)};
+        if (error != 0 && size >= ICMP_BYTES) send_echo_error(&endpoints, error, bytes, (size_t)size);
     }
 }
 
-static void take_answers(struct watched *self, uint32_t events) {
-    static unsigned char bytes[MOST_BYTES];
-    const struct asking *asking = (struct asking *)self;
-    union place remote;
+static void forward_replies(struct event_handler *self, uint32_t events) {
+    static unsigned char bytes[MAX_BYTES];
+    const struct ping_socket *ping = (struct ping_socket *)self;
+    union socket_address remote;
     socklen_t remote_size = sizeof remote;
-    if ((events & EPOLLERR) != 0) take_errors(asking);
-    ssize_t size = recvfrom(asking->fd, bytes, sizeof bytes, MSG_DONTWAIT, &remote.any, &remote_size);
-    if (size < ICMP_BYTES || !link_has_room(&peer)) return;
-    const struct ends ends = {asking->local, address_of(&remote)};
-    link_say(&peer, MESSAGE_ECHO, 0, &ends, sizeof ends, bytes, (size_t)size);
+    if ((events & EPOLLERR) != 0) forward_errors(ping);
+    ssize_t size = recvfrom(ping->fd, bytes, sizeof bytes, MSG_DONTWAIT, &remote.any, &remote_size);
+    if (size < ICMP_BYTES || !link_has_capacity(&peer)) return;
+    const struct endpoints endpoints = {ping->local, from_sockaddr(&remote)};
+    link_send(&peer, MESSAGE_ECHO, 0, &endpoints, sizeof endpoints, bytes, (size_t)size);
 }
 
-static struct asking *find_asking(const struct address *local, int epoll) {
-    struct asking *oldest = &all[0];
-    for (int i = 0; i < MOST_ASKING; i++) {
-        if (all[i].fd > 0 && is_same_address(&all[i].local, local)) return &all[i];
-        if (all[i].since_ms < oldest->since_ms) oldest = &all[i];
+static struct ping_socket *get_ping_socket(const struct address *local, int epoll_fd) {
+    struct ping_socket *oldest = &ping_sockets[0];
+    for (int i = 0; i < MAX_PING_SOCKETS; i++) {
+        if (ping_sockets[i].fd > 0 && is_same_address(&ping_sockets[i].local, local)) return &ping_sockets[i];
+        if (ping_sockets[i].last_used_ms < oldest->last_used_ms) oldest = &ping_sockets[i];
     }
     if (oldest->fd > 0) close(oldest->fd);
-    *oldest = (struct asking){.watched.work = take_answers, .local = *local};
+    *oldest = (struct ping_socket){.handler.handle = forward_replies, .local = *local};
     errno = 0;
     oldest->fd = socket(family_of(local), SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK,
                         local->family == 4 ? IPPROTO_ICMP : IPPROTO_ICMPV6);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = oldest};
-    if (oldest->fd > 0) hear_errors(oldest->fd, local->family == 6);
-    if (oldest->fd > 0) epoll_ctl(epoll, EPOLL_CTL_ADD, oldest->fd, &event);
+    if (oldest->fd > 0) enable_error_queue(oldest->fd, local->family == 6);
+    if (oldest->fd > 0) epoll_ctl(epoll_fd, EPOLL_CTL_ADD, oldest->fd, &event);
     return oldest;
 }
 
-void send_echo(struct reader *reader, int epoll) {
-    struct ends ends;
-    union place remote;
-    read_field(reader, &ends, sizeof ends);
-    if (!reader->good || bytes_left(reader) < ICMP_BYTES) return;
-    struct asking *asking = find_asking(&ends.local, epoll);
-    asking->since_ms = now_ms();
-    socklen_t size = place_of(&ends.remote, &remote);
-    bool is_sent = asking->fd > 0 &&
-                   sendto(asking->fd, reader->at, bytes_left(reader), MSG_DONTWAIT, &remote.any, size) >= 0;
+void send_echo(struct reader *reader, int epoll_fd) {
+    struct endpoints endpoints;
+    union socket_address remote;
+    read_field(reader, &endpoints, sizeof endpoints);
+    if (!reader->ok || bytes_left(reader) < ICMP_BYTES) return;
+    struct ping_socket *ping = get_ping_socket(&endpoints.local, epoll_fd);
+    ping->last_used_ms = now_ms();
+    socklen_t size = to_sockaddr(&endpoints.remote, &remote);
+    bool is_sent = ping->fd > 0 &&
+                   sendto(ping->fd, reader->pos, bytes_left(reader), MSG_DONTWAIT, &remote.any, size) >= 0;
     /* Not each user may ask. */
-    if (!is_sent && errno != EAGAIN) say_unanswered(&ends, errno, reader->at, bytes_left(reader));
+    if (!is_sent && errno != EAGAIN) send_echo_error(&endpoints, errno, reader->pos, bytes_left(reader));
 }

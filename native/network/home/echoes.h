@@ -4,4 +4,4 @@
 
 /* Asks with the rights of the user, as far as his home lets him (ping_group_range), and passes on the answer.
  */
-void send_echo(struct reader *reader, int epoll);
+void send_echo(struct reader *reader, int epoll_fd);

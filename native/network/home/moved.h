@@ -4,18 +4,18 @@
 #include "network/flows.h"
 
 /* As root: listens where krg-files says what moves. */
-bool prepare_moved_sockets(const char *address);
-void watch_moved_sockets(int epoll);
+bool open_migration_listener(const char *address);
+void watch_migration_listener(int epoll_fd);
 
 /* A program that has come wants to be connected as it was. False: nobody was so. */
 bool claim_socket(struct flow *flow);
 
 /* What a program that leaves had not read, and that it is no more in the way of what it has written. */
-void take_unread(struct flow *flow, struct reader *reader);
-void take_parted(struct flow *flow, struct reader *reader);
+void handle_unread(struct flow *flow, struct reader *reader);
+void handle_departure(struct flow *flow, struct reader *reader);
 
 /* The host has given it up. */
-void take_stays(struct flow *flow);
+void handle_departure_canceled(struct flow *flow);
 
 /* Whether the unit with this PID is on the host now, for good. Unit 0: all of them. */
-void settle_unit(uint32_t unit, bool is_there);
+void finish_tree_migration(uint32_t tree_pid, bool is_on_remote);

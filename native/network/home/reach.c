@@ -5,31 +5,31 @@
 #include <netinet/in.h>
 #include <string.h>
 
-enum { DNS = 53 };
+enum { DNS_PORT = 53 };
 
-static bool limited;
+static bool filter_enabled;
 
-void limit_reach(void) {
-    limited = true;
+void enable_address_filter(void) {
+    filter_enabled = true;
 }
 
-bool is_limited(void) {
-    return limited;
+bool is_address_filter_enabled(void) {
+    return filter_enabled;
 }
 
 /* Loopback, link-local, and the address that stands for this machine. */
-static bool is_near_four(const uint8_t *bytes) {
+static bool is_local_ipv4(const uint8_t *bytes) {
     return bytes[0] == 0 || bytes[0] == 127 || (bytes[0] == 169 && bytes[1] == 254);
 }
 
-static bool is_near(const struct address *remote) {
-    struct in6_addr six;
-    if (remote->family == 4) return is_near_four(remote->bytes);
-    memcpy(&six, remote->bytes, sizeof six);
-    if (IN6_IS_ADDR_V4MAPPED(&six) || IN6_IS_ADDR_V4COMPAT(&six)) return is_near_four(remote->bytes + 12);
-    return IN6_IS_ADDR_LOOPBACK(&six) || IN6_IS_ADDR_UNSPECIFIED(&six) || IN6_IS_ADDR_LINKLOCAL(&six);
+static bool is_local_address(const struct address *remote) {
+    struct in6_addr ipv6;
+    if (remote->family == 4) return is_local_ipv4(remote->bytes);
+    memcpy(&ipv6, remote->bytes, sizeof ipv6);
+    if (IN6_IS_ADDR_V4MAPPED(&ipv6) || IN6_IS_ADDR_V4COMPAT(&ipv6)) return is_local_ipv4(remote->bytes + 12);
+    return IN6_IS_ADDR_LOOPBACK(&ipv6) || IN6_IS_ADDR_UNSPECIFIED(&ipv6) || IN6_IS_ADDR_LINKLOCAL(&ipv6);
 }
 
-bool is_out_of_reach(const struct address *remote) {
-    return limited && is_near(remote) && remote->port != htons(DNS);
+bool is_address_blocked(const struct address *remote) {
+    return filter_enabled && is_local_address(remote) && remote->port != htons(DNS_PORT);
 }

@@ -5,8 +5,8 @@
 
 #include <stdbool.h>
 
-void limit_reach(void);
-bool is_limited(void);
+void enable_address_filter(void);
+bool is_address_filter_enabled(void);
 
 /* Names are looked up all the same. */
-bool is_out_of_reach(const struct address *remote);
+bool is_address_blocked(const struct address *remote);

@@ -13,34 +13,34 @@
 
 enum { OPTION_MSS = 2, OPTION_WSCALE = 3, OPTION_SACK_OK = 4 }; /* RFC 9293, 7323, 2018 */
 
-static bool set(int fd, int level, int name, const void *value, socklen_t size) {
+static bool set_option(int fd, int level, int name, const void *value, socklen_t size) {
     return setsockopt(fd, level, name, value, size) == 0;
 }
 
-static bool set_number(int fd, int name, int value) {
-    return set(fd, IPPROTO_TCP, name, &value, sizeof value);
+static bool set_tcp_option(int fd, int name, int value) {
+    return set_option(fd, IPPROTO_TCP, name, &value, sizeof value);
 }
 
 /* One that `repairs` need not be compared with all the others at that address. */
-static int open_at(const struct address *address, bool repairs) {
-    static const int YES = 1;
-    union place place;
-    socklen_t size = place_of(address, &place);
+static int open_bound_socket(const struct address *address, bool repair_mode) {
+    static const int ENABLED = 1;
+    union socket_address socket_address;
+    socklen_t size = to_sockaddr(address, &socket_address);
     int fd = socket(family_of(address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     /* All addresses are local here; for those of IPv6 bind(2) wants to be told. */
     if (fd >= 0 &&
-        (repairs ? set_number(fd, TCP_REPAIR, TCP_REPAIR_ON)
-                 : set(fd, SOL_SOCKET, SO_REUSEADDR, &YES, sizeof YES)) &&
-        set(fd, IPPROTO_IP, IP_FREEBIND, &YES, sizeof YES) && bind(fd, &place.any, size) == 0)
+        (repair_mode ? set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_ON)
+                     : set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED)) &&
+        set_option(fd, IPPROTO_IP, IP_FREEBIND, &ENABLED, sizeof ENABLED) &&
+        bind(fd, &socket_address.any, size) == 0)
         return fd;
     if (fd >= 0) close(fd);
     return -1;
 }
 
 /* What both have agreed on in the handshake (TCP_REPAIR_OPTIONS), and how much the program may be sent. */
-static bool agree(int fd, const struct packet *packet) {
-    struct tcp_repair_opt options[3] = {
-        {OPTION_MSS, packet->segment_bytes != 0 ? packet->segment_bytes : 536}};
+static bool set_negotiated_options(int fd, const struct packet *packet) {
+    struct tcp_repair_opt options[3] = {{OPTION_MSS, packet->mss != 0 ? packet->mss : 536}};
     socklen_t count = 1;
     if (packet->window_scale >= 0)
         options[count++] =
@@ -51,41 +51,41 @@ static bool agree(int fd, const struct packet *packet) {
                                              .max_window = 65535,
                                              .rcv_wnd = 65535,
                                              .rcv_wup = packet->sequence + 1};
-    return set(fd, IPPROTO_TCP, TCP_REPAIR_OPTIONS, options, count * sizeof *options) &&
-           set(fd, IPPROTO_TCP, TCP_REPAIR_WINDOW, &window, sizeof window);
+    return set_option(fd, IPPROTO_TCP, TCP_REPAIR_OPTIONS, options, count * sizeof *options) &&
+           set_option(fd, IPPROTO_TCP, TCP_REPAIR_WINDOW, &window, sizeof window);
 }
 
-bool acknowledge_late(int fd) {
-    return set_number(fd, TCP_QUICKACK, 0);
+bool enable_delayed_acks(int fd) {
+    return set_tcp_option(fd, TCP_QUICKACK, 0);
 }
 
-int make_far_end(const struct packet *packet, uint32_t sequence) {
-    static const int YES = 1; /* the repair has taken it away, and others shall have the same address */
-    union place program;
-    socklen_t size = place_of(&packet->ends.local, &program);
-    int fd = open_at(&packet->ends.remote, true);
+int create_peer_socket(const struct packet *packet, uint32_t sequence) {
+    static const int ENABLED = 1; /* the repair has taken it away, and others shall have the same address */
+    union socket_address guest_address;
+    socklen_t size = to_sockaddr(&packet->endpoints.local, &guest_address);
+    int fd = open_bound_socket(&packet->endpoints.remote, true);
     if (fd < 0) return -1;
-    bool made = set_number(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE) &&
-                set_number(fd, TCP_QUEUE_SEQ, (int)(sequence + 1)) &&
-                set_number(fd, TCP_REPAIR_QUEUE, TCP_RECV_QUEUE) &&
-                set_number(fd, TCP_QUEUE_SEQ, (int)(packet->sequence + 1)) &&
-                connect(fd, &program.any, size) == 0 && agree(fd, packet) &&
-                set_number(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE) &&
-                set_number(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP) &&
-                set(fd, SOL_SOCKET, SO_REUSEADDR, &YES, sizeof YES) && set_number(fd, TCP_NODELAY, 1) &&
-                acknowledge_late(fd);
-    if (made) return fd;
+    bool ok = set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE) &&
+              set_tcp_option(fd, TCP_QUEUE_SEQ, (int)(sequence + 1)) &&
+              set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_RECV_QUEUE) &&
+              set_tcp_option(fd, TCP_QUEUE_SEQ, (int)(packet->sequence + 1)) &&
+              connect(fd, &guest_address.any, size) == 0 && set_negotiated_options(fd, packet) &&
+              set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE) &&
+              set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP) &&
+              set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED) &&
+              set_tcp_option(fd, TCP_NODELAY, 1) && enable_delayed_acks(fd);
+    if (ok) return fd;
     int error = errno;
     close(fd);
     errno = error;
     return -1;
 }
 
-int connect_far_end(const struct ends *ends) {
-    union place program;
-    socklen_t size = place_of(&ends->local, &program);
-    int fd = open_at(&ends->remote, false);
-    if (fd < 0 || connect(fd, &program.any, size) == 0 || errno == EINPROGRESS) return fd;
+int connect_peer_socket(const struct endpoints *endpoints) {
+    union socket_address guest_address;
+    socklen_t size = to_sockaddr(&endpoints->local, &guest_address);
+    int fd = open_bound_socket(&endpoints->remote, false);
+    if (fd < 0 || connect(fd, &guest_address.any, size) == 0 || errno == EINPROGRESS) return fd;
     int error = errno;
     close(fd);
     errno = error;
@@ -93,17 +93,17 @@ int connect_far_end(const struct ends *ends) {
 }
 
 void append_unacknowledged(int fd, size_t size, struct ring *to) {
-    static const int YES = 1;
-    int waiting = 0;
-    ioctl(fd, SIOCOUTQ, &waiting);
-    unsigned char *bytes = malloc((size_t)waiting + 1);
-    if (bytes == NULL) give_up();
-    set_number(fd, TCP_REPAIR, TCP_REPAIR_ON);
-    set_number(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE);
-    ssize_t count = recv(fd, bytes, (size_t)waiting, MSG_PEEK | MSG_DONTWAIT);
-    set_number(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE);
-    set_number(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP);
-    set(fd, SOL_SOCKET, SO_REUSEADDR, &YES, sizeof YES);
+    static const int ENABLED = 1;
+    int queued_bytes = 0;
+    ioctl(fd, SIOCOUTQ, &queued_bytes);
+    unsigned char *bytes = malloc((size_t)queued_bytes + 1);
+    if (bytes == NULL) kill_self();
+    set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_ON);
+    set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE);
+    ssize_t count = recv(fd, bytes, (size_t)queued_bytes, MSG_PEEK | MSG_DONTWAIT);
+    set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE);
+    set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP);
+    set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     if (count >= (ssize_t)size) ring_append(to, bytes + count - size, size);
     free(bytes);
 }

@@ -4,21 +4,21 @@
 #include "network/flows.h"
 
 /* As root, in the node's own network: listens where krg-files says who leaves. */
-bool prepare_leaving(const char *address);
-void watch_leaving(int epoll);
+bool open_departure_listener(const char *address);
+void watch_departure_listener(int epoll_fd);
 
 /* The home has all that was to be said of a connection, or nobody is passed on to a port any more. */
-void note_left(struct flow *flow);
-void note_port_left(struct reader *reader);
+void handle_departure_ack(struct flow *flow);
+void handle_port_departure_ack(struct reader *reader);
 
 /* The home has joined what this unit has brought along, or could not. */
-void note_brought(uint32_t unit, int error);
+void record_reconnect_error(uint32_t tree_pid, int error);
 
 /* The program has not left. */
-void note_stays(struct flow *flow);
+void resume_flow(struct flow *flow);
 
 /* Over a new link what was not confirmed is said again. */
-void leave_again(void);
+void resend_departures(void);
 
 /* Goes on with those that leave. Returns whether there are any. */
-bool work_leaving(void);
+bool advance_departures(void);

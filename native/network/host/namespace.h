@@ -5,8 +5,8 @@
 #include "network/flows.h"
 
 struct network {
-    struct watched watched;
-    unsigned round; /* of the loop, when something came last */
+    struct event_handler handler;
+    unsigned last_iteration; /* of the loop, when something came last */
     int tun;
     int loopback; /* by which comes what is from or to ::1 */
 };
@@ -15,8 +15,8 @@ struct network {
 bool open_network(struct network *network, char *const *addresses, size_t count);
 
 /* Has a packet, behind its TUN header, come in there. */
-void give_packet(const struct network *network, unsigned char *packet, size_t size);
+void inject_packet(const struct network *network, unsigned char *packet, size_t size);
 
 /* Starts a process that does nothing but live in this namespace, for others to follow it there. Returns its
  * PID, or -1 with errno. */
-int hold_namespace(void);
+int start_namespace_holder(void);

@@ -6,22 +6,22 @@
 #include <stddef.h>
 
 /* How struct virtio_net_hdr begins a packet of the TUN; all 0: nothing is left to the card. */
-enum { TUN_HEADER_BYTES = 10, MOST_PACKET_BYTES = 65535 + TUN_HEADER_BYTES };
+enum { TUN_HEADER_BYTES = 10, MAX_PACKET_BYTES = 65535 + TUN_HEADER_BYTES };
 
 enum { FLAG_FIN = 1, FLAG_SYN = 2, FLAG_RST = 4, FLAG_ACK = 16 };
 
 struct packet {
-    struct ends ends; /* local: who sends it */
+    struct endpoints endpoints; /* local: who sends it */
     uint8_t protocol;
-    uint8_t flags;          /* of TCP */
-    uint32_t sequence;      /* of TCP */
-    uint16_t segment_bytes; /* the most that it takes; 0: it does not say */
-    int window_scale;       /* -1: none */
+    uint8_t flags;     /* of TCP */
+    uint32_t sequence; /* of TCP */
+    uint16_t mss;      /* the most that it takes; 0: it does not say */
+    int window_scale;  /* -1: none */
     bool has_sack;
     const unsigned char *data; /* of a datagram */
     size_t size;
-    const unsigned char *whole; /* from the IP header on */
-    size_t whole_size;
+    const unsigned char *raw; /* from the IP header on */
+    size_t raw_size;
 };
 
 /* False: it is neither TCP nor UDP, or in pieces. */
@@ -32,10 +32,10 @@ bool parse_packet(const unsigned char *bytes, size_t size, struct packet *packet
 bool parse_echo(const unsigned char *bytes, size_t size, struct packet *packet);
 
 /* Whether it is from or to ::1, which the kernel takes from no device but its own loopback. */
-bool is_loopback_six(const unsigned char *bytes, size_t size);
+bool is_ipv6_loopback_packet(const unsigned char *bytes, size_t size);
 
 /* What a card would do: the kernel leaves the sum of TCP and UDP to it. */
-void complete_sum(unsigned char *bytes, size_t size);
+void fill_checksum(unsigned char *bytes, size_t size);
 
 /* Each writes an answer to `packet` (from its remote end to its local one), TUN header included, and returns
  * its length. */
@@ -46,10 +46,10 @@ size_t make_reset(unsigned char *to, const struct packet *packet);
 size_t make_unreachable(unsigned char *to, const struct packet *packet, int error);
 
 /* A datagram from the remote end. */
-size_t make_datagram(unsigned char *to, const struct ends *ends, const void *data, size_t size);
+size_t make_datagram(unsigned char *to, const struct endpoints *endpoints, const void *data, size_t size);
 
 /* What the remote end answers to it; `data` as parse_echo() has it. */
-size_t make_echo(unsigned char *to, const struct ends *ends, const void *data, size_t size);
+size_t make_echo(unsigned char *to, const struct endpoints *endpoints, const void *data, size_t size);
 
 /* What the kernel's sockets on both sides offer each other. */
-enum { SEGMENT_BYTES = 60000, WINDOW_SCALE = 7 };
+enum { MSS_BYTES = 60000, WINDOW_SCALE = 7 };

@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MOST_BYTES = 512, QUEUED_PACKETS = 2000 };
+enum { MAX_BYTES = 512, QUEUED_PACKETS = 2000 };
 
 struct request {
     struct nlmsghdr header;
@@ -20,7 +20,7 @@ struct request {
         struct ifaddrmsg address;
         struct rtmsg route;
         struct fib_rule_hdr rule;
-        char bytes[MOST_BYTES];
+        char bytes[MAX_BYTES];
     };
 };
 
@@ -47,37 +47,37 @@ static void add_attribute(struct request *request, uint16_t type, const void *va
         NLMSG_ALIGN(request->header.nlmsg_len) + (uint32_t)RTA_ALIGN(attribute->rta_len);
 }
 
-static bool ask(const struct request *request) {
+static bool send_request(const struct request *request) {
     struct {
         struct nlmsghdr header;
-        struct nlmsgerr said;
-        char rest[MOST_BYTES + 64];
+        struct nlmsgerr result;
+        char rest[MAX_BYTES + 64];
     } answer;
     int fd = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
-    bool heard = fd >= 0 && send(fd, request, request->header.nlmsg_len, 0) >= 0 &&
-                 recv(fd, &answer, sizeof answer, 0) >= (ssize_t)NLMSG_LENGTH(sizeof answer.said);
-    int error = !heard ? errno : answer.header.nlmsg_type == NLMSG_ERROR ? -answer.said.error : EPROTO;
+    bool has_reply = fd >= 0 && send(fd, request, request->header.nlmsg_len, 0) >= 0 &&
+                     recv(fd, &answer, sizeof answer, 0) >= (ssize_t)NLMSG_LENGTH(sizeof answer.result);
+    int error = !has_reply ? errno : answer.header.nlmsg_type == NLMSG_ERROR ? -answer.result.error : EPROTO;
     if (fd >= 0) close(fd);
     errno = error;
     return error == 0 || error == EEXIST;
 }
 
-bool start_device(const char *name, int bytes) {
-    struct ifreq wanted = {0};
+bool bring_up_device(const char *name, int mtu) {
+    struct ifreq interface = {0};
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    snprintf(wanted.ifr_name, sizeof wanted.ifr_name, "%s", name);
-    bool good = fd >= 0;
-    if (good && bytes > 0) {
-        wanted.ifr_mtu = bytes;
-        good = ioctl(fd, SIOCSIFMTU, &wanted) == 0;
-        wanted.ifr_qlen = QUEUED_PACKETS;
-        good = good && ioctl(fd, SIOCSIFTXQLEN, &wanted) == 0;
+    snprintf(interface.ifr_name, sizeof interface.ifr_name, "%s", name);
+    bool ok = fd >= 0;
+    if (ok && mtu > 0) {
+        interface.ifr_mtu = mtu;
+        ok = ioctl(fd, SIOCSIFMTU, &interface) == 0;
+        interface.ifr_qlen = QUEUED_PACKETS;
+        ok = ok && ioctl(fd, SIOCSIFTXQLEN, &interface) == 0;
     }
-    good = good && ioctl(fd, SIOCGIFFLAGS, &wanted) == 0;
-    wanted.ifr_flags |= IFF_UP;
-    good = good && ioctl(fd, SIOCSIFFLAGS, &wanted) == 0;
+    ok = ok && ioctl(fd, SIOCGIFFLAGS, &interface) == 0;
+    interface.ifr_flags |= IFF_UP;
+    ok = ok && ioctl(fd, SIOCSIFFLAGS, &interface) == 0;
     if (fd >= 0) close(fd);
-    return good;
+    return ok;
 }
 
 bool add_address(int device, const struct address *address) {
@@ -88,17 +88,17 @@ bool add_address(int device, const struct address *address) {
                                          .ifa_index = (uint32_t)device};
     add_attribute(&request, IFA_LOCAL, address->bytes, size_of(address));
     add_attribute(&request, IFA_ADDRESS, address->bytes, size_of(address));
-    return ask(&request);
+    return send_request(&request);
 }
 
 bool add_route(const struct route *route) {
     struct request request = make_request(RTM_NEWROUTE, sizeof request.route);
-    bool is_four = route->family == 4;
+    bool is_ipv4 = route->family == 4;
     request.route = (struct rtmsg){.rtm_family = family_number(route->family),
                                    .rtm_dst_len = route->prefix,
                                    .rtm_table = route->is_local ? RT_TABLE_LOCAL : RT_TABLE_MAIN,
                                    .rtm_protocol = RTPROT_BOOT,
-                                   .rtm_scope = !is_four          ? RT_SCOPE_UNIVERSE
+                                   .rtm_scope = !is_ipv4          ? RT_SCOPE_UNIVERSE
                                                 : route->is_local ? RT_SCOPE_HOST
                                                                   : RT_SCOPE_LINK,
                                    .rtm_type = route->is_local ? RTN_LOCAL : RTN_UNICAST};
@@ -106,15 +106,15 @@ bool add_route(const struct route *route) {
     if (route->from.family != 0)
         add_attribute(&request, RTA_PREFSRC, route->from.bytes, size_of(&route->from));
     add_attribute(&request, RTA_OIF, &route->device, sizeof route->device);
-    return ask(&request);
+    return send_request(&request);
 }
 
-bool change_rule(uint8_t family, bool adds, uint32_t priority, const char *device, uint32_t mark) {
-    struct request request = make_request(adds ? RTM_NEWRULE : RTM_DELRULE, sizeof request.rule);
+bool change_rule(uint8_t family, bool add, uint32_t priority, const char *device, uint32_t mark) {
+    struct request request = make_request(add ? RTM_NEWRULE : RTM_DELRULE, sizeof request.rule);
     request.rule = (struct fib_rule_hdr){
         .family = family_number(family), .table = RT_TABLE_LOCAL, .action = FR_ACT_TO_TBL};
     add_attribute(&request, FRA_PRIORITY, &priority, sizeof priority);
     if (device != NULL) add_attribute(&request, FRA_IIFNAME, device, strlen(device) + 1);
     if (mark != 0) add_attribute(&request, FRA_FWMARK, &mark, sizeof mark);
-    return ask(&request);
+    return send_request(&request);
 }

@@ -11,10 +11,10 @@ struct route {
 };
 
 /* Each returns false with errno. */
-bool start_device(const char *name, int bytes);
+bool bring_up_device(const char *name, int mtu);
 bool add_address(int device, const struct address *address);
 bool add_route(const struct route *route);
 
 /* The local table is asked, at this priority, for what comes in by that device (NULL: by any) or has that
  * mark (0: has any). Without `adds` it is not any more. */
-bool change_rule(uint8_t family, bool adds, uint32_t priority, const char *device, uint32_t mark);
+bool change_rule(uint8_t family, bool add, uint32_t priority, const char *device, uint32_t mark);

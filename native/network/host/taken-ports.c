@@ -13,27 +13,27 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-static const int ASK_AGAIN_MS = 2000, BUFFER_BYTES = 1 << 20;
+static const int REFRESH_INTERVAL_MS = 2000, BUFFER_BYTES = 1 << 20;
 
 /* MESSAGE_TAKEN. */
-struct part {
-    uint32_t user, before, all;
-    struct port ports[PORTS_AT_ONCE];
+struct port_list_chunk {
+    uint32_t user, offset, total;
+    struct port ports[PORTS_PER_MESSAGE];
 };
 
 /* In the order of their ports. */
-struct taken {
+struct reservation {
     struct port port;
     int fd;
 };
 
-static int holder;
+static int holder_socket;
 
-static int compare(const void *one, const void *other) {
-    return memcmp(one, other, sizeof(struct port));
+static int compare_ports(const void *left, const void *right) {
+    return memcmp(left, right, sizeof(struct port));
 }
 
-static bool set(int fd, int name, const void *value, socklen_t size) {
+static bool set_socket_option(int fd, int name, const void *value, socklen_t size) {
     return setsockopt(fd, SOL_SOCKET, name, value, size) == 0;
 }
 
@@ -41,85 +41,90 @@ static bool set(int fd, int name, const void *value, socklen_t size) {
  * By UDP whoever shares ports (SO_REUSEADDR) may do so at home, too; and what is bound to the loopback device
  * gets nothing, since all comes by the TUN. */
 static int bind_port(const struct port *port) {
-    static const int YES = 1;
-    const int only_six = port->only_six;
-    union place place;
-    socklen_t size = place_of(&port->address, &place);
+    static const int ENABLED = 1;
+    const int ipv6_only = port->ipv6_only;
+    union socket_address socket_address;
+    socklen_t size = to_sockaddr(&port->address, &socket_address);
     bool is_stream = port->protocol == IPPROTO_TCP;
     int fd = socket(family_of(&port->address), (is_stream ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC, 0);
-    if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &only_six, sizeof only_six);
-    if (fd < 0 || (set(fd, SO_REUSEPORT, &YES, sizeof YES) &&
-                   (is_stream || (set(fd, SO_REUSEADDR, &YES, sizeof YES) &&
-                                  set(fd, SO_BINDTODEVICE, "lo", sizeof "lo"))) &&
-                   bind(fd, &place.any, size) == 0))
+    if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, sizeof ipv6_only);
+    if (fd < 0 || (set_socket_option(fd, SO_REUSEPORT, &ENABLED, sizeof ENABLED) &&
+                   (is_stream || (set_socket_option(fd, SO_REUSEADDR, &ENABLED, sizeof ENABLED) &&
+                                  set_socket_option(fd, SO_BINDTODEVICE, "lo", sizeof "lo"))) &&
+                   bind(fd, &socket_address.any, size) == 0))
         return fd;
     close(fd);
     return -1;
 }
 
 /* One that a program of the room has is tried again with the next list. Returns how many are held now. */
-static size_t hold(struct taken *held, size_t count, struct port *wanted, size_t wanted_count) {
+static size_t update_reservations(struct reservation *reserved, size_t count, struct port *wanted,
+                                  size_t wanted_count) {
     size_t kept = 0;
-    qsort(wanted, wanted_count, sizeof *wanted, compare);
+    qsort(wanted, wanted_count, sizeof *wanted, compare_ports);
     for (size_t i = 0; i < count; i++) {
-        if (bsearch(&held[i], wanted, wanted_count, sizeof *wanted, compare) != NULL) held[kept++] = held[i];
-        else close(held[i].fd);
+        if (bsearch(&reserved[i], wanted, wanted_count, sizeof *wanted, compare_ports) != NULL)
+            reserved[kept++] = reserved[i];
+        else close(reserved[i].fd);
     }
     count = kept;
     for (size_t i = 0; i < wanted_count; i++) {
-        bool is_twice = i > 0 && compare(&wanted[i - 1], &wanted[i]) == 0;
-        if (is_twice || bsearch(&wanted[i], held, kept, sizeof *held, compare) != NULL) continue;
+        bool is_duplicate = i > 0 && compare_ports(&wanted[i - 1], &wanted[i]) == 0;
+        if (is_duplicate || bsearch(&wanted[i], reserved, kept, sizeof *reserved, compare_ports) != NULL)
+            continue;
         int fd = bind_port(&wanted[i]);
-        if (fd >= 0) held[count++] = (struct taken){wanted[i], fd};
+        if (fd >= 0) reserved[count++] = (struct reservation){wanted[i], fd};
     }
-    if (count > kept) qsort(held, count, sizeof *held, compare);
+    if (count > kept) qsort(reserved, count, sizeof *reserved, compare_ports);
     return count;
 }
 
-_Noreturn static void hold_ports(int lists) {
-    static struct part part;
-    static struct port wanted[MOST_TAKEN_PORTS];
-    static struct taken held[MOST_TAKEN_PORTS];
-    size_t count = 0, known = 0;
-    bool is_user = false;
-    for (ssize_t size; (size = recv(lists, &part, sizeof part, 0)) > 0;) {
-        const struct user user = {.uid = part.user, .gid = NO_USER};
-        size_t now = ((size_t)size - offsetof(struct part, ports)) / sizeof *wanted;
-        if (!is_user && (!become(&user, 1ULL << CAP_NET_BIND_SERVICE) || !refuse_calls(true))) break;
-        is_user = true;
-        if (part.before == 0) known = 0;
-        if (part.before != known || known + now > MOST_TAKEN_PORTS) continue; /* one was lost */
-        memcpy(wanted + known, part.ports, now * sizeof *wanted);
-        known += now;
-        if (known == part.all) count = hold(held, count, wanted, known);
+_Noreturn static void run_port_holder(int list_socket) {
+    static struct port_list_chunk chunk;
+    static struct port wanted[MAX_USED_PORTS];
+    static struct reservation reserved[MAX_USED_PORTS];
+    size_t count = 0, received = 0;
+    bool has_switched_user = false;
+    for (ssize_t size; (size = recv(list_socket, &chunk, sizeof chunk, 0)) > 0;) {
+        const struct user user = {.uid = chunk.user, .gid = UNPRIVILEGED_UID};
+        size_t chunk_count = ((size_t)size - offsetof(struct port_list_chunk, ports)) / sizeof *wanted;
+        if (!has_switched_user &&
+            (!switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE) || !restrict_syscalls(true)))
+            break;
+        has_switched_user = true;
+        if (chunk.offset == 0) received = 0;
+        if (chunk.offset != received || received + chunk_count > MAX_USED_PORTS) continue; /* one was lost */
+        memcpy(wanted + received, chunk.ports, chunk_count * sizeof *wanted);
+        received += chunk_count;
+        if (received == chunk.total) count = update_reservations(reserved, count, wanted, received);
     }
     _exit(0);
 }
 
-bool prepare_taken_ports(void) {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return false;
+bool start_port_holder(void) {
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
     pid_t child = fork();
     if (child == 0) {
-        dup2(ends[0], 0);
+        dup2(pair[0], 0);
         close_range(1, ~0U, 0);
-        hold_ports(0);
+        run_port_holder(0);
     }
-    close(ends[0]);
-    holder = ends[1];
-    set(holder, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES);
+    close(pair[0]);
+    holder_socket = pair[1];
+    set_socket_option(holder_socket, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES);
     return child > 0;
 }
 
-void ask_for_taken_ports(void) {
-    static long long asked_ms;
-    if (!peer.is_shaken || (asked_ms != 0 && now_ms() - asked_ms < ASK_AGAIN_MS)) return;
-    asked_ms = now_ms();
-    link_say(&peer, MESSAGE_TAKEN, 0, NULL, 0, NULL, 0);
+void request_used_ports(void) {
+    static long long requested_ms;
+    if (!peer.is_established || (requested_ms != 0 && now_ms() - requested_ms < REFRESH_INTERVAL_MS)) return;
+    requested_ms = now_ms();
+    link_send(&peer, MESSAGE_USED_PORTS, 0, NULL, 0, NULL, 0);
 }
 
-void take_taken_ports(const struct reader *reader) {
+void handle_used_ports(const struct reader *reader) {
     size_t size = bytes_left(reader);
-    if (size >= offsetof(struct part, ports) && size <= sizeof(struct part))
-        send(holder, reader->at, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (size >= offsetof(struct port_list_chunk, ports) && size <= sizeof(struct port_list_chunk))
+        send(holder_socket, reader->pos, size, MSG_DONTWAIT | MSG_NOSIGNAL);
 }

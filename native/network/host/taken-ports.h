@@ -3,10 +3,10 @@
 #include "lib/frames.h"
 
 /* Starts who has them, in the present network namespace. */
-bool prepare_taken_ports(void);
+bool start_port_holder(void);
 
 /* Asks the home now and then which there are. */
-void ask_for_taken_ports(void);
+void request_used_ports(void);
 
 /* These are all now. */
-void take_taken_ports(const struct reader *reader);
+void handle_used_ports(const struct reader *reader);

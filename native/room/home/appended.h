@@ -5,16 +5,16 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-void prepare_appended(void);
+void init_append_log(void);
 
 /* A program has appended so much to this open file, which was like that before. */
-void note_appended(uint32_t program, int file, const struct stat *before, size_t size);
+void log_append(uint32_t tree_pid, int file, const struct stat *before, size_t size);
 
 /* The program has removed its last name, and it is not kept. */
-void forget_appended(uint32_t program, const struct stat *file);
+void forget_appends(uint32_t tree_pid, const struct stat *file);
 
 /* In each worker. */
-void restore_appended(void);
+void recover_append_log(void);
 
 /* CUT: gives the files their lengths back where nobody else wrote behind. */
-void cut_appended(void);
+void roll_back_appends(void);

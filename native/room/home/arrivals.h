@@ -9,18 +9,18 @@
 #include <sys/stat.h>
 
 /* As root, before the keeper: where copies are handed over, to root alone. False with errno. */
-bool prepare_arrivals(const char *address);
+bool open_lock_listener(const char *address);
 
 /* Hands over and takes copies, in a thread of its own. */
-void start_arrivals(void);
+void start_lock_listener(void);
 
-int arrival_descriptor(void);
+int lock_listener_descriptor(void);
 
 /* COMING and CAME. */
-void note_arrivals(const struct frame *frame);
+void handle_migration_frame(const struct frame *frame);
 
 /* Whether this program does not run yet: while it is restored it closes files that it has locked. */
-bool is_arriving(uint32_t pid);
+bool is_being_restored(uint32_t pid);
 
 /* The descriptor by which it holds such a lock on this file already; -1: there is none. */
 int claim_lock_copy(uint32_t pid, enum lock_kind kind, const struct stat *file);

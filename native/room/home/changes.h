@@ -7,10 +7,10 @@
 #include <stdint.h>
 
 /* As root, before the keeper. False with errno: this kernel cannot watch directories. */
-bool prepare_changes(void);
+bool init_invalidation(void);
 
 /* In each worker; `again`: one was killed before, and with it what it had heard. */
-void restore_changes(bool again);
+void start_invalidation(bool is_restart);
 
 /* Watches what is in a directory, or one file by whatever name; `fd` is open with O_PATH. */
 void watch_node(uint32_t id, int fd);
@@ -22,19 +22,19 @@ void unwatch_node(uint32_t id, int fd);
 bool is_watched(uint32_t id);
 
 /* Grows with every change, before the notice of it is sent. */
-uint64_t count_changes(void);
+uint64_t current_change_count(void);
 
 /* Whether this file, or something in this directory, may have changed since there were so many. */
 bool has_changed(uint64_t since, uint32_t id);
 
 /* Too much has changed, or nobody knows what: nothing is believed any more. */
-void tell_of_all(void);
+void invalidate_all(void);
 
 /* Whether it may be believed for long that there is nothing of that name. */
-bool note_absence(uint32_t directory, const char *name);
+bool track_negative_entry(uint32_t directory, const char *name);
 
 /* Answers the hello of a new connection, which is used from then on, and tells what was not heard over the
  * last one. False: it is broken. */
-bool welcome(struct channel *channel, struct hello *hello);
+bool resume_session(struct tls_link *connection, struct hello *hello);
 
-int change_descriptor(void);
+int fanotify_descriptor(void);

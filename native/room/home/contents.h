@@ -6,48 +6,48 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-enum { TO_THE_END = INT64_MAX };
+enum { END_OF_FILE = INT64_MAX };
 
 /* With the rights of the user, whose disk it takes. */
-void prepare_contents(void);
+void init_content_log(void);
 
 /* In each worker. */
-void restore_contents(void);
+void recover_content_log(void);
 
-int contents_descriptor(void);
+int content_store_descriptor(void);
 
 /* A program is about to change this open file from one place to another, or to cut it off there (TO_THE_END).
  * Which file that is its descriptor says, never the host. */
-void note_contents(uint32_t program, int file, uint64_t from, uint64_t to);
+void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to);
 
 /* It has made this one. */
-void note_new(uint32_t program, const struct stat *file);
+void log_new_file(uint32_t tree_pid, const struct stat *file);
 
 /* After each of these: it has changed this file. What is found there otherwise others have done. */
-void note_changed(uint32_t program, int file);
+void finish_file_change(uint32_t tree_pid, int file);
 
 /* It is about to append, or to set its time. False: how long the file was is for others to know (appended.h).
  */
-bool note_growth(uint32_t program, int file);
+bool log_growth(uint32_t tree_pid, int file);
 
-bool is_same_time(const struct timespec *one, const struct timespec *other);
+bool is_same_time(const struct timespec *left, const struct timespec *right);
 
 /* The program has removed its last name, and it is not kept. */
-void forget_contents(uint32_t program, const struct stat *file);
+void forget_contents(uint32_t tree_pid, const struct stat *file);
 
 /* Somebody has changed this file or its name (NO_PROGRAM: not in the room): that is the work of others to all
  * programs but this one. NULL: any file, perhaps. */
-void note_others(uint32_t program, const struct stat *file);
+void log_foreign_change(uint32_t tree_pid, const struct stat *file);
 
 /* Whether nobody else has changed this file since the program has made it. */
-bool is_own_work(uint32_t program, const struct stat *file, uint64_t until_ms);
+bool is_changed_only_by(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
 
 /* Whether somebody else has changed it since the program has made it or written over it. */
-bool is_mixed_work(uint32_t program, const struct stat *file, uint64_t until_ms);
+bool has_foreign_changes(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
 
 /* This file has its place, and is as it was. */
-void note_copy(const struct stat *file, const struct stat *copy);
+void log_replacement(const struct stat *file, const struct stat *copy);
 
 /* CUT, before all else is undone. `until_ms`: when the programs have left this room (Unix time): what others
  * have changed later is for the servers of the next ones to know. */
-void undo_contents(uint64_t until_ms);
+void roll_back_contents(uint64_t departed_ms);

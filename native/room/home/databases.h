@@ -9,18 +9,18 @@
 #include <stdint.h>
 
 /* The home's own programs must have let go first. */
-enum { NOT_YET = INT32_MIN + 1 };
+enum { RETRY_LATER = INT32_MIN + 1 };
 
 /* Before a program of the room locks `range` of a file, which becomes the range to lock. `is_known`: it has
  * had locks there. Returns 0, -EAGAIN when others have the database, or NOT_YET. */
-int enter_database(uint64_t node, uint32_t pid, bool is_known, struct flock *range);
+int prepare_database_lock(uint64_t node, uint32_t pid, bool has_locks, struct flock *range);
 
 /* The same before it asks who has a lock there. True: any that is found keeps the room out altogether. */
-bool ask_database(uint64_t node, struct flock *range);
+bool prepare_database_query(uint64_t node, struct flock *range);
 
 /* A program has no locks on this file any more. */
-void leave_database(uint64_t node);
+void release_database(uint64_t node);
 
 /* The open file by which the room has an LMDB database goes home with a program, which then shares it with
  * others there: as soon as the room has let go. */
-void give_environment(struct owner *environment);
+void return_lmdb_to_home(struct owner *environment);

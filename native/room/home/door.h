@@ -5,15 +5,15 @@
 #include <stdint.h>
 
 /* Listens at a numeric address (NULL: any) for whoever knows the token. False with failure(). */
-bool open_door(const char *address, long port, const unsigned char *token);
+bool open_listener(const char *address, long port, const unsigned char *token);
 
 /* Where it listens. */
-uint16_t door_port(void);
+uint16_t listener_port(void);
 
 /* Accepts and serves, in threads of its own. */
 void start_serving(void);
 
 /* Tells the host's end that the room is over, and exits when that has left. */
-_Noreturn void say_goodbye(void);
+_Noreturn void shut_down_server(void);
 
-int door_descriptor(void);
+int listener_descriptor(void);

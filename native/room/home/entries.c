@@ -14,21 +14,21 @@
 #include <unistd.h>
 
 /* It is told of what changes. */
-static const uint64_t LONG_S = 3600;
+static const uint64_t LONG_TTL_S = 3600;
 /* A file with other names may be changed by one in a directory that nobody watches. And a directory may lie
  * in one that its user cannot watch, as he may go through it and not read it: homes often do. */
-static const uint64_t SHORT_S = 1;
+static const uint64_t SHORT_TTL_S = 1;
 
-uint64_t number_of_file(uint64_t dev, uint64_t ino, uint32_t type) {
-    static uint64_t top;
+uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type) {
+    static uint64_t root_dev;
     struct stat file;
-    if (top == 0 && fstat(top_descriptor(), &file) == 0) top = file.st_dev;
-    return type == S_IFDIR && dev != top ? ino ^ dev << 40 : ino;
+    if (root_dev == 0 && fstat(home_root_descriptor(), &file) == 0) root_dev = file.st_dev;
+    return type == S_IFDIR && dev != root_dev ? ino ^ dev << 40 : ino;
 }
 
 static void fill_attributes(struct fuse_attr *attributes, const struct stat *file) {
     *attributes = (struct fuse_attr){
-        .ino = number_of_file(file->st_dev, file->st_ino, file->st_mode & S_IFMT),
+        .ino = exported_inode_number(file->st_dev, file->st_ino, file->st_mode & S_IFMT),
         .size = (uint64_t)file->st_size,
         .blocks = (uint64_t)file->st_blocks,
         .atime = (uint64_t)file->st_atim.tv_sec,
@@ -47,34 +47,34 @@ static void fill_attributes(struct fuse_attr *attributes, const struct stat *fil
 }
 
 /* Attributes of a directory change with what is in it, those of a file are told with its directory. */
-static uint64_t seconds_to_believe(const struct stat *file, uint32_t id, uint32_t directory) {
+static uint64_t attr_ttl_s(const struct stat *file, uint32_t id, uint32_t directory) {
     if (S_ISDIR(file->st_mode))
-        return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_S : SHORT_S;
+        return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : SHORT_TTL_S;
     if (!is_watched(directory)) return 0;
-    return file->st_nlink > 1 && !is_watched(id) ? SHORT_S : LONG_S;
+    return file->st_nlink > 1 && !is_watched(id) ? SHORT_TTL_S : LONG_TTL_S;
 }
 
 static int check_file(int fd, struct stat *file, uint32_t directory, const char *name) {
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
     if (fstat(fd, file) != 0) return -errno;
-    return is_hidden(dev, ino, name, file->st_dev) || !may_find(directory, name, file) ? -EACCES : 0;
+    return is_hidden(dev, ino, name, file->st_dev) || !may_look_up(directory, name, file) ? -EACCES : 0;
 }
 
 /* Directories are watched, and files with other names by themselves, as soon as that can be: a directory may
  * have been closed to its user before, or a file have had one name. `file`: as it is from then on. */
-static void watch(uint32_t id, struct stat *file) {
+static void ensure_watched(uint32_t id, struct stat *file) {
     bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !is_watched(id);
-    int fd = wanted ? take_node(id) : -1;
+    int fd = wanted ? pin_node(id) : -1;
     if (fd < 0) return;
     watch_node(id, fd);
     fstat(fd, file);
-    put_node(id);
+    unpin_node(id);
 }
 
 int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name) {
     struct stat file;
-    char none;
+    char unused;
     memset(entry, 0, sizeof *entry);
     int error = check_file(fd, &file, directory, name);
     if (error != 0) {
@@ -82,16 +82,16 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
         return error;
     }
     /* Most files have no extended attributes, and ls asks for those of each. */
-    bool plain = !S_ISLNK(file.st_mode) && listxattr(proc_path(fd), &none, 0) == 0;
+    bool has_no_xattrs = !S_ISLNK(file.st_mode) && listxattr(proc_path(fd), &unused, 0) == 0;
     uint32_t id = add_node(fd, &file, directory, name);
     if (id == 0) return -ENFILE;
-    watch(id, &file);
+    ensure_watched(id, &file);
     entry->nodeid = id;
     entry->generation = generation_of_node(id);
     fill_attributes(&entry->attr, &file);
-    if (plain) entry->attr.flags |= ATTR_PLAIN;
-    entry->entry_valid = is_watched(directory) ? LONG_S : S_ISDIR(file.st_mode) ? SHORT_S : 0;
-    entry->attr_valid = seconds_to_believe(&file, id, directory);
+    if (has_no_xattrs) entry->attr.flags |= ATTR_NO_XATTRS;
+    entry->entry_valid = is_watched(directory) ? LONG_TTL_S : S_ISDIR(file.st_mode) ? SHORT_TTL_S : 0;
+    entry->attr_valid = attr_ttl_s(&file, id, directory);
     return 0;
 }
 
@@ -100,15 +100,15 @@ int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
     if (found >= 0) return make_entry(entry, found, directory, name);
     if (errno != ENOENT) return -errno;
     memset(entry, 0, sizeof *entry);
-    entry->entry_valid = note_absence(directory, name) ? LONG_S : 0;
+    entry->entry_valid = track_negative_entry(directory, name) ? LONG_TTL_S : 0;
     return 0;
 }
 
 int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id) {
     struct stat file;
     if (fstat(fd, &file) != 0) return -errno;
-    watch(id, &file);
-    *out = (struct fuse_attr_out){.attr_valid = seconds_to_believe(&file, id, parent_of_node(id))};
+    ensure_watched(id, &file);
+    *out = (struct fuse_attr_out){.attr_valid = attr_ttl_s(&file, id, parent_of_node(id))};
     fill_attributes(&out->attr, &file);
     return 0;
 }

@@ -16,4 +16,4 @@ int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id);
 
 /* The number of a file there: its own, for programs remember it over a move, but for directories of other
  * file systems, since all are one there, and a directory below itself would be a loop. */
-uint64_t number_of_file(uint64_t dev, uint64_t ino, uint32_t type);
+uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type);

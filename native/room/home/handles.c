@@ -20,19 +20,19 @@ struct handle {
 
 static struct handle *handles;       /* shared */
 static uint32_t first_free, highest; /* that has been open */
-static int open_count, many_open;
-static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER;
+static int open_count, open_soft_limit;
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
-void prepare_handles(void) {
-    handles = share_memory(MOST_HANDLES * sizeof *handles, false);
+void init_handles(void) {
+    handles = allocate_shared(MAX_HANDLES * sizeof *handles, false);
 }
 
-void restore_handles(void) {
+void recover_handles(void) {
     struct rlimit limit = {0};
     getrlimit(RLIMIT_NOFILE, &limit);
     /* Half of them are for files that are known (room/home/nodes.c). */
-    many_open = limit.rlim_cur / 4 < MOST_HANDLES / 2 ? (int)(limit.rlim_cur / 4) : MOST_HANDLES / 2;
-    for (uint32_t i = MOST_HANDLES - 1; i > 0; i--) {
+    open_soft_limit = limit.rlim_cur / 4 < MAX_HANDLES / 2 ? (int)(limit.rlim_cur / 4) : MAX_HANDLES / 2;
+    for (uint32_t i = MAX_HANDLES - 1; i > 0; i--) {
         struct handle *handle = &handles[i];
         handle->users = 0;
         if (handle->generation % 2 == 1 && !handle->closing) {
@@ -48,7 +48,7 @@ void restore_handles(void) {
 
 uint64_t add_handle(int fd, struct mapper mapper) {
     uint64_t number = 0;
-    pthread_mutex_lock(&using);
+    pthread_mutex_lock(&state_lock);
     uint32_t index = first_free;
     if (index != 0) {
         struct handle *handle = &handles[index];
@@ -61,49 +61,49 @@ uint64_t add_handle(int fd, struct mapper mapper) {
         open_count++;
         number = (uint64_t)handle->generation << 32 | index;
     }
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
     if (number == 0) close(fd);
     return number;
 }
 
-bool are_many_open(void) {
-    pthread_mutex_lock(&using);
-    bool many = open_count > many_open;
-    pthread_mutex_unlock(&using);
+bool is_near_handle_limit(void) {
+    pthread_mutex_lock(&state_lock);
+    bool many = open_count > open_soft_limit;
+    pthread_mutex_unlock(&state_lock);
     return many;
 }
 
 static struct handle *find_locked(uint64_t number) {
     uint32_t index = (uint32_t)number;
-    if (index == 0 || index >= MOST_HANDLES) return NULL;
+    if (index == 0 || index >= MAX_HANDLES) return NULL;
     struct handle *handle = &handles[index];
     return handle->generation == number >> 32 && handle->generation % 2 == 1 ? handle : NULL;
 }
 
-int take_handle(uint64_t number) {
-    pthread_mutex_lock(&using);
+int pin_handle(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
     struct handle *handle = find_locked(number);
     int fd = handle != NULL && !handle->closing ? handle->fd : -EBADF;
     if (fd >= 0) handle->users++;
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
     return fd;
 }
 
-uint32_t mapper_of(uint64_t number) {
-    if (last_mark() == 0) return NO_PROGRAM; /* nobody asks */
-    pthread_mutex_lock(&using);
-    const struct handle *own = find_locked(number);
-    const struct mapper mapper = own != NULL ? own->mapper : (struct mapper){0};
-    bool several = false;
+uint32_t mapping_tree_pid(uint64_t number) {
+    if (latest_savepoint() == 0) return NO_TREE; /* nobody asks */
+    pthread_mutex_lock(&state_lock);
+    const struct handle *handle = find_locked(number);
+    const struct mapper mapper = handle != NULL ? handle->mapper : (struct mapper){0};
+    bool is_ambiguous = false;
     for (const struct handle *at = handles; mapper.node != 0 && at <= handles + highest; at++) {
         if (at->generation % 2 == 0 || at->mapper.node != mapper.node) continue;
-        if (at->mapper.program == mapper.program) continue;
-        several = true;
-        lose_since(at->mapper.program, last_mark());
+        if (at->mapper.tree_pid == mapper.tree_pid) continue;
+        is_ambiguous = true;
+        mark_unrecoverable(at->mapper.tree_pid, latest_savepoint());
     }
-    pthread_mutex_unlock(&using);
-    if (several) lose_since(mapper.program, last_mark());
-    return several ? NO_PROGRAM : mapper.program;
+    pthread_mutex_unlock(&state_lock);
+    if (is_ambiguous) mark_unrecoverable(mapper.tree_pid, latest_savepoint());
+    return is_ambiguous ? NO_TREE : mapper.tree_pid;
 }
 
 /* Whoever is killed in here leaves a descriptor that is nobody's. */
@@ -117,28 +117,28 @@ static void free_locked(struct handle *handle) {
     close(fd);
 }
 
-void put_handle(uint64_t number) {
-    pthread_mutex_lock(&using);
+void unpin_handle(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
     struct handle *handle = find_locked(number);
     if (handle != NULL) {
         handle->users--;
         free_locked(handle);
     }
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
 }
 
 void close_handle(uint64_t number) {
-    pthread_mutex_lock(&using);
+    pthread_mutex_lock(&state_lock);
     struct handle *handle = find_locked(number);
     if (handle != NULL && !handle->closing) {
         handle->closing = true;
         free_locked(handle);
     }
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
 }
 
 size_t list_handle_descriptors(int *into, size_t count) {
-    for (uint32_t i = 1; i < MOST_HANDLES; i++)
+    for (uint32_t i = 1; i < MAX_HANDLES; i++)
         if (handles[i].generation % 2 == 1 && !handles[i].closing) into[count++] = handles[i].fd;
     return count;
 }

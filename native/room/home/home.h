@@ -2,4 +2,4 @@
 #pragma once
 
 /* Runs until the agent says END. */
-_Noreturn void home_run(void);
+_Noreturn void run_home(void);

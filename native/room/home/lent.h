@@ -8,22 +8,22 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-enum { MOST_LENT = 1 << 14 };
+enum { MAX_EXPORTS = 1 << 14 };
 
 /* Before the keeper. From then on nothing is served but what is lent; `home`: the user's home directory,
  * NULL: he has none. What begins with a dot there, programs obey when he logs in, and it does not go with the
  * directory. */
-void prepare_lent(const char *home);
+void init_exports(const char *home);
 
 /* Lends this file, or this directory with all that is in it, if that is neither / nor above the user's home.
  */
-void lend(const char *path);
+void export_path(const char *path);
 
 /* Whether a file that was found by that name in this directory may be known there. */
-bool may_find(uint32_t directory, const char *name, const struct stat *file);
+bool may_look_up(uint32_t directory, const char *name, const struct stat *file);
 
 /* 0, or the error with which the request is answered, below 0. */
-int check_lent(const struct request *request);
+int check_exports(const struct request *request);
 
 /* Appends the descriptors that are kept; returns how many there are then. */
-size_t list_lent_descriptors(int *into, size_t count);
+size_t list_export_descriptors(int *into, size_t count);

@@ -19,7 +19,7 @@ enum { BUCKETS = 1 << 18 };
 
 struct node {
     uint64_t dev, ino, lookups, stamp;
-    uint64_t born; /* while it is closed */
+    uint64_t btime_ns; /* while it is closed */
     uint32_t parent, children, generation, type;
     uint32_t next; /* in its bucket, or of those that are free */
     int fd;        /* -1: closed for now, and opened again by name */
@@ -30,14 +30,14 @@ struct node {
 
 struct nodes {
     uint32_t highest;
-    struct node all[MOST_NODES];
+    struct node entries[MAX_NODES];
 };
 
 static struct nodes *nodes; /* shared; all below is found again from it */
 static uint32_t buckets[BUCKETS], first_free;
-static int top, root;
-static int open_count, most_open;
-static pthread_mutex_t using = PTHREAD_MUTEX_INITIALIZER;
+static int home_root_fd, fuse_root_fd;
+static int open_count, max_open;
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static uint32_t *bucket_of(uint64_t dev, uint64_t ino) {
     return &buckets[(uint32_t)((ino * 0x9E3779B97F4A7C15ULL ^ dev * 31) >> 40) % BUCKETS];
@@ -45,12 +45,13 @@ static uint32_t *bucket_of(uint64_t dev, uint64_t ino) {
 
 static uint32_t find_locked(uint64_t dev, uint64_t ino) {
     uint32_t id = *bucket_of(dev, ino);
-    while (id != 0 && (nodes->all[id].dev != dev || nodes->all[id].ino != ino)) id = nodes->all[id].next;
+    while (id != 0 && (nodes->entries[id].dev != dev || nodes->entries[id].ino != ino))
+        id = nodes->entries[id].next;
     return id;
 }
 
 /* 0: its file system does not know. */
-static uint64_t birth_of(int fd) {
+static uint64_t read_btime_ns(int fd) {
     struct statx file = {0};
     statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &file);
     return (uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec;
@@ -58,43 +59,47 @@ static uint64_t birth_of(int fd) {
 
 /* Once it is closed, and removed, others get its number. Directories that lie in an overlay are born again
  * when somebody writes there. */
-static bool is_same(const struct node *node, int fd, const struct stat *file) {
+static bool is_same_file(const struct node *node, int fd, const struct stat *file) {
     return file->st_dev == node->dev && file->st_ino == node->ino && (file->st_mode & S_IFMT) == node->type &&
-           (node->type != S_IFREG || birth_of(fd) == node->born);
+           (node->type != S_IFREG || read_btime_ns(fd) == node->btime_ns);
 }
 
-void prepare_nodes(int slash, int empty) {
-    nodes = share_memory(sizeof *nodes, false);
-    top = slash;
-    root = empty;
+void init_nodes(int home_root, int empty) {
+    nodes = allocate_shared(sizeof *nodes, false);
+    home_root_fd = home_root;
+    fuse_root_fd = empty;
 }
 
-int top_descriptor(void) {
-    return top;
+int home_root_descriptor(void) {
+    return home_root_fd;
 }
 
-static void enter_root(void) {
+static void init_root_node(void) {
     struct stat file = {0};
-    fstat(root, &file);
-    nodes->all[FUSE_ROOT_ID] = (struct node){
-        .dev = file.st_dev, .ino = file.st_ino, .lookups = 1, .type = S_IFDIR, .fd = root, .used = true};
+    fstat(fuse_root_fd, &file);
+    nodes->entries[FUSE_ROOT_ID] = (struct node){.dev = file.st_dev,
+                                                 .ino = file.st_ino,
+                                                 .lookups = 1,
+                                                 .type = S_IFDIR,
+                                                 .fd = fuse_root_fd,
+                                                 .used = true};
     nodes->highest = FUSE_ROOT_ID;
 }
 
-void restore_nodes(void) {
+void recover_nodes(void) {
     struct rlimit limit = {0};
-    if (!nodes->all[FUSE_ROOT_ID].used) enter_root();
+    if (!nodes->entries[FUSE_ROOT_ID].used) init_root_node();
     getrlimit(RLIMIT_NOFILE, &limit);
-    most_open = limit.rlim_cur > MOST_NODES ? MOST_NODES / 2 : (int)(limit.rlim_cur / 2);
-    for (uint32_t id = 1; id <= nodes->highest; id++) nodes->all[id].children = 0;
+    max_open = limit.rlim_cur > MAX_NODES ? MAX_NODES / 2 : (int)(limit.rlim_cur / 2);
+    for (uint32_t id = 1; id <= nodes->highest; id++) nodes->entries[id].children = 0;
     for (uint32_t id = nodes->highest; id > 0; id--) {
-        struct node *node = &nodes->all[id];
+        struct node *node = &nodes->entries[id];
         uint32_t *first = node->used ? bucket_of(node->dev, node->ino) : &first_free;
         node->next = *first;
         *first = id;
         node->pins = 0;
         if (!node->used) continue;
-        nodes->all[node->parent].children++;
+        nodes->entries[node->parent].children++;
         open_count += node->fd >= 0;
     }
 }
@@ -102,15 +107,15 @@ void restore_nodes(void) {
 /* Opens again by name what was closed; it must still be the same file. */
 static int open_locked(uint64_t id) {
     struct stat file;
-    if (id == 0 || id >= MOST_NODES || !nodes->all[id].used) return -ESTALE;
-    struct node *node = &nodes->all[id];
+    if (id == 0 || id >= MAX_NODES || !nodes->entries[id].used) return -ESTALE;
+    struct node *node = &nodes->entries[id];
     node->recent = true;
     if (node->fd >= 0) return node->fd;
     int parent = open_locked(node->parent);
     if (parent < 0) return parent;
     int fd = openat(parent, node->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0) return errno == ENOENT ? -ESTALE : -errno;
-    if (fstat(fd, &file) != 0 || !is_same(node, fd, &file)) {
+    if (fstat(fd, &file) != 0 || !is_same_file(node, fd, &file)) {
         close(fd);
         return -ESTALE;
     }
@@ -118,32 +123,32 @@ static int open_locked(uint64_t id) {
     return node->fd = fd;
 }
 
-static void enter_bucket(uint32_t id) {
-    uint32_t *bucket = bucket_of(nodes->all[id].dev, nodes->all[id].ino);
-    nodes->all[id].next = *bucket;
+static void index_node(uint32_t id) {
+    uint32_t *bucket = bucket_of(nodes->entries[id].dev, nodes->entries[id].ino);
+    nodes->entries[id].next = *bucket;
     *bucket = id;
 }
 
-static void leave_bucket(uint32_t id) {
-    uint32_t *at = bucket_of(nodes->all[id].dev, nodes->all[id].ino);
-    while (*at != id) at = &nodes->all[*at].next;
-    *at = nodes->all[id].next;
+static void unindex_node(uint32_t id) {
+    uint32_t *at = bucket_of(nodes->entries[id].dev, nodes->entries[id].ino);
+    while (*at != id) at = &nodes->entries[*at].next;
+    *at = nodes->entries[id].next;
 }
 
 /* It is not there any more: nothing is found by its number, and it is not opened again. */
-static void lose_locked(uint32_t id) {
-    leave_bucket(id);
-    nodes->all[id].dev = nodes->all[id].ino = 0;
-    enter_bucket(id);
+static void mark_stale_locked(uint32_t id) {
+    unindex_node(id);
+    nodes->entries[id].dev = nodes->entries[id].ino = 0;
+    index_node(id);
 }
 
 /* Whoever is killed in here leaves a descriptor that is nobody's, never one that is somebody else's soon. */
 static void free_locked(uint32_t id) {
     while (id > FUSE_ROOT_ID) {
-        struct node *node = &nodes->all[id];
+        struct node *node = &nodes->entries[id];
         uint32_t parent = node->parent;
         if (!node->used || node->lookups > 0 || node->children > 0 || node->pins > 0) return;
-        leave_bucket(id);
+        unindex_node(id);
         unwatch_node(id, node->fd);
         int fd = node->fd;
         node->fd = -1;
@@ -152,7 +157,7 @@ static void free_locked(uint32_t id) {
             open_count--;
             close(fd);
         }
-        nodes->all[parent].children--;
+        nodes->entries[parent].children--;
         node->next = first_free;
         first_free = id;
         id = parent;
@@ -160,61 +165,62 @@ static void free_locked(uint32_t id) {
 }
 
 /* Closes some of those that were not used for long. */
-static void close_some(void) {
-    static uint32_t hand = FUSE_ROOT_ID;
-    for (uint32_t tries = 0; open_count > most_open && tries < 2 * nodes->highest; tries++) {
-        hand = hand >= nodes->highest ? FUSE_ROOT_ID + 1 : hand + 1;
-        struct node *node = &nodes->all[hand];
-        bool stays = !node->used || node->fd < 0 || node->pins > 0 || node->name[0] == '\0' || node->recent;
+static void evict_descriptors(void) {
+    static uint32_t clock_hand = FUSE_ROOT_ID;
+    for (uint32_t tries = 0; open_count > max_open && tries < 2 * nodes->highest; tries++) {
+        clock_hand = clock_hand >= nodes->highest ? FUSE_ROOT_ID + 1 : clock_hand + 1;
+        struct node *node = &nodes->entries[clock_hand];
+        bool keep_open =
+            !node->used || node->fd < 0 || node->pins > 0 || node->name[0] == '\0' || node->recent;
         node->recent = false;
-        if (stays || hand == FUSE_ROOT_ID) continue;
+        if (keep_open || clock_hand == FUSE_ROOT_ID) continue;
         int fd = node->fd;
-        node->born = birth_of(fd);
+        node->btime_ns = read_btime_ns(fd);
         node->fd = -1;
         open_count--;
         close(fd);
     }
 }
 
-int take_node(uint64_t id) {
-    pthread_mutex_lock(&using);
+int pin_node(uint64_t id) {
+    pthread_mutex_lock(&state_lock);
     int fd = open_locked(id);
-    if (fd >= 0) nodes->all[id].pins++;
-    if (open_count > most_open) close_some();
-    pthread_mutex_unlock(&using);
+    if (fd >= 0) nodes->entries[id].pins++;
+    if (open_count > max_open) evict_descriptors();
+    pthread_mutex_unlock(&state_lock);
     return fd;
 }
 
-void put_node(uint64_t id) {
-    pthread_mutex_lock(&using);
-    nodes->all[id].pins--;
+void unpin_node(uint64_t id) {
+    pthread_mutex_lock(&state_lock);
+    nodes->entries[id].pins--;
     free_locked((uint32_t)id); /* it may have been forgotten meanwhile */
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
 }
 
 /* What is mounted twice can be found below itself, and keeps the name it has. */
-static bool is_above(uint32_t id, uint32_t child) {
-    while (child > FUSE_ROOT_ID && child != id) child = nodes->all[child].parent;
+static bool is_ancestor(uint32_t id, uint32_t child) {
+    while (child > FUSE_ROOT_ID && child != id) child = nodes->entries[child].parent;
     return child == id;
 }
 
 static void rename_locked(uint32_t id, uint32_t parent, const char *name) {
-    struct node *node = &nodes->all[id];
+    struct node *node = &nodes->entries[id];
     uint32_t old = node->parent;
-    if ((old == parent && strcmp(node->name, name) == 0) || is_above(id, parent)) return;
+    if ((old == parent && strcmp(node->name, name) == 0) || is_ancestor(id, parent)) return;
     snprintf(node->name, sizeof node->name, "%s", name);
-    nodes->all[parent].children++;
+    nodes->entries[parent].children++;
     node->parent = parent;
-    nodes->all[old].children--;
+    nodes->entries[old].children--;
     free_locked(old);
 }
 
-static uint32_t make_locked(int fd, const struct stat *file) {
+static uint32_t create_locked(int fd, const struct stat *file) {
     uint32_t id = first_free;
-    if (id != 0) first_free = nodes->all[id].next;
-    else if (nodes->highest + 1 < MOST_NODES) id = ++nodes->highest;
+    if (id != 0) first_free = nodes->entries[id].next;
+    else if (nodes->highest + 1 < MAX_NODES) id = ++nodes->highest;
     else return 0;
-    struct node *node = &nodes->all[id];
+    struct node *node = &nodes->entries[id];
     node->dev = file->st_dev;
     node->ino = file->st_ino;
     node->type = file->st_mode & S_IFMT;
@@ -222,56 +228,56 @@ static uint32_t make_locked(int fd, const struct stat *file) {
     node->pins = 0;
     node->generation++;
     node->fd = fd;
-    enter_bucket(id);
-    nodes->all[0].children++; /* whose child it is until it has a name */
+    index_node(id);
+    nodes->entries[0].children++; /* whose child it is until it has a name */
     open_count++;
     node->used = true;
     return id;
 }
 
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name) {
-    pthread_mutex_lock(&using);
+    pthread_mutex_lock(&state_lock);
     uint32_t id = find_locked(file->st_dev, file->st_ino);
-    bool lost = id != 0 && nodes->all[id].fd < 0 && !is_same(&nodes->all[id], fd, file);
-    if (lost) lose_locked(id);
-    bool fresh = id == 0 || lost;
-    if (fresh) id = make_locked(fd, file);
-    if (id == 0 || (!fresh && nodes->all[id].fd >= 0)) {
+    bool is_stale = id != 0 && nodes->entries[id].fd < 0 && !is_same_file(&nodes->entries[id], fd, file);
+    if (is_stale) mark_stale_locked(id);
+    bool is_new = id == 0 || is_stale;
+    if (is_new) id = create_locked(fd, file);
+    if (id == 0 || (!is_new && nodes->entries[id].fd >= 0)) {
         close(fd);
-    } else if (!fresh) {
-        nodes->all[id].fd = fd;
+    } else if (!is_new) {
+        nodes->entries[id].fd = fd;
         open_count++;
     }
     if (id != 0) {
-        nodes->all[id].lookups++;
+        nodes->entries[id].lookups++;
         rename_locked(id, parent, name);
     }
-    if (open_count > most_open) close_some();
-    pthread_mutex_unlock(&using);
+    if (open_count > max_open) evict_descriptors();
+    pthread_mutex_unlock(&state_lock);
     return id;
 }
 
 void forget_node(uint64_t id, uint64_t count) {
-    pthread_mutex_lock(&using);
-    if (id > FUSE_ROOT_ID && id < MOST_NODES && nodes->all[id].used) {
-        struct node *node = &nodes->all[id];
+    pthread_mutex_lock(&state_lock);
+    if (id > FUSE_ROOT_ID && id < MAX_NODES && nodes->entries[id].used) {
+        struct node *node = &nodes->entries[id];
         node->lookups = node->lookups > count ? node->lookups - count : 0;
         free_locked((uint32_t)id);
     }
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
 }
 
 uint32_t find_node(const struct stat *file) {
-    pthread_mutex_lock(&using);
+    pthread_mutex_lock(&state_lock);
     uint32_t id = find_locked(file->st_dev, file->st_ino);
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
     return id;
 }
 
 void rename_node(uint32_t id, uint32_t parent, const char *name) {
-    pthread_mutex_lock(&using);
-    if (nodes->all[id].used && nodes->all[parent].used) rename_locked(id, parent, name);
-    pthread_mutex_unlock(&using);
+    pthread_mutex_lock(&state_lock);
+    if (nodes->entries[id].used && nodes->entries[parent].used) rename_locked(id, parent, name);
+    pthread_mutex_unlock(&state_lock);
 }
 
 uint32_t highest_node(void) {
@@ -279,34 +285,34 @@ uint32_t highest_node(void) {
 }
 
 uint32_t type_of_node(uint64_t id) {
-    return id < MOST_NODES && nodes->all[id].used ? nodes->all[id].type : 0;
+    return id < MAX_NODES && nodes->entries[id].used ? nodes->entries[id].type : 0;
 }
 
 uint32_t generation_of_node(uint32_t id) {
-    return nodes->all[id].generation;
+    return nodes->entries[id].generation;
 }
 
 uint32_t parent_of_node(uint32_t id) {
-    return id < MOST_NODES ? nodes->all[id].parent : 0;
+    return id < MAX_NODES ? nodes->entries[id].parent : 0;
 }
 
-bool stamp_node(uint32_t id, uint64_t stamp) {
-    return __atomic_exchange_n(&nodes->all[id].stamp, stamp, __ATOMIC_RELAXED) == stamp;
+bool update_node_stamp(uint32_t id, uint64_t stamp) {
+    return __atomic_exchange_n(&nodes->entries[id].stamp, stamp, __ATOMIC_RELAXED) == stamp;
 }
 
 void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino) {
-    bool used = id < MOST_NODES && nodes->all[id].used;
-    *dev = used ? nodes->all[id].dev : 0;
-    *ino = used ? nodes->all[id].ino : 0;
+    bool used = id < MAX_NODES && nodes->entries[id].used;
+    *dev = used ? nodes->entries[id].dev : 0;
+    *ino = used ? nodes->entries[id].ino : 0;
 }
 
 uint32_t name_of_node(uint32_t id, char *name) {
-    pthread_mutex_lock(&using);
-    const struct node *node = &nodes->all[id];
+    pthread_mutex_lock(&state_lock);
+    const struct node *node = &nodes->entries[id];
     bool named = node->used && node->name[0] != '\0';
     if (named) strcpy(name, node->name);
     uint32_t parent = named ? node->parent : 0;
-    pthread_mutex_unlock(&using);
+    pthread_mutex_unlock(&state_lock);
     return parent;
 }
 
@@ -321,8 +327,8 @@ int reopen(int fd, int flags) {
 }
 
 size_t list_node_descriptors(int *into, size_t count) {
-    into[count++] = top;
+    into[count++] = home_root_fd;
     for (uint32_t id = 1; id <= nodes->highest; id++)
-        if (nodes->all[id].used && nodes->all[id].fd >= 0) into[count++] = nodes->all[id].fd;
+        if (nodes->entries[id].used && nodes->entries[id].fd >= 0) into[count++] = nodes->entries[id].fd;
     return count;
 }

@@ -6,21 +6,21 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-enum { MOST_NODES = 1 << 20 };
+enum { MAX_NODES = 1 << 20 };
 
 /* Of / and an empty directory, which becomes number 1 (FUSE_ROOT_ID), both opened with O_PATH. Before the
  * keeper. */
-void prepare_nodes(int top, int empty);
+void init_nodes(int home_root, int empty);
 
 /* The home's /, opened with O_PATH. */
-int top_descriptor(void);
+int home_root_descriptor(void);
 
 /* In each worker: finds again what a killed one knew. */
-void restore_nodes(void);
+void recover_nodes(void);
 
 /* A descriptor of the node, opened with O_PATH, until put_node(); or the number of an error, below 0. */
-int take_node(uint64_t id);
-void put_node(uint64_t id);
+int pin_node(uint64_t id);
+void unpin_node(uint64_t id);
 
 /* Its number in fuse_entry_out, known once more; takes over the O_PATH descriptor `fd`, found there by that
  * name. 0: there is no room for more. */
@@ -44,7 +44,7 @@ uint32_t generation_of_node(uint32_t id);
 uint32_t parent_of_node(uint32_t id);
 
 /* Remembers what a file is like; whether it was the same the last time. */
-bool stamp_node(uint32_t id, uint64_t stamp);
+bool update_node_stamp(uint32_t id, uint64_t stamp);
 
 /* Its st_dev and st_ino at home. */
 void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino);

@@ -9,14 +9,14 @@
 
 /* What programs of a room arbitrate among themselves lies so far behind the byte that they mean
  * (databases.h). */
-#define INSIDE (1LL << 62)
+#define SHADOW_OFFSET (1LL << 62)
 
 enum owner_kind {
-    OF_PROGRAM,
+    OWNER_PROCESS,
     /* The room's own, for all its programs: a database's shared memory and the database itself. */
-    OF_MEMORY,
-    OF_DATABASE,
-    OF_ENVIRONMENT, /* LMDB's */
+    OWNER_SQLITE_SHM,
+    OWNER_SQLITE_DATABASE,
+    OWNER_LMDB, /* LMDB's */
 };
 
 struct owner {
@@ -29,16 +29,16 @@ struct owner {
     /* A program's own locks that it had when it left home: the kernel has them still for what it has left
      * there, and krg-locks is yet to tell where it can be asked; or `fd` leads to krg-locks
      * (lib/lock-copies.h). */
-    bool is_promised, is_asked;
+    bool awaits_handover, is_delegated;
     /* Of memory: nobody at home can use it; it goes away with a program, or so it seems; what it belongs to;
      * since when somebody waits for the first, 0: nobody. */
-    bool is_alone, is_lent;
-    bool is_given; /* of an environment: to a program at home */
+    bool is_exclusive, is_migrating;
+    bool is_returned_home; /* of an environment: to a program at home */
     uint64_t database;
-    long long since_us;
+    long long wait_started_us;
 };
 
-void prepare_owners(void);
+void init_lock_owners(void);
 
 /* The next one after `at`, the first after NULL; NULL behind the last. */
 struct owner *next_owner(struct owner *at);
@@ -47,7 +47,7 @@ struct owner *next_owner(struct owner *at);
 struct owner *find_owner(uint64_t node, uint64_t owner);
 
 /* The room's own. */
-struct owner *find_own(uint64_t node, enum owner_kind kind);
+struct owner *find_sandbox_owner(uint64_t node, enum owner_kind kind);
 
 /* Takes over `fd`; NULL, and closed, when there are too many. */
 struct owner *add_owner(const struct owner *owner, int fd);
@@ -56,11 +56,11 @@ void drop_owner(struct owner *owner);
 
 /* Has krg-locks do this to an owner's locks: F_SETLK or F_GETLK. Returns 0 or an error, below 0; -ETIMEDOUT:
  * not now. */
-int ask_owner(const struct owner *owner, int command, struct flock *range);
+int delegate_lock_call(const struct owner *owner, int command, struct flock *range);
 
 /* As describe_locks() and copy_lock() in locks.h; `*owner`: whose it is. */
-size_t describe_owners(char *text, size_t room);
-int copy_owned(uint32_t number, struct lock_copy *lock, struct owner **owner);
+size_t describe_owners(char *text, size_t capacity);
+int copy_owner_descriptor(uint32_t number, struct lock_copy *lock, struct owner **owner);
 
 /* Appends the descriptors that are kept; returns how many there are then. */
-size_t list_owned_descriptors(int *into, size_t count);
+size_t list_owner_descriptors(int *into, size_t count);

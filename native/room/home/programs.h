@@ -7,48 +7,48 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-void prepare_programs(void);
+void init_savepoints(void);
 
 /* MARK: a program is being saved, and does not run. */
-void take_mark(const struct frame *frame);
+void handle_savepoint_frame(const struct frame *frame);
 
 /* The last one that came, of whichever program. */
-uint64_t last_mark(void);
+uint64_t latest_savepoint(void);
 
-bool is_marked(uint32_t program);
+bool has_savepoint(uint32_t tree_pid);
 
 /* Whether what it writes over now, and does to names, is to be noted: that is not lost already. */
-bool is_followed(uint32_t program);
+bool is_undo_logged(uint32_t tree_pid);
 
 /* Of what it has changed since this mark not all can be undone. Half of it would be worse than nothing: only
  * what it has appended is cut off then. */
-void lose_since(uint32_t program, uint64_t mark);
+void mark_unrecoverable(uint32_t tree_pid, uint64_t savepoint);
 
 /* The same of all, since the last mark. */
-void lose_all(void);
+void mark_all_unrecoverable(void);
 
 /* Something that it has changed since this mark stays, and the rest is of use without it. */
-void leave_since(uint32_t program, uint64_t mark);
+void mark_incomplete(uint32_t tree_pid, uint64_t savepoint);
 
 /* CUT or UNDO names these programs, each with its mark. */
-void begin_undoing(struct reader programs);
+void begin_rollback(struct reader entries);
 
 /* The mark back to which its changes are being undone; 0: they are not. */
-uint64_t undone_mark(uint32_t program);
+uint64_t rollback_target(uint32_t tree_pid);
 
 /* Whether what it has changed while this was the last mark is among them. */
-bool is_undone(uint32_t program, uint64_t mark);
+bool is_in_rollback(uint32_t tree_pid, uint64_t savepoint);
 
 /* Whether they cannot be after all. */
-bool is_lost(uint32_t program);
+bool is_unrecoverable(uint32_t tree_pid);
 
 /* One of them stays. */
-void count_left(uint32_t program);
+void count_skipped_change(uint32_t tree_pid);
 
 /* Answers that frame, whose programs these are: how many changes of each have stayed. */
-void end_undoing(uint8_t type, struct reader programs);
+void finish_rollback(uint8_t type, struct reader entries);
 
 /* Nothing is served any more, by later workers neither. */
-void note_given_up(void);
+void set_fenced(void);
 
-bool is_given_up(void);
+bool is_server_fenced(void);

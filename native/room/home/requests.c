@@ -15,21 +15,22 @@
 
 struct operation {
     int (*run)(struct request *request);
-    uint8_t least; /* bytes before the strings */
-    uint8_t names; /* strings that are names of files */
-    uint8_t texts; /* and others behind them */
+    uint8_t fixed_bytes;   /* bytes before the strings */
+    uint8_t names;         /* strings that are names of files */
+    uint8_t other_strings; /* and others behind them */
 };
 
 static int do_init(struct request *request) {
-    static const uint64_t WANTED =
+    static const uint64_t WANTED_FLAGS =
         FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_BIG_WRITES |
         FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
         FUSE_MAX_PAGES | FUSE_CACHE_SYMLINKS | FUSE_INIT_EXT | FUSE_EXPLICIT_INVAL_DATA |
         FUSE_HAS_EXPIRE_ONLY | FUSE_POSIX_ACL | FUSE_DIRECT_IO_ALLOW_MMAP_ | FUSE_HAS_RESEND_;
     const struct fuse_init_in *in = (const void *)request->argument;
     bool extended = (in->flags & FUSE_INIT_EXT) != 0 && request->size >= sizeof *in;
-    uint64_t offered = in->flags | (extended ? (uint64_t)in->flags2 << 32 : 0), agreed = offered & WANTED;
-    *(struct fuse_init_out *)(void *)request->answer->body =
+    uint64_t offered = in->flags | (extended ? (uint64_t)in->flags2 << 32 : 0),
+             agreed = offered & WANTED_FLAGS;
+    *(struct fuse_init_out *)(void *)request->reply->body =
         (struct fuse_init_out){.major = FUSE_KERNEL_VERSION,
                                .minor = in->minor,
                                .max_readahead = in->max_readahead,
@@ -37,9 +38,9 @@ static int do_init(struct request *request) {
                                .flags2 = (uint32_t)(agreed >> 32),
                                .max_background = 64,
                                .congestion_threshold = 48,
-                               .max_write = MOST_DATA_BYTES,
+                               .max_write = MAX_DATA_BYTES,
                                .time_gran = 1,
-                               .max_pages = MOST_DATA_BYTES / 4096};
+                               .max_pages = MAX_DATA_BYTES / 4096};
     return (int)sizeof(struct fuse_init_out);
 }
 
@@ -56,9 +57,9 @@ static int do_forget(struct request *request) {
 
 static int do_forget_many(struct request *request) {
     const struct fuse_batch_forget_in *in = (const void *)request->argument;
-    const struct fuse_forget_one *one = (const void *)(in + 1);
-    size_t count = (request->size - sizeof *in) / sizeof *one;
-    for (size_t i = 0; i < count && i < in->count; i++) forget_node(one[i].nodeid, one[i].nlookup);
+    const struct fuse_forget_one *entries = (const void *)(in + 1);
+    size_t count = (request->size - sizeof *in) / sizeof *entries;
+    for (size_t i = 0; i < count && i < in->count; i++) forget_node(entries[i].nodeid, entries[i].nlookup);
     return 0;
 }
 
@@ -68,7 +69,7 @@ static const struct operation OPERATIONS[] = {
     [FUSE_GETATTR] = {do_getattr, sizeof(struct fuse_getattr_in)},
     [FUSE_SETATTR] = {do_setattr, sizeof(struct fuse_setattr_in)},
     [FUSE_READLINK] = {do_readlink},
-    [FUSE_SYMLINK] = {do_symlink, .names = 1, .texts = 1},
+    [FUSE_SYMLINK] = {do_symlink, .names = 1, .other_strings = 1},
     [FUSE_MKNOD] = {do_mknod, sizeof(struct fuse_mknod_in), .names = 1},
     [FUSE_MKDIR] = {do_mkdir, sizeof(struct fuse_mkdir_in), .names = 1},
     [FUSE_UNLINK] = {do_unlink, .names = 1},
@@ -81,10 +82,10 @@ static const struct operation OPERATIONS[] = {
     [FUSE_STATFS] = {do_statfs},
     [FUSE_RELEASE] = {do_release, sizeof(struct fuse_release_in)},
     [FUSE_FSYNC] = {do_fsync, sizeof(struct fuse_fsync_in)},
-    [FUSE_SETXATTR] = {do_setxattr, FUSE_COMPAT_SETXATTR_IN_SIZE, .texts = 1},
-    [FUSE_GETXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in), .texts = 1},
+    [FUSE_SETXATTR] = {do_setxattr, FUSE_COMPAT_SETXATTR_IN_SIZE, .other_strings = 1},
+    [FUSE_GETXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in), .other_strings = 1},
     [FUSE_LISTXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in)},
-    [FUSE_REMOVEXATTR] = {do_removexattr, .texts = 1},
+    [FUSE_REMOVEXATTR] = {do_removexattr, .other_strings = 1},
     [FUSE_FLUSH] = {do_flush, sizeof(struct fuse_flush_in)},
     [FUSE_INIT] = {do_init, offsetof(struct fuse_init_in, flags2)},
     [FUSE_OPENDIR] = {do_open, sizeof(struct fuse_open_in)},
@@ -116,11 +117,11 @@ static int check_name(const char *name) {
 }
 
 /* Finds the strings. Returns 0 or an error, below 0. */
-static int take_apart(struct request *request, const struct operation *operation) {
-    const char *at = request->argument + operation->least, *end = request->argument + request->size;
-    const char **strings[] = {&request->name, &request->second};
-    if (request->size < operation->least) return -EINVAL;
-    for (int i = 0; i < operation->names + operation->texts; i++) {
+static int parse_request(struct request *request, const struct operation *operation) {
+    const char *at = request->argument + operation->fixed_bytes, *end = request->argument + request->size;
+    const char **strings[] = {&request->name, &request->second_name};
+    if (request->size < operation->fixed_bytes) return -EINVAL;
+    for (int i = 0; i < operation->names + operation->other_strings; i++) {
         if (at >= end || memchr(at, '\0', (size_t)(end - at)) == NULL) return -EINVAL;
         int error = i < operation->names ? check_name(at) : 0;
         if (error != 0) return error;
@@ -140,41 +141,41 @@ static bool is_hidden_name(uint64_t directory, const char *name) {
 static bool changes_hidden(const struct request *request, const struct operation *operation) {
     const struct fuse_rename_in *in = (const void *)request->argument;
     if (operation->names == 0 || request->in.opcode == FUSE_LOOKUP) return false;
-    if (operation->names == 2) find_all_hidden();
+    if (operation->names == 2) resolve_all_hidden_paths();
     return is_hidden_name(request->in.nodeid, request->name) ||
-           (operation->names == 2 && is_hidden_name(in->newdir, request->second));
+           (operation->names == 2 && is_hidden_name(in->newdir, request->second_name));
 }
 
 /* Returns the length of the answer with them. */
 static int add_attributes(const struct request *request, int length) {
-    struct fuse_attr_out *out = (void *)(request->answer->body + length);
-    int fd = take_node(request->in.nodeid);
+    struct fuse_attr_out *out = (void *)(request->reply->body + length);
+    int fd = pin_node(request->in.nodeid);
     if (fd < 0 || make_attributes(out, fd, (uint32_t)request->in.nodeid) != 0)
         *out = (struct fuse_attr_out){0};
-    if (fd >= 0) put_node(request->in.nodeid);
+    if (fd >= 0) unpin_node(request->in.nodeid);
     return length + (int)sizeof *out;
 }
 
 /* Whoever does a request has it to read. */
-static pthread_rwlock_t doing = PTHREAD_RWLOCK_INITIALIZER;
+static pthread_rwlock_t request_lock = PTHREAD_RWLOCK_INITIALIZER;
 
-void refuse_requests(void) {
-    note_given_up();
-    pthread_rwlock_wrlock(&doing);
-    pthread_rwlock_unlock(&doing);
+void fence_requests(void) {
+    set_fenced();
+    pthread_rwlock_wrlock(&request_lock);
+    pthread_rwlock_unlock(&request_lock);
 }
 
-void do_request(struct request *request) {
+void dispatch_request(struct request *request) {
     uint32_t opcode = request->in.opcode;
-    bool known = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
-    const struct operation *operation = known ? &OPERATIONS[opcode] : NULL;
-    int result = known ? take_apart(request, operation) : -ENOSYS;
-    pthread_rwlock_rdlock(&doing);
-    if (result == 0 && is_given_up()) result = -EIO;
-    if (request->in.pid == UNKNOWN_PROGRAM) lose_all();
-    if (result == 0) result = check_lent(request);
+    bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
+    const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
+    int result = is_supported ? parse_request(request, operation) : -ENOSYS;
+    pthread_rwlock_rdlock(&request_lock);
+    if (result == 0 && is_server_fenced()) result = -EIO;
+    if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
+    if (result == 0) result = check_exports(request);
     if (result == 0) result = changes_hidden(request, operation) ? -EACCES : operation->run(request);
-    pthread_rwlock_unlock(&doing);
-    if (result >= 0 && has_attributes_behind(opcode)) result = add_attributes(request, result);
-    if (result != ANSWERS_LATER) answer_request(request, result);
+    pthread_rwlock_unlock(&request_lock);
+    if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
+    if (result != REPLY_DEFERRED) send_reply(request, result);
 }

@@ -4,13 +4,13 @@
 #include "room/home/answers.h"
 
 /* Does a request that was begun, and answers it. */
-void do_request(struct request *request);
+void dispatch_request(struct request *request);
 
 /* The host was given up: no other is done, and those that were begun are, when this returns. */
-void refuse_requests(void);
+void fence_requests(void);
 
 /* What answers later itself. */
-enum { ANSWERS_LATER = INT32_MIN };
+enum { REPLY_DEFERRED = INT32_MIN };
 
 /* name-requests.c */
 int do_lookup(struct request *request);
@@ -35,10 +35,10 @@ int do_removexattr(struct request *request);
 /* file-requests.c */
 
 /* What of the flags of open(2) counts at home. */
-int flags_to_open(uint32_t flags);
+int home_open_flags(uint32_t flags);
 
 /* Takes over `file`, this node opened with these flags. Returns 0 or an error, below 0. */
-int answer_open(struct fuse_open_out *out, uint32_t program, uint32_t id, int file, uint32_t flags);
+int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags);
 
 int do_open(struct request *request);
 int do_read(struct request *request);

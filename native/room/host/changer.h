@@ -5,4 +5,4 @@
 #include <stdint.h>
 
 /* What the home is told in the place of the PID of this request (room/wire.h). For one thread. */
-uint32_t changer_of(const struct fuse_in_header *in);
+uint32_t request_tree_pid(const struct fuse_in_header *in);

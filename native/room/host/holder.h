@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-struct room {
+struct sandbox_config {
     const struct user *user;
     const char *name;    /* of the home, as gethostname(2) says it */
     char *const *shared; /* file systems that both nodes mount from one server */
@@ -16,8 +16,8 @@ struct room {
 };
 
 /* A descriptor of it: the room's /run, where krg-network puts sockets. */
-enum { HOLDER_RUN = 3 };
+enum { HOLDER_RUN_FD = 3 };
 
 /* Starts it, as root; it ends when nobody has the descriptor in `life` any more. `news` says later what
  * became of it: nothing but its end when the room is there, or else a sentence. Returns its PID. */
-int start_holder(const struct room *room, int *life, int *news);
+int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd, int *status_fd);

@@ -3,7 +3,7 @@
 #include <stdbool.h>
 
 /* `host`: numeric. False with failure(). Before the keeper. */
-bool prepare_home_link(const char *host, long port, const unsigned char *token);
+bool init_home_link(const char *host, long port, const unsigned char *token);
 
 /* In each worker, in a thread of its own; `again`: one was killed before. */
-void start_home_link(bool again);
+void start_home_link(bool is_restart);

@@ -23,63 +23,63 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-enum { MOST_SHARED = 256 };
+enum { MAX_SHARED = 256 };
 
 /* What CONNECT says. */
-static struct order {
-    bool told;
+static struct config {
+    bool is_set;
     const char *host;
     long port;
     unsigned char token[TLS_TOKEN_BYTES];
     bool has_token, has_user;
     struct user user;
-    char *shared[MOST_SHARED];
-    struct room room;
-} order;
+    char *shared[MAX_SHARED];
+    struct sandbox_config sandbox;
+} config;
 
-static int holder, life, news;
-static bool *built; /* shared: the room is there */
+static int holder, lifeline_fd, status_fd;
+static bool *is_sandbox_ready; /* shared: the room is there */
 
-static bool take_pair(const char *key, char *value) {
-    if (strcmp(key, "host") == 0) order.host = value;
-    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &order.port))
+static bool parse_config_pair(const char *key, char *value) {
+    if (strcmp(key, "host") == 0) config.host = value;
+    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
         return fail("port=%.20s is no port", value);
-    if (strcmp(key, "token") == 0) order.has_token = parse_hex(value, order.token, sizeof order.token);
-    if (strcmp(key, "user") == 0) order.has_user = parse_user(value, &order.user);
-    if (strcmp(key, "name") == 0) order.room.name = value;
-    if (strcmp(key, "network") == 0) order.room.has_network = strcmp(value, "own") == 0;
+    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
+    if (strcmp(key, "name") == 0) config.sandbox.name = value;
+    if (strcmp(key, "network") == 0) config.sandbox.has_network = strcmp(value, "own") == 0;
     if (strcmp(key, "share") != 0) return true;
-    if (order.room.shared_count == MOST_SHARED)
-        return fail("more than %d file systems are shared", MOST_SHARED);
-    order.shared[order.room.shared_count++] = value;
+    if (config.sandbox.shared_count == MAX_SHARED)
+        return fail("more than %d file systems are shared", MAX_SHARED);
+    config.shared[config.sandbox.shared_count++] = value;
     return true;
 }
 
-static void take_order(void *context, const struct frame *frame) {
+static void handle_config_frame(void *context, const struct frame *frame) {
     char *key, *value;
     (void)context;
-    if (frame->type == FRAME_END) exit(0);
-    if (frame->type != FRAME_CONNECT || order.told) return;
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
+    if (frame->type != FRAME_CONNECT || config.is_set) return;
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
     while (next_pair(&pairs, &key, &value))
-        if (!take_pair(key, value)) report_end(failure());
-    if (!order.has_token || !order.has_user || order.host == NULL || order.port == 0 ||
-        order.room.name == NULL)
-        report_end("host=, port=, token=, user= and name= must be given");
-    order.told = true;
+        if (!parse_config_pair(key, value)) report_fatal(failure());
+    if (!config.has_token || !config.has_user || config.host == NULL || config.port == 0 ||
+        config.sandbox.name == NULL)
+        report_fatal("host=, port=, token=, user= and name= must be given");
+    config.is_set = true;
 }
 
-static void take_frame(void *context, const struct frame *frame) {
+static void handle_agent_frame(void *context, const struct frame *frame) {
     (void)context;
-    if (frame->type == FRAME_END) _exit(0);
-    if (frame->type != FRAME_COUNTS) return;
-    struct waits waits = count_waits();
-    reply(FRAME_COUNTS, &waits, sizeof waits);
+    if (frame->type == FRAME_SHUTDOWN) _exit(0);
+    if (frame->type != FRAME_STATS) return;
+    struct wait_stats stats = get_wait_stats();
+    reply_to_agent(FRAME_STATS, &stats, sizeof stats);
 }
 
 /* While memory is short the kernel writes the room's pages through this very process, which must not wait for
  * memory then. */
-static void keep_awake(void) {
+static void protect_from_reclaim(void) {
     prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
     write_text("/proc/self/oom_score_adj", "-1000");
 }
@@ -93,57 +93,57 @@ static void limit_memory(void) {
 
 /* The keeper's part: what takes root, and then nobody is root any more. What is left is the right to keep
  * memory from being swapped. */
-static void prepare(void) {
-    static const struct user NO_ONE = {.uid = NO_USER, .gid = NO_USER};
-    if (!prepare_home_link(order.host, order.port, order.token)) report_end(failure());
-    order.room.user = &order.user;
-    order.room.shared = order.shared;
-    order.room.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
-    if (order.room.device < 0) report_end("this node has no /dev/fuse");
-    prepare_kernel(order.room.device);
-    prepare_known();
-    built = share_memory(sizeof *built, false);
-    holder = start_holder(&order.room, &life, &news);
-    if (holder < 0) report_end("cannot fork");
-    keep_awake();
+static void init_remote(void) {
+    static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    if (!init_home_link(config.host, config.port, config.token)) report_fatal(failure());
+    config.sandbox.user = &config.user;
+    config.sandbox.shared = config.shared;
+    config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
+    init_fuse_device(config.sandbox.device);
+    init_attr_cache();
+    is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
+    holder = start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
+    if (holder < 0) report_fatal("cannot fork");
+    protect_from_reclaim();
     limit_memory();
-    if (!become(&NO_ONE, 1ULL << CAP_IPC_LOCK) || !refuse_calls(true))
-        report_end("cannot lay down the rights of root");
+    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK) || !restrict_syscalls(true))
+        report_fatal("cannot lay down the rights of root");
 }
 
 /* Waits for the room to be there, or for the reason why not. */
 static void *await_holder(void *unused) {
     char text[1024];
     ssize_t length = 0, more;
-    while ((more = read(news, text + length, sizeof text - 1 - (size_t)length)) != 0)
+    while ((more = read(status_fd, text + length, sizeof text - 1 - (size_t)length)) != 0)
         if (more > 0) length += more;
         else if (errno != EINTR) break;
     text[length] = '\0';
     text[strcspn(text, "\n")] = '\0';
-    const char *sentence = strstr(text, ": ");
-    if (length > 0) report_end(sentence != NULL ? sentence + 2 : text);
-    *built = true;
-    report(FRAME_ROOM, &holder, sizeof holder);
+    const char *message = strstr(text, ": ");
+    if (length > 0) report_fatal(message != NULL ? message + 2 : text);
+    *is_sandbox_ready = true;
+    report_status(FRAME_SANDBOX, &holder, sizeof holder);
     return unused;
 }
 
-void host_run(void) {
+void run_remote(void) {
     pthread_t thread;
-    prepare_report();
-    follow_agent(take_order, &order.told);
-    prepare();
-    bool again = keep_worker();
+    init_agent_link();
+    serve_agent(handle_config_frame, &config.is_set);
+    init_remote();
+    bool is_restart = supervise_worker();
     mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
-    if (again) {
-        int kept[5] = {order.room.device, life, news};
-        close_all_but(kept, list_report_descriptors(kept, 3));
-        restore_report();
+    if (is_restart) {
+        int kept[5] = {config.sandbox.device, lifeline_fd, status_fd};
+        close_all_but(kept, list_agent_link_descriptors(kept, 3));
+        recover_agent_link();
     }
-    restore_known(again);
-    start_kernel(again);
-    start_home_link(again);
-    if (*built) report(FRAME_ROOM, &holder, sizeof holder);
+    recover_attr_cache(is_restart);
+    start_fuse_threads(is_restart);
+    start_home_link(is_restart);
+    if (*is_sandbox_ready) report_status(FRAME_SANDBOX, &holder, sizeof holder);
     else if (pthread_create(&thread, NULL, await_holder, NULL) != 0) die(EXIT_REFUSED, "no threads");
-    follow_agent(take_frame, NULL);
+    serve_agent(handle_agent_frame, NULL);
     exit(0);
 }

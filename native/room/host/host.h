@@ -2,4 +2,4 @@
 #pragma once
 
 /* Runs until the agent says END, and the mount with it. */
-_Noreturn void host_run(void);
+_Noreturn void run_remote(void);
