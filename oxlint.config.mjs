@@ -1,6 +1,6 @@
 // The rules a machine can check. The fences between the parts are here, those between their folders in scripts/lint/floors.mjs; each message says where the thing belongs instead.
 import { builtinModules } from 'node:module';
-import { floorFences } from './scripts/lint/floors.mjs';
+import { layerRestrictions } from './scripts/lint/floors.mjs';
 
 const product = ['proto', 'text', 'scheduler', 'task', 'agent', 'commands', 'cli', 'lab', 'web'];
 const pure = ['proto', 'text', 'scheduler'];
@@ -16,7 +16,7 @@ const fence = (folder, others, why, except = []) =>
   }));
 
 const fences = [
-  ...floorFences,
+  ...layerRestrictions,
   ...fence(
     'proto',
     ['text', 'scheduler', 'task', 'agent', 'commands', 'cli', 'lab'],

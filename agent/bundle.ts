@@ -6,18 +6,18 @@ import { join } from 'node:path';
 import { Script } from 'node:vm';
 import type * as Krgd from './krgd';
 
-const TEXT = join(__dirname, 'krgd-bundle.js');
+const BUNDLE_FILE = join(__dirname, 'krgd-bundle.js');
 /** Another version of Node.js, or one with other flags, refuses it and compiles the text. */
-export const CODE = join(__dirname, 'krgd-bundle.code');
+export const CODE_CACHE_FILE = join(__dirname, 'krgd-bundle.code');
 
 /** Loads the agent, which does nothing yet. */
-export function load(): { readonly krgd: typeof Krgd; readonly script: Script } {
-  const script = new Script(readFileSync(TEXT, 'latin1'), {
-    filename: TEXT,
-    ...(existsSync(CODE) && { cachedData: readFileSync(CODE) }),
+export function loadBundle(): { readonly krgd: typeof Krgd; readonly script: Script } {
+  const script = new Script(readFileSync(BUNDLE_FILE, 'latin1'), {
+    filename: BUNDLE_FILE,
+    ...(existsSync(CODE_CACHE_FILE) && { cachedData: readFileSync(CODE_CACHE_FILE) }),
   });
   const krgd = {} as typeof Krgd;
   const define = script.runInThisContext() as (...scope: readonly unknown[]) => void;
-  define(krgd, createRequire(TEXT), __dirname);
+  define(krgd, createRequire(BUNDLE_FILE), __dirname);
   return { krgd, script };
 }

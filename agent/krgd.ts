@@ -3,17 +3,17 @@
 import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { startAgent } from './machine-agent';
+import { startRootAgent } from './machine-agent';
 import { LiveConfig } from './config/live-config';
-import { machinePlaces, userPlaces } from './membership/node-files';
+import { systemPaths, rootlessPaths } from './membership/node-files';
 import { SystemdNotify, takeServiceEnvironment } from './linux/systemd-notify';
-import { startUserAgent } from './user-agent';
+import { startRootlessAgent } from './user-agent';
 import { withUserPaths } from './config/config';
 
 const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // beside dist/ in the package
 
 /** A service manager must not start it again: the node was removed from its cluster. */
-const REMOVED = 3;
+const EXIT_REMOVED = 3;
 
 /**
  * Runs until it is told to stop. Exit 2 when the configuration is wrong, 1 when the agent cannot start, 3
@@ -24,36 +24,42 @@ async function main(): Promise<void> {
   const { values } = parseArgs({
     options: { config: { type: 'string' }, user: { type: 'boolean', default: false } },
   });
-  const file = values.config ?? (values.user ? userPlaces(process.env) : machinePlaces).config;
+  const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
   if (values.user && !existsSync(file))
     return fail(
       `there is no ${file}: krgadm init --user makes this machine the first node of a cluster of yours, krgadm join --user one more`,
       1,
     );
-  const live = LiveConfig.read(file, (config) => (values.user ? withUserPaths(config, process.env) : config));
-  if (!live.ok) return fail(live.error.sentence, 2);
-  const status = `${live.value.config.node.name} serves`;
+  const liveConfig = LiveConfig.read(file, (config) =>
+    values.user ? withUserPaths(config, process.env) : config,
+  );
+  if (!liveConfig.ok) return fail(liveConfig.error.message, 2);
+  const status = `${liveConfig.value.config.node.name} serves`;
   let isServing = false;
   let hasChanged = false;
   process.on('SIGHUP', () => {
     hasChanged = true;
     if (!isServing) return;
     manager.reloading(process.hrtime.bigint() / 1000n);
-    live.value.reload();
+    liveConfig.value.reload();
     manager.ready(status);
   });
   let stop: (() => Promise<void>) | undefined; // not before it serves, and once
-  const retire = (): void => {
+  const stopAfterRemoval = (): void => {
     const stopNow = stop;
     stop = undefined;
     if (stopNow === undefined) return;
     manager.stopping();
     renameSync(file, `${file}.removed`); // so that the machine is free to join again
     void stopNow().finally(() =>
-      fail('this node was removed from its cluster; krgadm join takes it in again', REMOVED),
+      fail('this node was removed from its cluster; krgadm join takes it in again', EXIT_REMOVED),
     );
   };
-  stop = await (values.user ? startUserAgent : startAgent)(live.value, NATIVE_DIRECTORY, retire);
+  stop = await (values.user ? startRootlessAgent : startRootAgent)(
+    liveConfig.value,
+    NATIVE_DIRECTORY,
+    stopAfterRemoval,
+  );
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.once(signal, () => {
       manager.stopping();
@@ -61,12 +67,12 @@ async function main(): Promise<void> {
     });
   }
   isServing = true;
-  if (hasChanged) live.value.reload(); // since it was read
+  if (hasChanged) liveConfig.value.reload(); // since it was read
   manager.ready(status);
 }
 
-function fail(sentence: string, code: number): never {
-  process.stderr.write(`krgd: ${sentence}\n`);
+function fail(message: string, code: number): never {
+  process.stderr.write(`krgd: ${message}\n`);
   process.exit(code);
 }
 

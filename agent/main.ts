@@ -1,4 +1,4 @@
 // krgd, as it is started: krgd.ts from one file.
-import { load } from './bundle';
+import { loadBundle } from './bundle';
 
-load().krgd.start();
+loadBundle().krgd.start();

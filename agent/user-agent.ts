@@ -21,40 +21,40 @@ import {
   type TaskPackage,
 } from '../proto';
 import { legacyRefusal } from '../proto/errors';
-import type { ClusterAgent } from './membership/cluster-agent';
+import type { ClusterContext } from './membership/cluster-agent';
 import { Balancer } from './balancing/balancer';
 import { calibrate } from './balancing/cpu-benchmark';
 import type { Caller } from './native/peer-credentials';
-import { CallServer } from './cluster/call-server';
+import { RpcServer } from './cluster/call-server';
 import { type Gossip } from './gossip/gossip';
-import { setByHand } from './balancing/overrides';
-import { moveDecided } from './balancing/decided-move';
+import { runtimeOverrides } from './balancing/overrides';
+import { executeMigrationDecision } from './balancing/decided-move';
 import { SocketListener } from './native/socket-listener';
-import { HomeTasks, taskOffer } from './tasks/home-tasks';
+import { HomeTasks, createTasksService } from './tasks/home-tasks';
 import { actorOf, LocalService, viewerOf } from './services/local-service';
 import { Inventory } from './cluster/inventory';
 import type { LiveConfig } from './config/live-config';
 import { guardMessages } from './cluster/message-validation';
-import { beMember, openMember, type Membership } from './membership/membership';
+import { startMembership, createClusterContext, type Membership } from './membership/membership';
 import { memberOf, type Owner } from './cluster/member-names';
-import { isHis, whyNotOfKind } from './cluster/peer-authorization';
+import { isOwnerOrRoot, memberKindDenialReason } from './cluster/peer-authorization';
 import { listenForPeers, type PeerListener } from './cluster/peer-listener';
 import { every } from './daemon/ticker';
 import { SchedulerSettings } from './balancing/scheduler-settings';
 import { SettingsRequests } from './balancing/settings-requests';
 import { acquireInstanceLock } from './daemon/instance-lock';
-import { FIGURES_INTERVAL_MS, guardTaskHost, hostHandlers, TaskHost } from './tasks/task-host';
-import { TaskMemory } from './tasks/task-memory';
+import { USAGE_REPORT_INTERVAL_MS, guardTaskHost, taskHostHandlers, TaskHost } from './tasks/task-host';
+import { TaskMemoryQuota } from './tasks/task-memory';
 import { TaskRequests } from './processes/task-requests';
-import { refuseService, unary, type Offer } from './cluster/handlers';
+import { refuseService, unary, type ServiceBinding } from './cluster/handlers';
 import { ClusterWatch } from './watch/cluster-watch';
 import { NodeWatch } from './watch/node-watch';
-import { TaskProcesses } from './watch/task-processes';
-import { UserWorkload } from './balancing/user-workload';
+import { TaskProcessSource } from './watch/task-processes';
+import { RootlessWorkload } from './balancing/user-workload';
 
 // In a cluster of machines those answer no questions of a user's agent, for room or for work: they judge each
 // task when it comes.
-const UNASKED = { reserve: false, pull: false };
+const NO_NEGOTIATION = { reserve: false, pull: false };
 const TASKS_ONLY = {
   code: status.PERMISSION_DENIED,
   details: 'this agent runs without root (krgd --user): it hosts tasks and does nothing else',
@@ -67,52 +67,55 @@ const services = loadPackageDefinition(packageDefinition) as unknown as LocalPac
  * Starts an agent of the user who runs this; resolves, once it serves, with what stops it. `removed` as of
  * beMember.
  */
-export async function startUserAgent(
-  live: LiveConfig,
+export async function startRootlessAgent(
+  liveConfig: LiveConfig,
   nativeDirectory: string,
-  removed: () => void,
+  onRemoved: () => void,
 ): Promise<() => Promise<void>> {
-  const { config } = live;
+  const { config } = liveConfig;
   const { run } = config.paths;
   mkdirSync(config.paths.state, { recursive: true, mode: 0o700 });
   chmodSync(run, 0o700); // whoever reaches the socket runs programs as this user
   acquireInstanceLock(run);
-  const member = openMember(config);
-  const { journal, peers, gossip, log } = member;
+  const context = createClusterContext(config);
+  const { journal, peers, gossip, log } = context;
   // the scheduler looks at tasks, and they ask it: first when this serves
-  const memory = new TaskMemory();
-  const host = new TaskHost(
+  const memory = new TaskMemoryQuota();
+  const taskHost = new TaskHost(
     {
-      admit: (start) => balancer.admit(start),
-      arrived: (pid, isHere) => balancer.arrived(pid, isHere),
+      admit: (start) => balancer.admitTask(start),
+      recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
     },
     memory,
     ({ directory }) => [join(nativeDirectory, 'krg-become'), `directory=${directory}`, '--'],
   );
   const tasks = new HomeTasks(
-    { peers, own: host },
+    { peers, localHost: taskHost },
     journal,
     (spec) => balancer.place(spec),
     memory,
     () => ok([]),
   );
-  const membership = await beMember(member, () => host.count + tasks.count === 0, removed);
+  const membership = await startMembership(context, () => taskHost.count + tasks.count === 0, onRemoved);
   const balancer: Balancer = new Balancer(
-    member,
-    new SchedulerSettings(config, calibrate, peers.self.owner === undefined ? {} : UNASKED),
-    new UserWorkload(peers.self.id, host, tasks),
+    context,
+    new SchedulerSettings(config, calibrate, peers.self.owner === undefined ? {} : NO_NEGOTIATION),
+    new RootlessWorkload(peers.self.id, taskHost, tasks),
     (decision) =>
-      moveDecided({ member, requests, balancer, noteMove: (frozenMs) => host.noteMove(frozenMs) }, decision),
+      executeMigrationDecision(
+        { context, requests, balancer, recordDowntime: (downtimeMs) => taskHost.recordMigration(downtimeMs) },
+        decision,
+      ),
   );
-  const requests: TaskRequests = new TaskRequests(member, balancer, tasks);
-  const scheduler = new SettingsRequests(member, balancer);
-  const nodeWatch = new NodeWatch(member, new TaskProcesses(tasks));
-  const clusterWatch = new ClusterWatch(member, balancer, nodeWatch);
-  const inventory = new Inventory(peers, (id) => gossip.failureDetector.isThere(id));
-  const listener = await serveTaskPeers(member, [
+  const requests: TaskRequests = new TaskRequests(context, balancer, tasks);
+  const scheduler = new SettingsRequests(context, balancer);
+  const nodeWatch = new NodeWatch(context, new TaskProcessSource(tasks));
+  const clusterWatch = new ClusterWatch(context, balancer, nodeWatch);
+  const inventory = new Inventory(peers, (id) => gossip.failureDetector.isReachable(id));
+  const listener = await serveTaskPeers(context, [
     {
       service: services.krg.Peer.service,
-      handlers: peerAnswers({
+      createPeerHandlers: peerHandlers({
         requests,
         inventory,
         gossip,
@@ -120,17 +123,20 @@ export async function startUserAgent(
         balancer,
         scheduler,
         nodeWatch,
-        own: peers.self.owner,
+        owner: peers.self.owner,
       }),
     },
-    { service: services.krg.TaskHost.service, handlers: hostHandlers(host) },
+    { service: services.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(taskHost) },
   ]);
   const server = new LocalService((caller) => [
     {
       service: services.krg.Local.service,
-      handlers: toolAnswers({ requests, inventory, live, membership, scheduler, clusterWatch }, caller),
+      createPeerHandlers: localHandlers(
+        { requests, inventory, liveConfig, membership, scheduler, clusterWatch },
+        caller,
+      ),
     },
-    taskOffer(tasks, caller),
+    createTasksService(tasks, caller),
   ]);
   const socketListener = new SocketListener(
     nativeDirectory,
@@ -139,18 +145,18 @@ export async function startUserAgent(
   );
   await socketListener.open();
   balancer.start();
-  live.attach({
+  liveConfig.attach({
     journal,
     setBalance: (on) => balancer.setBalance(on),
     configure: () => balancer.configure(),
-    setByHand: () => setByHand(config, balancer),
+    runtimeOverrides: () => runtimeOverrides(config, balancer),
   });
   const loops = [
     every(
-      FIGURES_INTERVAL_MS,
+      USAGE_REPORT_INTERVAL_MS,
       log,
-      () => host.sendFigures(),
-      () => host.count > 0,
+      () => taskHost.reportUsage(),
+      () => taskHost.count > 0,
     ),
     ...membership.loops,
     nodeWatch.start(log),
@@ -162,31 +168,31 @@ export async function startUserAgent(
     balancer.stop();
     tasks.close();
     await gossip.stop();
-    for (const part of [socketListener, server, membership, listener, host, peers]) part.close();
+    for (const part of [socketListener, server, membership, listener, taskHost, peers]) part.close();
   };
 }
 
 // What is not among the answers is told that it is not to be had here.
-function tasksOnly(service: ServiceDefinition, answers: object): UntypedServiceImplementation {
-  return { ...refuseService(service, TASKS_ONLY), ...answers };
+function tasksOnly(service: ServiceDefinition, handlers: object): UntypedServiceImplementation {
+  return { ...refuseService(service, TASKS_ONLY), ...handlers };
 }
 
-interface Answering {
+interface SharedServices {
   readonly requests: TaskRequests;
   readonly inventory: Inventory;
   readonly membership: Membership;
   readonly scheduler: SettingsRequests;
 }
 
-interface AnsweringPeers extends Answering {
+interface PeerServices extends SharedServices {
   readonly gossip: Gossip;
   readonly balancer: Balancer;
   readonly nodeWatch: NodeWatch;
   /** Whose agent this is in a cluster of machines, where others have users too. */
-  readonly own: Owner | undefined;
+  readonly owner: Owner | undefined;
 }
 
-function peerAnswers({
+function peerHandlers({
   requests,
   inventory,
   gossip,
@@ -194,97 +200,101 @@ function peerAnswers({
   scheduler,
   balancer,
   nodeWatch,
-  own,
-}: AnsweringPeers): UntypedServiceImplementation {
+  owner,
+}: PeerServices): UntypedServiceImplementation {
   const forbidden = (pid: number): { refusal: Refusal } => ({
     refusal: legacyRefusal('not-permitted', `(${pid}): Operation not permitted`),
   });
-  const answers: Partial<PeerHandlers> = {
+  const handlers: Partial<PeerHandlers> = {
     Gossip: (stream) =>
       gossip.streams.accept(
         stream,
         memberOf(stream.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0,
       ),
-    Roster: unary((request) => exchange.answer(request)),
+    Roster: unary((request) => exchange.handleRoster(request)),
     ListProcesses: unary(async (request) => ({
-      processes: await requests.ownProcesses(request),
+      processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    Log: unary((request) => requests.ownLog(request)),
+    Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
-    Past: unary((request) => requests.ownPast(request)),
-    Inventory: unary(() => inventory.own()),
+    History: unary((request) => requests.localHistory(request)),
+    Inventory: unary(() => inventory.ofLocalNode()),
     Migrate: unary((request) =>
-      isHis(request.actor, own) ? requests.migrate(request) : forbidden(request.pid),
+      isOwnerOrRoot(request.actor, owner) ? requests.migrate(request) : forbidden(request.pid),
     ),
-    Act: unary((request) =>
-      isHis(request.actor, own)
+    Control: unary((request) =>
+      isOwnerOrRoot(request.actor, owner)
         ? requests.act(request)
         : { results: request.targets.map(() => ({ errno: constants.errno.EPERM })) },
     ),
-    Reserve: unary((request) => balancer.reservations.reserveAsked(request)),
-    Steal: unary((request) => balancer.reservations.stealAsked(request)),
-    Scheduler: unary((request) => scheduler.own(request)),
+    Reserve: unary((request) => balancer.reservations.handleReserve(request)),
+    Steal: unary((request) => balancer.reservations.handleSteal(request)),
+    Scheduler: unary((request) => scheduler.handleLocal(request)),
     SetBalance: unary(({ on }) => {
       balancer.setBalance(on);
       return {};
     }),
-    Why: unary(({ pid }) => requests.ownWhy(pid)),
-    Await: (call, answer) =>
-      isHis(call.request.actor, own)
-        ? requests.await(call, answer)
-        : answer(null, forbidden(call.request.pid)),
+    Why: unary(({ pid }) => requests.explainLocalPlacement(pid)),
+    AwaitExit: (call, callback) =>
+      isOwnerOrRoot(call.request.actor, owner)
+        ? requests.waitForExit(call, callback)
+        : callback(null, forbidden(call.request.pid)),
   };
-  return tasksOnly(services.krg.Peer.service, answers);
+  return tasksOnly(services.krg.Peer.service, handlers);
 }
 
-function toolAnswers(
+function localHandlers(
   {
     requests,
     inventory,
-    live,
+    liveConfig,
     membership: { requests: members },
     scheduler,
     clusterWatch,
-  }: Answering & { readonly live: LiveConfig; readonly clusterWatch: ClusterWatch },
+  }: SharedServices & { readonly liveConfig: LiveConfig; readonly clusterWatch: ClusterWatch },
   caller: Caller,
 ): UntypedServiceImplementation {
   const actor = actorOf(caller);
   const { service } = services.krg.Local;
   const refused = (): RefusedCall[] =>
     Object.keys(service)
-      .filter((call) => !(call in answers))
-      .map((call) => ({ call, sentence: TASKS_ONLY.details }));
-  const answers: Partial<LocalHandlers> = {
+      .filter((call) => !(call in handlers))
+      .map((call) => ({ call, message: TASKS_ONLY.details }));
+  const handlers: Partial<LocalHandlers> = {
     ListProcesses: unary((request) => requests.clusterProcesses(request)),
     Migrate: unary((request) => requests.migrate({ ...request, actor })),
-    Act: unary((request) => requests.act({ ...request, actor })),
+    Control: unary((request) => requests.act({ ...request, actor })),
     Nodes: unary(() => requests.nodes()),
-    Inventories: unary(() => inventory.cluster()),
+    Inventories: unary(() => inventory.ofCluster()),
     Log: unary((request) => requests.clusterLog(request)),
     Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor, refused())),
-    Past: unary((request) => requests.clusterPast(request)),
-    Scheduler: unary((request) => scheduler.cluster(request)),
+    History: unary((request) => requests.clusterHistory(request)),
+    Scheduler: unary((request) => scheduler.handleCluster(request)),
     Balance: unary(async ({ on }) => ({ unreachable: await requests.setClusterBalance(on) })),
-    Why: unary(({ pid }) => requests.why(pid)),
-    Await: (call, answer) => requests.await(call, answer),
-    Config: unary(() => live.shown()),
+    Why: unary(({ pid }) => requests.explainPlacement(pid)),
+    AwaitExit: (call, callback) => requests.waitForExit(call, callback),
+    Config: unary(() => liveConfig.describeAll()),
     CreateToken: unary((request) => members.createToken(request)),
     ListTokens: unary(() => members.listTokens()),
     RevokeToken: unary(({ id }) => members.revokeToken(id)),
     Remove: unary(({ node }) => members.remove(node)),
   };
-  return tasksOnly(service, answers);
+  return tasksOnly(service, handlers);
 }
 
 async function serveTaskPeers(
-  { identity: tls, roster, peers, log }: ClusterAgent,
-  offers: readonly Offer[],
+  { identity: tls, roster, peers, log }: ClusterContext,
+  offers: readonly ServiceBinding[],
 ): Promise<PeerListener> {
   const { address, port, owner } = peers.self;
-  const calls = new CallServer(offers, [guardMessages('Peer', whyNotOfKind), guardTaskHost(owner)], log);
+  const calls = new RpcServer(
+    offers,
+    [guardMessages('Peer', memberKindDenialReason), guardTaskHost(owner)],
+    log,
+  );
   const listener = await listenForPeers(address, port, tls, roster, {
-    call: (socket, isBounded) => calls.take(socket, isBounded),
+    call: (socket, isRestricted) => calls.accept(socket, isRestricted),
     relay: (socket) => socket.destroy(),
   });
   return {

@@ -1,92 +1,97 @@
 // npm run bench [-- NAME...]: runs the figures that are named, or all but those that take too long, and
 // prints the one table.
-import { benchChatter } from './measures/gossip';
-import { benchDistant } from './measures/remote-exec';
-import { benchDirtying, dirtyingAim } from './measures/dirtying';
-import { benchGap } from './measures/gap';
-import { gapAims } from './report/gap-report';
+import { benchGossip } from './measures/gossip';
+import { benchDistantFork } from './measures/remote-exec';
+import { benchDirtying, dirtyingTargetRow } from './measures/dirtying';
+import { benchDowntime } from './measures/gap';
+import { downtimeTargetRows } from './report/gap-report';
 import { benchHomeFiles } from './measures/home-files';
-import { benchBusy, busyAims } from './measures/busy';
-import { benchIdle, idleAims } from './measures/idle';
-import { benchMakespan, makespanAims } from './measures/makespan';
-import { benchSimulator, simulatorAim } from './measures/simulator';
-import { benchSmall, smallAims } from './measures/small';
-import { benchTools, toolsAims } from './measures/tools';
+import { benchBusy, busyTargetRows } from './measures/busy';
+import { benchIdle, idleTargetRows } from './measures/idle';
+import { benchMakespan, makespanTargetRows } from './measures/makespan';
+import { benchSimulator, simulatorTargetRow } from './measures/simulator';
+import { benchSmall, smallTargetRows } from './measures/small';
+import { benchTools, toolsTargetRows } from './measures/tools';
 import { benchOverhead } from './measures/overhead';
-import { benchProc, procAims } from './measures/proc';
+import { benchProc, procTargetRows } from './measures/proc';
 import { benchRelay } from './measures/relay';
-import { conditions, known, publish } from './report/results';
-import { failure, hasFailed, rowTable, summary, type Row } from './report/rows';
-import { benchRoom } from './measures/room';
-import { benchSaving, savingAims } from './measures/saving';
-import { benchShare, shareAims } from './measures/saving-share';
-import { benchSparse, sparseAim } from './measures/sparse';
-import { benchStall, stallAims } from './measures/stall';
-import { benchTasks, tasksAims } from './measures/tasks';
-import { benchTransfer, transferAim } from './measures/transfer';
-import { benchView, viewAim } from './measures/view';
-import { benchWatch, watchAim } from './measures/watch';
+import { describeConditions, readSections, publish } from './report/results';
+import { formatFailure, hasFailed, rowTable, summary, type Row } from './report/rows';
+import { benchHomefs } from './measures/room';
+import { benchCheckpoint, checkpointTargetRows } from './measures/saving';
+import { benchCheckpointOverhead, checkpointOverheadTargetRows } from './measures/saving-share';
+import { benchSparse, sparseTargetRow } from './measures/sparse';
+import { benchStall, stallTargetRows } from './measures/stall';
+import { benchTasks, tasksTargetRows } from './measures/tasks';
+import { benchTransfer, transferTargetRow } from './measures/transfer';
+import { benchView, viewTargetRow } from './measures/view';
+import { benchWatch, watchTargetRow } from './measures/watch';
 
-interface Figure {
+interface Benchmark {
   readonly run: (budgetMs: number) => Promise<void> | void;
   /** Its part of the forty minutes; a round that has begun is ended, and one round is always done. */
   readonly seconds: number;
-  readonly unnamed: boolean;
+  readonly runsByDefault: boolean;
   /** Its rows where it fails. */
-  readonly aims?: readonly Row[];
+  readonly targetRows?: readonly Row[];
 }
 
-const figures: Readonly<Record<string, Figure>> = {
-  tools: { run: benchTools, seconds: 15, unnamed: true, aims: toolsAims },
-  small: { run: benchSmall, seconds: 70, unnamed: true, aims: smallAims },
-  busy: { run: benchBusy, seconds: 260, unnamed: true, aims: busyAims },
-  idle: { run: benchIdle, seconds: 110, unnamed: true, aims: idleAims },
-  makespan: { run: benchMakespan, seconds: 300, unnamed: true, aims: makespanAims },
-  simulator: { run: benchSimulator, seconds: 150, unnamed: true, aims: [simulatorAim] },
-  gap: { run: benchGap, seconds: 300, unnamed: true, aims: gapAims },
-  dirtying: { run: benchDirtying, seconds: 50, unnamed: true, aims: [dirtyingAim] },
-  stall: { run: benchStall, seconds: 100, unnamed: true, aims: stallAims },
-  saving: { run: benchSaving, seconds: 120, unnamed: true, aims: savingAims },
-  share: { run: benchShare, seconds: 90, unnamed: true, aims: shareAims },
-  transfer: { run: benchTransfer, seconds: 70, unnamed: true, aims: [transferAim] },
-  sparse: { run: benchSparse, seconds: 40, unnamed: true, aims: [sparseAim] },
-  relay: { run: benchRelay, seconds: 160, unnamed: true },
-  overhead: { run: benchOverhead, seconds: 150, unnamed: true },
-  chatter: { run: benchChatter, seconds: 80, unnamed: true },
-  proc: { run: benchProc, seconds: 60, unnamed: true, aims: procAims },
-  room: { run: benchRoom, seconds: 20, unnamed: true },
-  watch: { run: benchWatch, seconds: 320, unnamed: false, aims: [watchAim] },
-  tasks: { run: benchTasks, seconds: 120, unnamed: true, aims: tasksAims },
-  view: { run: benchView, seconds: 40, unnamed: true, aims: [viewAim] },
-  'home-files': { run: benchHomeFiles, seconds: 240, unnamed: false },
-  distant: { run: benchDistant, seconds: 240, unnamed: false },
+const benchmarks: Readonly<Record<string, Benchmark>> = {
+  tools: { run: benchTools, seconds: 15, runsByDefault: true, targetRows: toolsTargetRows },
+  small: { run: benchSmall, seconds: 70, runsByDefault: true, targetRows: smallTargetRows },
+  busy: { run: benchBusy, seconds: 260, runsByDefault: true, targetRows: busyTargetRows },
+  idle: { run: benchIdle, seconds: 110, runsByDefault: true, targetRows: idleTargetRows },
+  makespan: { run: benchMakespan, seconds: 300, runsByDefault: true, targetRows: makespanTargetRows },
+  simulator: { run: benchSimulator, seconds: 150, runsByDefault: true, targetRows: [simulatorTargetRow] },
+  gap: { run: benchDowntime, seconds: 300, runsByDefault: true, targetRows: downtimeTargetRows },
+  dirtying: { run: benchDirtying, seconds: 50, runsByDefault: true, targetRows: [dirtyingTargetRow] },
+  stall: { run: benchStall, seconds: 100, runsByDefault: true, targetRows: stallTargetRows },
+  saving: { run: benchCheckpoint, seconds: 120, runsByDefault: true, targetRows: checkpointTargetRows },
+  share: {
+    run: benchCheckpointOverhead,
+    seconds: 90,
+    runsByDefault: true,
+    targetRows: checkpointOverheadTargetRows,
+  },
+  transfer: { run: benchTransfer, seconds: 70, runsByDefault: true, targetRows: [transferTargetRow] },
+  sparse: { run: benchSparse, seconds: 40, runsByDefault: true, targetRows: [sparseTargetRow] },
+  relay: { run: benchRelay, seconds: 160, runsByDefault: true },
+  overhead: { run: benchOverhead, seconds: 150, runsByDefault: true },
+  chatter: { run: benchGossip, seconds: 80, runsByDefault: true },
+  proc: { run: benchProc, seconds: 60, runsByDefault: true, targetRows: procTargetRows },
+  room: { run: benchHomefs, seconds: 20, runsByDefault: true },
+  watch: { run: benchWatch, seconds: 320, runsByDefault: false, targetRows: [watchTargetRow] },
+  tasks: { run: benchTasks, seconds: 120, runsByDefault: true, targetRows: tasksTargetRows },
+  view: { run: benchView, seconds: 40, runsByDefault: true, targetRows: [viewTargetRow] },
+  'home-files': { run: benchHomeFiles, seconds: 240, runsByDefault: false },
+  distant: { run: benchDistantFork, seconds: 240, runsByDefault: false },
 };
 
-const TOTAL_S = Object.values(figures).reduce(
-  (sum, { unnamed, seconds }) => sum + (unnamed ? seconds : 0),
+const TOTAL_S = Object.values(benchmarks).reduce(
+  (sum, { runsByDefault, seconds }) => sum + (runsByDefault ? seconds : 0),
   0,
 );
 
 // One figure that fails does not keep the others from being measured.
-async function measured(
+async function runBenchmark(
   name: string,
-  { run, seconds, aims = [{ what: name, unit: '' }] }: Figure,
+  { run, seconds, targetRows = [{ what: name, unit: '' }] }: Benchmark,
   scale: number,
 ): Promise<boolean> {
-  const where = conditions();
+  const runConditions = describeConditions();
   try {
     await run(1000 * seconds * scale);
     return (
-      known()
+      readSections()
         .find((section) => section.name === name)
         ?.rows.some(hasFailed) !== true
     );
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const reason = error instanceof Error ? error.message : String(error);
     publish(
       name,
-      `${where}\n\nFailed:\n\n\`\`\`\n${why.trim()}\n\`\`\``,
-      aims.map((row) => ({ ...row, why: failure(error) })),
+      `${runConditions}\n\nFailed:\n\n\`\`\`\n${reason.trim()}\n\`\`\``,
+      targetRows.map((row) => ({ ...row, why: formatFailure(error) })),
     );
     return false;
   }
@@ -97,20 +102,20 @@ async function measured(
  * shortens all.
  */
 export async function main(names: readonly string[]): Promise<number> {
-  const unknown = names.find((name) => figures[name] === undefined);
+  const unknown = names.find((name) => benchmarks[name] === undefined);
   if (unknown !== undefined) {
     process.stderr.write(
-      `bench: there is no figure called ${unknown}; there are ${Object.keys(figures).join(', ')}\n`,
+      `bench: there is no figure called ${unknown}; there are ${Object.keys(benchmarks).join(', ')}\n`,
     );
     return 2;
   }
   const scale = Number(process.env['KRG_BENCH_SECONDS'] ?? TOTAL_S) / TOTAL_S;
-  const chosen = Object.entries(figures).filter(([name, { unnamed }]) =>
-    names.length === 0 ? unnamed : names.includes(name),
+  const chosen = Object.entries(benchmarks).filter(([name, { runsByDefault }]) =>
+    names.length === 0 ? runsByDefault : names.includes(name),
   );
   let failed = 0;
-  for (const [name, figure] of chosen) failed += (await measured(name, figure, scale)) ? 0 : 1;
-  const rows = known()
+  for (const [name, benchmark] of chosen) failed += (await runBenchmark(name, benchmark, scale)) ? 0 : 1;
+  const rows = readSections()
     .filter((section) => chosen.some(([name]) => name === section.name))
     .flatMap((section) => section.rows);
   process.stdout.write(

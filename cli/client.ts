@@ -1,6 +1,6 @@
 // The connection of a command that has a process of its own to the agent.
 import * as grpc from '@grpc/grpc-js';
-import { agentBehind, type Deadlines, type LocalAgent } from '../commands/agent-client';
+import { createAgentClient, type Deadlines, type LocalAgent } from '../commands/agent-client';
 import { packageDefinition, type LocalPackage } from '../proto';
 
 const CHANNEL_OPTIONS: grpc.ChannelOptions = {
@@ -25,5 +25,5 @@ export function connect(socketPath: string, deadlines?: Deadlines): LocalAgent {
     grpc.credentials.createInsecure(),
     CHANNEL_OPTIONS,
   );
-  return agentBehind(client, socketPath, deadlines);
+  return createAgentClient(client, socketPath, deadlines);
 }

@@ -11,12 +11,12 @@ const DEFAULT_SOCKET = '/run/krg/krgd.sock';
  * else that of the user's own agent.
  */
 export function socketPath(): string {
-  const wanted = process.env['KRG_SOCKET'];
-  if (wanted !== undefined && wanted !== '') return wanted;
-  return !existsSync(DEFAULT_SOCKET) && existsSync(usersSocket()) ? usersSocket() : DEFAULT_SOCKET;
+  const configured = process.env['KRG_SOCKET'];
+  if (configured !== undefined && configured !== '') return configured;
+  return !existsSync(DEFAULT_SOCKET) && existsSync(rootlessSocket()) ? rootlessSocket() : DEFAULT_SOCKET;
 }
 
-function usersSocket(): string {
+function rootlessSocket(): string {
   return `${userRunDirectory(process.env)}/krgd.sock`;
 }
 
@@ -24,18 +24,18 @@ function usersSocket(): string {
  * Whether the tools speak to an agent without root (krgd --user): that of the user, where the machine has
  * none.
  */
-export function isUsersAgent(): boolean {
-  return socketPath() === usersSocket();
+export function isRootlessAgent(): boolean {
+  return socketPath() === rootlessSocket();
 }
 
 /** Opens the way to the agent, asks, and closes it again whatever happens. */
-export async function withAgent<T>(ask: (agent: LocalAgent) => Promise<T>): Promise<T> {
+export async function withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T> {
   // Loaded late and as one file: to find the hundred files of ./client takes a seventh of a command.
   // oxlint-disable-next-line typescript/no-require-imports
   const { connect } = require('./client-bundle') as typeof import('./client');
   const agent = connect(socketPath());
   try {
-    return await ask(agent);
+    return await use(agent);
   } finally {
     agent.close();
   }

@@ -4,17 +4,17 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { OwnProcess } from '../commands/command';
+import type { StandaloneFeatures } from '../commands/command';
 import { ok, legacyRefuse, type Result } from '../proto/errors';
 import { parsePasswd } from '../text/name-book';
 import { parseUsers } from './arguments/user-names';
 import { toolVersion } from './version';
 
 const LAUNCHER = join(__dirname, '../../native/build/krg-view'); // beside dist/ in the package
-const LIMIT_MS = 10_000; // one silent node costs a second; more than that is a bug
-const MOST_BYTES = 64 * 2 ** 20;
+const PS_TIMEOUT_MS = 10_000; // one silent node costs a second; more than that is a bug
+const MAX_OUTPUT_BYTES = 64 * 2 ** 20;
 
-export const OWN_PROCESS: OwnProcess = {
+export const STANDALONE_FEATURES: StandaloneFeatures = {
   get version() {
     return toolVersion();
   },
@@ -22,7 +22,7 @@ export const OWN_PROCESS: OwnProcess = {
   pause,
   readLine,
   parseUsers,
-  askPs,
+  runPs,
 };
 
 /** The names of this machine's users by their numbers; without the file every user is a number, which is still right. */
@@ -43,12 +43,12 @@ function readLine(): Promise<string | undefined> {
 }
 
 // krg-view becomes the real ps, with the whole cluster for its /proc.
-function askPs(options: readonly string[]): Result<string[]> {
+function runPs(options: readonly string[]): Result<string[]> {
   const done = spawnSync(LAUNCHER, options, {
     argv0: 'krgps',
     encoding: 'utf8',
-    timeout: LIMIT_MS,
-    maxBuffer: MOST_BYTES,
+    timeout: PS_TIMEOUT_MS,
+    maxBuffer: MAX_OUTPUT_BYTES,
   });
   const firstLine = done.stderr?.split('\n')[0] ?? '';
   if (done.error !== undefined) return legacyRefuse('failed', `ps could not be asked: ${done.error.message}`);

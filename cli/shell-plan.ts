@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** One word for a shell, whatever is in it. */
-export function quote(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, `'\\''`)}'`;
+export function quote(arg: string): string {
+  return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replace(/'/g, `'\\''`)}'`;
 }
 
 // In the tree; and below the prefix of npm install -g, which links every command there but has no links in
@@ -19,11 +19,11 @@ export function krgCommand(name: string): string {
 }
 
 /** Has the shell become a command. */
-export function become(words: readonly string[]): string {
-  return `exec ${words.map(quote).join(' ')}`;
+export function execCommand(args: readonly string[]): string {
+  return `exec ${args.map(quote).join(' ')}`;
 }
 
 /** Has the shell print a text and end well. */
-export function printing(text: string): string {
+export function printfCommand(text: string): string {
   return `printf %s ${quote(text)}`;
 }

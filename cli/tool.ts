@@ -1,7 +1,7 @@
 // Runs a command as a process of its own: streams, exit status, and no stack trace whatever happens.
-import { complaint, type Terminal, type Tool } from '../commands/command';
+import { formatError, type Terminal, type Tool } from '../commands/command';
 import { withAgent } from './connection';
-import { OWN_PROCESS, readUsers } from './own-process';
+import { STANDALONE_FEATURES, readUsers } from './own-process';
 
 /** Runs a command as this whole process. */
 export function run(name: string, tool: Tool): void {
@@ -13,36 +13,38 @@ export function run(name: string, tool: Tool): void {
     if (process.emit('SIGHUP', 'SIGHUP')) return;
     // `krgps | head -1` is no failure of krgps.
     if (error.code === 'EPIPE') process.exit(0);
-    terminal.complain(`cannot write to stdout: ${error.message}`);
+    terminal.printError(`cannot write to stdout: ${error.message}`);
     process.exit(1);
   });
-  const giveUp = (error: unknown): void => {
-    terminal.complain(`this is a bug in ${name}: ${error instanceof Error ? error.message : String(error)}`);
+  const crash = (error: unknown): void => {
+    terminal.printError(
+      `this is a bug in ${name}: ${error instanceof Error ? error.message : String(error)}`,
+    );
     process.exit(1);
   };
-  process.on('uncaughtException', giveUp);
+  process.on('uncaughtException', crash);
   tool(process.argv.slice(2), terminal).then((status) => {
     process.exitCode = status;
-  }, giveUp);
+  }, crash);
 }
 
 function processTerminal(name: string): Terminal {
   const { stdout, stderr } = process;
   return {
     print: (text) => void stdout.write(text),
-    complain: (sentence) => void stderr.write(complaint(name, sentence)),
+    printError: (message) => void stderr.write(formatError(name, message)),
     warn: (text) => void stderr.write(text),
     columns: stdout.isTTY ? stdout.columns : undefined,
     rows: stdout.isTTY ? stdout.rows : undefined,
-    ...PROCESS_SETTING,
+    ...PROCESS_CONTEXT,
   };
 }
 
 /** What is the same for all commands that have a process of their own. */
-export const PROCESS_SETTING = {
+export const PROCESS_CONTEXT = {
   pid: process.pid,
   parentPid: process.ppid,
   readUsers,
   withAgent,
-  ownProcess: () => OWN_PROCESS,
+  standalone: () => STANDALONE_FEATURES,
 } satisfies Partial<Terminal>;

@@ -1,11 +1,11 @@
 // What the commands ask of the agent of their machine, and what its answers and its silence mean.
 import { status, type CallOptions, type ServiceError } from '@grpc/grpc-js';
 import type {
-  ActReply__Output,
-  ActRequest,
-  AskingReply__Output,
-  AskingRequest,
-  AwaitReply__Output,
+  ControlReply__Output,
+  ControlRequest,
+  PendingJoinsReply__Output,
+  PendingJoinsRequest,
+  AwaitExitReply__Output,
   BalanceReply__Output,
   CapabilityReply__Output,
   CapabilityRequest,
@@ -15,8 +15,8 @@ import type {
   ClusterChange__Output,
   ConfigReply__Output,
   DestinationsReply__Output,
-  ExpelEvent__Output,
-  ExpelRequest,
+  DrainEvent__Output,
+  DrainRequest,
   InventoryList__Output,
   JobList__Output,
   ListRequest,
@@ -28,8 +28,8 @@ import type {
   NetbootReply__Output,
   NetbootRequest,
   NodeList__Output,
-  PastReply__Output,
-  PastRequest,
+  HistoryReply__Output,
+  HistoryRequest,
   ProcessList__Output,
   Refusal__Output,
   RestartReply__Output,
@@ -70,7 +70,7 @@ export interface LocalAgent {
   listTokens(): Promise<Result<TokenReply__Output>>;
   revokeToken(id: string): Promise<Result<TokenReply__Output>>;
   /** Machines that ask to join without a token: `{ act: 'allow' }` lets them ask, and tells where. */
-  asking(request: AskingRequest): Promise<Result<AskingReply__Output>>;
+  pendingJoins(request: PendingJoinsRequest): Promise<Result<PendingJoinsReply__Output>>;
   /** Resolves with the names of the nodes that could not be told. */
   remove(node: number): Promise<Result<BalanceReply__Output>>;
   /**
@@ -78,33 +78,33 @@ export interface LocalAgent {
    * alone. Resolves with the names of those that did not answer.
    */
   power(
-    ending: string,
+    action: string,
     node?: string,
-    next?: { readonly image: string; readonly onlyAsk?: boolean },
+    next?: { readonly image: string; readonly dryRun?: boolean },
   ): Promise<Result<BalanceReply__Output>>;
   /** Machines that boot from the network; to start takes seconds, for others in it are asked. */
   netboot(request: NetbootRequest): Promise<Result<NetbootReply__Output>>;
-  act(request: ActRequest): Promise<Result<ActReply__Output>>;
+  control(request: ControlRequest): Promise<Result<ControlReply__Output>>;
   /** Resolves when the process has ended, however long that takes. */
-  awaitEnd(pid: number): Promise<Result<AwaitReply__Output>>;
+  awaitExit(pid: number): Promise<Result<AwaitExitReply__Output>>;
   /** Resolves when the node's agent has nothing more to tell; until `stop` it begins moves. */
-  expel(
-    request: ExpelRequest,
-    hear: (event: ExpelEvent__Output) => void,
+  drain(
+    request: DrainRequest,
+    onEvent: (event: DrainEvent__Output) => void,
     stop: AbortSignal,
   ): Promise<Result<undefined>>;
   /**
    * Hears what goes on in the cluster until `stop`, or until the agent has gone. The next change comes when `hear` is
    * done with one, and is the newest then.
    */
-  watch(hear: HearChange, stop: AbortSignal): Promise<Result<undefined>>;
+  watch(onEvent: ChangeHandler, stop: AbortSignal): Promise<Result<undefined>>;
   /** Where a process could go. */
   destinations(pid: number): Promise<Result<DestinationsReply__Output>>;
-  past(request: PastRequest): Promise<Result<PastReply__Output>>;
+  history(request: HistoryRequest): Promise<Result<HistoryReply__Output>>;
   close(): void;
 }
 
-export type HearChange = (change: ClusterChange__Output) => void | Promise<void>;
+export type ChangeHandler = (change: ClusterChange__Output) => void | Promise<void>;
 
 /** How long an answer may take, in milliseconds. */
 export interface Deadlines {
@@ -112,7 +112,7 @@ export interface Deadlines {
   readonly migrateMs: number;
   readonly otherMs: number;
   /** Of signals and priorities; default that of other questions. */
-  readonly actMs?: number;
+  readonly controlMs?: number;
   readonly netbootMs?: number;
 }
 
@@ -121,98 +121,118 @@ const DEADLINES: Deadlines = {
   // as long as the agent itself waits for a move; less would call a move failed that goes on
   migrateMs: 600_000,
   otherMs: 5_000, // small questions, the slowest of which goes round all nodes
-  actMs: 12_000, // the agent itself waits for others for five seconds, and then says which
+  controlMs: 12_000, // the agent itself waits for others for five seconds, and then says which
   netbootMs: 30_000, // two programs are started, after eight seconds without a word of a DHCP server
 };
 
-type Answer<T> = (error: ServiceError | null, reply?: T) => void;
+type RpcCallback<T> = (error: ServiceError | null, reply?: T) => void;
 
 /** The agent behind a client of its Local service. `socketPath` is for sentences about it. */
-export function agentBehind(
+export function createAgentClient(
   client: LocalClient,
   socketPath: string,
-  { listMs, migrateMs, otherMs, actMs = otherMs, netbootMs = actMs }: Deadlines = DEADLINES,
+  { listMs, migrateMs, otherMs, controlMs = otherMs, netbootMs = controlMs }: Deadlines = DEADLINES,
 ): LocalAgent {
-  const ask = <T>(
+  const call = <T>(
     timeoutMs: number,
-    start: (options: CallOptions, answer: Answer<T>) => void,
+    start: (options: CallOptions, callback: RpcCallback<T>) => void,
   ): Promise<Result<T>> =>
     new Promise((resolve) => {
       start({ deadline: Date.now() + timeoutMs }, (error, reply) => {
         if (error === null && reply !== undefined) resolve(ok(reply));
-        else resolve(explain(error, socketPath, timeoutMs));
+        else resolve(toRefusal(error, socketPath, timeoutMs));
       });
     });
   return {
     listProcesses: (request) =>
-      ask(listMs, (options, answer) => client.listProcesses(request, options, answer)),
+      call(listMs, (options, callback) => client.listProcesses(request, options, callback)),
     migrate: async (request) =>
-      unfold(await ask(migrateMs, (options, answer) => client.migrate(request, options, answer))),
+      unwrapRefusal(await call(migrateMs, (options, callback) => client.migrate(request, options, callback))),
     checkpoint: async (request) =>
-      unfold(await ask(migrateMs, (options, answer) => client.checkpoint(request, options, answer))),
+      unwrapRefusal(
+        await call(migrateMs, (options, callback) => client.checkpoint(request, options, callback)),
+      ),
     checkpoints: async (directory) =>
-      unfold(await ask(otherMs, (options, answer) => client.checkpoints({ directory }, options, answer))),
+      unwrapRefusal(
+        await call(otherMs, (options, callback) => client.checkpoints({ directory }, options, callback)),
+      ),
     removeCheckpoints: async (request) =>
-      unfold(await ask(migrateMs, (options, answer) => client.removeCheckpoints(request, options, answer))),
-    jobs: () => ask(otherMs, (options, answer) => client.jobs({}, options, answer)),
+      unwrapRefusal(
+        await call(migrateMs, (options, callback) => client.removeCheckpoints(request, options, callback)),
+      ),
+    jobs: () => call(otherMs, (options, callback) => client.jobs({}, options, callback)),
     restart: async (request) =>
-      unfold(await ask(migrateMs, (options, answer) => client.restart(request, options, answer))),
+      unwrapRefusal(await call(migrateMs, (options, callback) => client.restart(request, options, callback))),
     capabilities: async (request) =>
-      unfold(await ask(otherMs, (options, answer) => client.capabilities(request, options, answer))),
-    nodes: () => ask(otherMs, (options, answer) => client.nodes({}, options, answer)),
-    inventories: () => ask(actMs, (options, answer) => client.inventories({}, options, answer)),
-    log: (request) => ask(otherMs, (options, answer) => client.log(request, options, answer)),
-    config: () => ask(otherMs, (options, answer) => client.config({}, options, answer)),
-    balance: (on) => ask(otherMs, (options, answer) => client.balance({ on }, options, answer)),
+      unwrapRefusal(
+        await call(otherMs, (options, callback) => client.capabilities(request, options, callback)),
+      ),
+    nodes: () => call(otherMs, (options, callback) => client.nodes({}, options, callback)),
+    inventories: () => call(controlMs, (options, callback) => client.inventories({}, options, callback)),
+    log: (request) => call(otherMs, (options, callback) => client.log(request, options, callback)),
+    config: () => call(otherMs, (options, callback) => client.config({}, options, callback)),
+    balance: (on) => call(otherMs, (options, callback) => client.balance({ on }, options, callback)),
     scheduler: async (request) =>
-      unfold(await ask(otherMs, (options, answer) => client.scheduler(request, options, answer))),
-    why: async (pid) => unfold(await ask(otherMs, (options, answer) => client.why({ pid }, options, answer))),
+      unwrapRefusal(await call(otherMs, (options, callback) => client.scheduler(request, options, callback))),
+    why: async (pid) =>
+      unwrapRefusal(await call(otherMs, (options, callback) => client.why({ pid }, options, callback))),
     createToken: async (request) =>
-      unfold(await ask(otherMs, (options, answer) => client.createToken(request, options, answer))),
+      unwrapRefusal(
+        await call(otherMs, (options, callback) => client.createToken(request, options, callback)),
+      ),
     listTokens: async () =>
-      unfold(await ask(otherMs, (options, answer) => client.listTokens({}, options, answer))),
+      unwrapRefusal(await call(otherMs, (options, callback) => client.listTokens({}, options, callback))),
     revokeToken: async (id) =>
-      unfold(await ask(otherMs, (options, answer) => client.revokeToken({ id }, options, answer))),
-    asking: async (request) =>
-      unfold(await ask(otherMs, (options, answer) => client.asking(request, options, answer))),
+      unwrapRefusal(
+        await call(otherMs, (options, callback) => client.revokeToken({ id }, options, callback)),
+      ),
+    pendingJoins: async (request) =>
+      unwrapRefusal(
+        await call(otherMs, (options, callback) => client.pendingJoins(request, options, callback)),
+      ),
     remove: async (node) =>
-      unfold(await ask(actMs, (options, answer) => client.remove({ node }, options, answer))),
-    power: async (ending, node = '', next) =>
-      unfold(await ask(actMs, (options, answer) => client.power({ ending, node, ...next }, options, answer))),
+      unwrapRefusal(await call(controlMs, (options, callback) => client.remove({ node }, options, callback))),
+    power: async (action, node = '', next) =>
+      unwrapRefusal(
+        await call(controlMs, (options, callback) =>
+          client.power({ action, node, ...next }, options, callback),
+        ),
+      ),
     netboot: async (request) =>
-      unfold(await ask(netbootMs, (options, answer) => client.netboot(request, options, answer))),
-    act: (request) => ask(actMs, (options, answer) => client.act(request, options, answer)),
-    awaitEnd: async (pid) =>
-      unfold(
-        await new Promise<Result<AwaitReply__Output>>((resolve) => {
-          client.await({ pid }, (error, reply) =>
-            resolve(error === null && reply !== undefined ? ok(reply) : explain(error, socketPath, 0)),
+      unwrapRefusal(await call(netbootMs, (options, callback) => client.netboot(request, options, callback))),
+    control: (request) => call(controlMs, (options, callback) => client.control(request, options, callback)),
+    awaitExit: async (pid) =>
+      unwrapRefusal(
+        await new Promise<Result<AwaitExitReply__Output>>((resolve) => {
+          client.awaitExit({ pid }, (error, reply) =>
+            resolve(error === null && reply !== undefined ? ok(reply) : toRefusal(error, socketPath, 0)),
           );
         }),
       ),
-    expel: (request, hear, stop) => expel(client, socketPath, request, hear, stop),
-    watch: (hear, stop) => watch(client, { socketPath, silentMs: otherMs }, hear, stop),
-    destinations: (pid) => ask(actMs, (options, answer) => client.destinations({ pid }, options, answer)),
-    past: (request) => ask(otherMs, (options, answer) => client.past(request, options, answer)),
+    drain: (request, onEvent, stop) => drain(client, socketPath, request, onEvent, stop),
+    watch: (onEvent, stop) => watch(client, { socketPath, idleTimeoutMs: otherMs }, onEvent, stop),
+    destinations: (pid) =>
+      call(controlMs, (options, callback) => client.destinations({ pid }, options, callback)),
+    history: (request) => call(otherMs, (options, callback) => client.history(request, options, callback)),
     close: () => client.close(),
   };
 }
 
-function expel(
+function drain(
   client: LocalClient,
   socketPath: string,
-  request: ExpelRequest,
-  hear: (event: ExpelEvent__Output) => void,
+  request: DrainRequest,
+  onEvent: (event: DrainEvent__Output) => void,
   stop: AbortSignal,
 ): Promise<Result<undefined>> {
-  const stream = client.expel();
+  const stream = client.drain();
   return new Promise((resolve) => {
-    stream.on('data', (event: ExpelEvent__Output) => {
-      const told = unfold(ok(event));
-      if (told.ok) hear(printableEvent(event));
-      else resolve(told);
+    stream.on('data', (event: DrainEvent__Output) => {
+      const result = unwrapRefusal(ok(event));
+      if (result.ok) onEvent(printableEvent(event));
+      else resolve(result);
     });
-    stream.on('error', (error: ServiceError) => resolve(explain(error, socketPath, 0)));
+    stream.on('error', (error: ServiceError) => resolve(toRefusal(error, socketPath, 0)));
     stream.on('end', () => resolve(ok(undefined)));
     stop.addEventListener('abort', () => stream.end(), { once: true });
     stream.write(request);
@@ -220,68 +240,68 @@ function expel(
 }
 
 // What runs there may call itself anything, and so may a host whose root is somebody else.
-function printableEvent(event: ExpelEvent__Output): ExpelEvent__Output {
+function printableEvent(event: DrainEvent__Output): DrainEvent__Output {
   const [comm, target] = [printable(event.comm), printable(event.target)];
   return { ...event, comm, target, reason: printable(event.reason), nodeName: printable(event.nodeName) };
 }
 
 function watch(
   client: LocalClient,
-  { socketPath, silentMs }: { readonly socketPath: string; readonly silentMs: number },
-  hear: HearChange,
+  { socketPath, idleTimeoutMs }: { readonly socketPath: string; readonly idleTimeoutMs: number },
+  onEvent: ChangeHandler,
   stop: AbortSignal,
 ): Promise<Result<undefined>> {
   const stream = client.watch();
   const cancel = (): void => stream.cancel();
-  let silence: NodeJS.Timeout | undefined;
+  let idleTimer: NodeJS.Timeout | undefined;
   return new Promise<Result<undefined>>((resolve) => {
     // An agent that lives has something to say every second.
-    const listen = (): void => {
-      silence = setTimeout(() => {
-        resolve(legacyRefuse('unreachable', silent(socketPath, silentMs)));
+    const armIdleTimer = (): void => {
+      idleTimer = setTimeout(() => {
+        resolve(legacyRefuse('unreachable', timeoutMessage(socketPath, idleTimeoutMs)));
         cancel();
-      }, silentMs);
+      }, idleTimeoutMs);
     };
-    const take = async (change: ClusterChange__Output): Promise<void> => {
-      clearTimeout(silence);
-      await hear(change);
+    const handleChange = async (change: ClusterChange__Output): Promise<void> => {
+      clearTimeout(idleTimer);
+      await onEvent(change);
       if (stop.aborted || stream.destroyed) return;
-      listen();
+      armIdleTimer();
       stream.write({});
     };
-    stream.on('data', (change: ClusterChange__Output) => void take(change));
+    stream.on('data', (change: ClusterChange__Output) => void handleChange(change));
     stream.on('error', (error: ServiceError) =>
-      resolve(stop.aborted ? ok(undefined) : explain(error, socketPath, 0)),
+      resolve(stop.aborted ? ok(undefined) : toRefusal(error, socketPath, 0)),
     );
     stream.on('end', () => resolve(ok(undefined)));
     stop.addEventListener('abort', cancel, { once: true });
-    listen();
+    armIdleTimer();
     if (stop.aborted) cancel();
   }).finally(() => {
-    clearTimeout(silence);
+    clearTimeout(idleTimer);
     stop.removeEventListener('abort', cancel);
   });
 }
 
 // An empty refusal is how some senders say "none".
-function unfold<T extends { refusal: Refusal__Output | null }>(answer: Result<T>): Result<T> {
-  if (!answer.ok || answer.value.refusal === null) return answer;
-  const { refusal } = answer.value;
-  const { kind, sentence } = refusal;
-  if (kind === '' && sentence === '') return answer;
-  return refused(decodeRefusal({ ...refusal, sentence: sentence === '' ? `refused (${kind})` : sentence }));
+function unwrapRefusal<T extends { refusal: Refusal__Output | null }>(result: Result<T>): Result<T> {
+  if (!result.ok || result.value.refusal === null) return result;
+  const { refusal } = result.value;
+  const { kind, message } = refusal;
+  if (kind === '' && message === '') return result;
+  return refused(decodeRefusal({ ...refusal, message: message === '' ? `refused (${kind})` : message }));
 }
 
-function explain(error: ServiceError | null, socketPath: string, timeoutMs: number): Refused {
+function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: number): Refused {
   const agent = `the agent at ${socketPath}`;
   switch (error?.code) {
     case status.UNAVAILABLE:
-      return legacyRefuse('unreachable', unavailable(agent, error.details));
+      return legacyRefuse('unreachable', unavailableMessage(agent, error.details));
     // Nobody here cancels: it is how a server that shuts down ends what is under way.
     case status.CANCELLED:
-      return legacyRefuse('unreachable', lost(agent));
+      return legacyRefuse('unreachable', disconnectedMessage(agent));
     case status.DEADLINE_EXCEEDED:
-      return legacyRefuse('unreachable', silent(socketPath, timeoutMs));
+      return legacyRefuse('unreachable', timeoutMessage(socketPath, timeoutMs));
     case status.UNIMPLEMENTED:
       return legacyRefuse(
         'failed',
@@ -299,16 +319,16 @@ function explain(error: ServiceError | null, socketPath: string, timeoutMs: numb
 }
 
 // grpc-js tells these cases apart only in its text.
-function unavailable(agent: string, details: string): string {
+function unavailableMessage(agent: string, details: string): string {
   if (/\bE(?:ACCES|PERM)\b/.test(details)) return `cannot reach ${agent}: permission denied`;
   if (/No connection established/.test(details)) return `cannot reach ${agent}: is krgd running?`;
-  return lost(agent);
+  return disconnectedMessage(agent);
 }
 
-function silent(socketPath: string, timeoutMs: number): string {
+function timeoutMessage(socketPath: string, timeoutMs: number): string {
   return `the agent at ${socketPath} did not answer within ${timeoutMs / 1000} s`;
 }
 
-function lost(agent: string): string {
+function disconnectedMessage(agent: string): string {
   return `lost ${agent} before it answered; krgadm log may say what became of it`;
 }

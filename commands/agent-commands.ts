@@ -1,6 +1,6 @@
 // The commands that an agent runs for somebody: they only ask it and print.
 import type { Tool } from './command';
-import { krgadmQuestion } from './krgadm/questions';
+import { krgadmInAgent } from './krgadm/questions';
 import { krgcapset } from './krgcapset';
 import { krgkill } from './krgkill';
 import { krgps } from './krgps';
@@ -9,7 +9,7 @@ import { krgwait } from './krgwait';
 import { migrate } from './migrate';
 
 export const COMMANDS: ReadonlyMap<string, Tool> = new Map<string, Tool>([
-  ['krgadm', krgadmQuestion],
+  ['krgadm', krgadmInAgent],
   ['krgcapset', krgcapset],
   ['krgkill', krgkill],
   ['krgps', krgps],

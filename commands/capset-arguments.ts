@@ -24,55 +24,55 @@ type Flag = 'help' | 'version' | 'show' | 'force' | 'lock' | 'unlock';
 interface Option {
   readonly short: string;
   readonly long: string;
-  readonly means: { flag: Flag } | { set: SetName } | 'pid';
+  readonly meaning: { flag: Flag } | { set: SetName } | 'pid';
 }
 
 const OPTIONS: readonly Option[] = [
-  { short: 'h', long: 'help', means: { flag: 'help' } },
-  { short: 'v', long: 'version', means: { flag: 'version' } },
-  { short: 's', long: 'show', means: { flag: 'show' } },
-  { short: 'f', long: 'force', means: { flag: 'force' } },
-  { short: 'l', long: 'lock', means: { flag: 'lock' } },
-  { short: 'u', long: 'unlock', means: { flag: 'unlock' } },
-  { short: 'k', long: 'pid', means: 'pid' },
-  { short: 'p', long: 'permitted', means: { set: 'permitted' } },
-  { short: 'e', long: 'effective', means: { set: 'effective' } },
-  { short: 'i', long: 'inheritable-permitted', means: { set: 'inheritablePermitted' } },
-  { short: 'd', long: 'inheritable-effective', means: { set: 'inheritableEffective' } },
+  { short: 'h', long: 'help', meaning: { flag: 'help' } },
+  { short: 'v', long: 'version', meaning: { flag: 'version' } },
+  { short: 's', long: 'show', meaning: { flag: 'show' } },
+  { short: 'f', long: 'force', meaning: { flag: 'force' } },
+  { short: 'l', long: 'lock', meaning: { flag: 'lock' } },
+  { short: 'u', long: 'unlock', meaning: { flag: 'unlock' } },
+  { short: 'k', long: 'pid', meaning: 'pid' },
+  { short: 'p', long: 'permitted', meaning: { set: 'permitted' } },
+  { short: 'e', long: 'effective', meaning: { set: 'effective' } },
+  { short: 'i', long: 'inheritable-permitted', meaning: { set: 'inheritablePermitted' } },
+  { short: 'd', long: 'inheritable-effective', meaning: { set: 'inheritableEffective' } },
 ];
 
-interface Given {
+interface ParsedOption {
   readonly option: Option;
   readonly value: string | undefined;
 }
 
-const takesValue = (option: Option): boolean => option.means === 'pid' || 'set' in option.means;
+const takesValue = (option: Option): boolean => option.meaning === 'pid' || 'set' in option.meaning;
 const nameOf = (option: Option): string => `-${option.short} (--${option.long})`;
 
 /** The request in a command line, or what is wrong with it. */
 export function parseCapsetArguments(argv: readonly string[]): Result<CapsetRequest> {
-  const words = [...argv];
-  const given: Given[] = [];
-  while (words.length > 0) {
-    const word = words.shift() ?? '';
-    const found = word.startsWith('--') ? readLong(word, words) : readShort(word, words);
+  const args = [...argv];
+  const parsed: ParsedOption[] = [];
+  while (args.length > 0) {
+    const arg = args.shift() ?? '';
+    const found = arg.startsWith('--') ? readLong(arg, args) : readShort(arg, args);
     if (!found.ok) return found;
-    given.push(...found.value);
+    parsed.push(...found.value);
   }
-  return interpret(given);
+  return interpret(parsed);
 }
 
-function readLong(word: string, rest: string[]): Result<readonly Given[]> {
-  const [name = '', ...parts] = word.slice(2).split('=');
+function readLong(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
+  const [name = '', ...parts] = arg.slice(2).split('=');
   const attached = parts.length > 0 ? parts.join('=') : undefined;
   // getopt_long takes any beginning that fits one option only.
-  const fits = OPTIONS.filter((option) => name !== '' && option.long.startsWith(name));
-  const option = fits.find((candidate) => candidate.long === name) ?? fits[0];
-  if (option === undefined) return unknown(word);
-  if (fits.length > 1 && option.long !== name) {
+  const matches = OPTIONS.filter((option) => name !== '' && option.long.startsWith(name));
+  const option = matches.find((candidate) => candidate.long === name) ?? matches[0];
+  if (option === undefined) return unknownOption(arg);
+  if (matches.length > 1 && option.long !== name) {
     return legacyRefuse(
       'bad-input',
-      `${word} may mean ${fits.map((fit) => `--${fit.long}`).join(' or ')}; write it out`,
+      `${arg} may mean ${matches.map((match) => `--${match.long}`).join(' or ')}; write it out`,
     );
   }
   if (takesValue(option)) return withValue(option, attached ?? rest.shift());
@@ -82,42 +82,42 @@ function readLong(word: string, rest: string[]): Result<readonly Given[]> {
 }
 
 // `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all right.
-function readShort(word: string, rest: string[]): Result<readonly Given[]> {
-  if (!word.startsWith('-') || word === '-') return unknown(word);
-  const given: Given[] = [];
-  for (let at = 1; at < word.length; at += 1) {
-    const option = OPTIONS.find((candidate) => candidate.short === word[at]);
-    if (option === undefined) return unknown(word);
+function readShort(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
+  if (!arg.startsWith('-') || arg === '-') return unknownOption(arg);
+  const parsed: ParsedOption[] = [];
+  for (let at = 1; at < arg.length; at += 1) {
+    const option = OPTIONS.find((candidate) => candidate.short === arg[at]);
+    if (option === undefined) return unknownOption(arg);
     if (takesValue(option)) {
-      const attached = word.slice(at + 1);
+      const attached = arg.slice(at + 1);
       const last = withValue(option, attached === '' ? rest.shift() : attached);
-      return last.ok ? ok([...given, ...last.value]) : last;
+      return last.ok ? ok([...parsed, ...last.value]) : last;
     }
-    given.push({ option, value: undefined });
+    parsed.push({ option, value: undefined });
   }
-  return ok(given);
+  return ok(parsed);
 }
 
-function withValue(option: Option, value: string | undefined): Result<readonly Given[]> {
+function withValue(option: Option, value: string | undefined): Result<readonly ParsedOption[]> {
   if (value !== undefined && value !== '') return ok([{ option, value }]);
-  const example = option.means === 'pid' ? '-k 65601' : `-${option.short} +CAN_MIGRATE`;
+  const example = option.meaning === 'pid' ? '-k 65601' : `-${option.short} +CAN_MIGRATE`;
   return legacyRefuse('bad-input', `${nameOf(option)} needs a value, such as ${example}`);
 }
 
-function unknown(word: string): Refused {
-  return legacyRefuse('bad-input', `${JSON.stringify(word)} is no option of krgcapset; see krgcapset --help`);
+function unknownOption(arg: string): Refused {
+  return legacyRefuse('bad-input', `${JSON.stringify(arg)} is no option of krgcapset; see krgcapset --help`);
 }
 
-function interpret(given: readonly Given[]): Result<CapsetRequest> {
-  const flags: Flag[] = given.flatMap(({ option }) =>
-    typeof option.means === 'object' && 'flag' in option.means ? [option.means.flag] : [],
+function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
+  const flags: Flag[] = parsed.flatMap(({ option }) =>
+    typeof option.meaning === 'object' && 'flag' in option.meaning ? [option.meaning.flag] : [],
   );
-  const changes: SetChange[] = given.flatMap(({ option, value = '' }) =>
-    typeof option.means === 'object' && 'set' in option.means
-      ? [{ which: option.means.set, spec: value }]
+  const changes: SetChange[] = parsed.flatMap(({ option, value = '' }) =>
+    typeof option.meaning === 'object' && 'set' in option.meaning
+      ? [{ setName: option.meaning.set, spec: value }]
       : [],
   );
-  const pid = readPid(given);
+  const pid = readPid(parsed);
   if (!pid.ok) return pid;
   const has = (flag: Flag): boolean => flags.includes(flag);
   if (has('lock') && has('unlock'))
@@ -141,14 +141,14 @@ function interpret(given: readonly Given[]): Result<CapsetRequest> {
   });
 }
 
-function readPid(given: readonly Given[]): Result<number | undefined> {
-  const values = given.filter(({ option }) => option.means === 'pid').map(({ value = '' }) => value);
+function readPid(parsed: readonly ParsedOption[]): Result<number | undefined> {
+  const values = parsed.filter(({ option }) => option.meaning === 'pid').map(({ value = '' }) => value);
   if (values.length > 1)
     return legacyRefuse('bad-input', '-k (or --pid) was specified twice; name one process');
   return values[0] === undefined ? ok(undefined) : parsePid(values[0]);
 }
 
 function noticesOf(flags: readonly Flag[]): readonly string[] {
-  const twice = new Set(flags.filter((flag, index) => flags.indexOf(flag) !== index));
-  return [...twice].map((flag) => `-${flag[0]} (or --${flag}) were specified twice`);
+  const repeated = new Set(flags.filter((flag, index) => flags.indexOf(flag) !== index));
+  return [...repeated].map((flag) => `-${flag[0]} (or --${flag}) were specified twice`);
 }

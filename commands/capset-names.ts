@@ -17,19 +17,19 @@ export interface CheckedChanges {
  */
 export function checkNames(changes: readonly SetChange[]): CheckedChanges {
   const unknown: string[] = [];
-  const kept: SetChange[] = [];
+  const valid: SetChange[] = [];
   for (const change of changes) {
     if (/^\+?\d/.test(change.spec)) {
-      kept.push(change);
+      valid.push(change);
       continue;
     }
     const sign = /^[+-]/.exec(change.spec)?.[0] ?? '';
     const tokens = change.spec.slice(sign.length).split(',');
-    const known = tokens.map(capabilityNamed).filter((name) => name !== undefined);
+    const knownNames = tokens.map(capabilityNamed).filter((name) => name !== undefined);
     unknown.push(...tokens.filter((token) => capabilityNamed(token) === undefined));
-    if (known.length > 0) kept.push({ which: change.which, spec: sign + known.join(',') });
+    if (knownNames.length > 0) valid.push({ setName: change.setName, spec: sign + knownNames.join(',') });
   }
-  return { changes: kept, unknown };
+  return { changes: valid, unknown };
 }
 
 /** What Kerrighed's tool wrote about an unknown name, to the letter. */
@@ -52,14 +52,14 @@ const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
 };
 
 /** A sentence for each capability that these changes give and that changes nothing. */
-export function explainEffects(changes: readonly SetChange[]): readonly string[] {
-  const given = new Set(
+export function ineffectiveWarnings(changes: readonly SetChange[]): readonly string[] {
+  const granted = new Set(
     changes
       .filter(({ spec }) => !spec.startsWith('-') && !/^\+?\d/.test(spec))
       .flatMap(({ spec }) => spec.replace(/^\+/, '').split(',').map(capabilityNamed)),
   );
-  return [...given].flatMap((name) => {
-    const why = name === undefined ? undefined : WITHOUT_EFFECT[name];
-    return why === undefined ? [] : [`${name} is kept, inherited and shown, but has no effect: ${why}`];
+  return [...granted].flatMap((name) => {
+    const reason = name === undefined ? undefined : WITHOUT_EFFECT[name];
+    return reason === undefined ? [] : [`${name} is kept, inherited and shown, but has no effect: ${reason}`];
   });
 }

@@ -8,7 +8,7 @@ export function newCommand(name: string, description: string, terminal: Terminal
     .description(description)
     .option('--version', 'print the version and exit')
     .on('option:version', () => {
-      terminal.print(`${terminal.ownProcess().version}\n`);
+      terminal.print(`${terminal.standalone().version}\n`);
       throw new CommanderError(0, 'commander.version', '');
     })
     .helpOption('-h, --help', 'print this help and exit')
@@ -49,17 +49,17 @@ export function parseArguments(
     if (!(error instanceof CommanderError)) throw error;
     // Help and version are errors to commander, with status 0.
     if (error.exitCode === 0) return 0;
-    terminal.complain(`${sentenceOf(error)}; see ${command.name()} --help`);
+    terminal.printError(`${describeError(error)}; see ${command.name()} --help`);
     return 2;
   }
 }
 
 /** For options that may be given several times: collects their values. */
-export function collect(value: string, before: readonly string[]): readonly string[] {
-  return [...before, value];
+export function collect(value: string, previous: readonly string[]): readonly string[] {
+  return [...previous, value];
 }
 
-function sentenceOf(error: CommanderError): string {
+function describeError(error: CommanderError): string {
   if (error.code === 'commander.help') return 'a word is missing';
   return error.message
     .replace(/^error: /, '')

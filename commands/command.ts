@@ -11,7 +11,7 @@ export interface Terminal {
   /** Writes to stdout, as it stands. */
   print(text: string): void;
   /** Writes one sentence to stderr, after the name of the tool. */
-  complain(sentence: string): void;
+  printError(message: string): void;
   /** Writes to stderr, as it stands. */
   warn(text: string): void;
   readonly columns: number | undefined;
@@ -22,15 +22,15 @@ export interface Terminal {
   /** The names of this machine's users by their numbers. */
   readonly readUsers: () => ReadonlyMap<number, string>;
   /** Opens the way to the agent of this machine, asks, and closes it again whatever happens. */
-  withAgent<T>(ask: (agent: LocalAgent) => Promise<T>): Promise<T>;
+  withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T>;
   /**
    * What only a process can do. In the agent it throws `NeedsProcess`, and the command is run anew in a process
    * of its own: call it before anything is changed.
    */
-  ownProcess(): OwnProcess;
+  standalone(): StandaloneFeatures;
 }
 
-export interface OwnProcess {
+export interface StandaloneFeatures {
   /** Of krg. An agent may be older than the commands beside it. */
   readonly version: string;
   /** Signals the process group of the command, itself as well. */
@@ -42,10 +42,10 @@ export interface OwnProcess {
   /** The uids of a list such as `ann,1001`. */
   parseUsers(list: string): Result<readonly number[]>;
   /** The lines that ps prints with these options, with the whole cluster for its /proc. */
-  askPs(options: readonly string[]): Result<readonly string[]>;
+  runPs(options: readonly string[]): Result<readonly string[]>;
 }
 
-export class NeedsProcess extends Error {}
+export class NeedsStandaloneProcess extends Error {}
 
 /** A command: its arguments without node and the script's name; resolves to the exit status. */
 export type Tool = (argv: readonly string[], terminal: Terminal) => Promise<number>;
@@ -54,12 +54,12 @@ export type Tool = (argv: readonly string[], terminal: Terminal) => Promise<numb
  * Says why something was refused; returns the exit status that goes with it (2 bad input, 1 any other
  * reason).
  */
-export function report(refusal: Refusal, terminal: Terminal): number {
-  terminal.complain(formatRefusal(refusal));
+export function reportRefusal(refusal: Refusal, terminal: Terminal): number {
+  terminal.printError(formatRefusal(refusal));
   return exitCodeOf(refusal);
 }
 
 /** A sentence on stderr. It may name programs of others, or be another user's. */
-export function complaint(name: string, sentence: string): string {
-  return `${name}: ${sentence.split('\n').map(printable).join('\n')}\n`;
+export function formatError(name: string, message: string): string {
+  return `${name}: ${message.split('\n').map(printable).join('\n')}\n`;
 }

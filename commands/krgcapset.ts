@@ -12,12 +12,12 @@ import {
 import { formatNames, formatShow } from '../proto/capability-show';
 import { ok, legacyRefuse, type Result } from '../proto/errors';
 import { parseCapsetArguments, type CapsetRequest } from './capset-arguments';
-import { checkNames, explainEffects, unknownNameText } from './capset-names';
+import { checkNames, ineffectiveWarnings, unknownNameText } from './capset-names';
 import type { LocalAgent } from './agent-client';
-import { report, type Terminal } from './command';
+import { reportRefusal, type Terminal } from './command';
 
 /** Asks the person for a line; undefined when nobody is there to answer. */
-export type Asker = () => Promise<string | undefined>;
+export type Prompt = () => Promise<string | undefined>;
 
 const WIRE_NAMES: Readonly<Record<SetName, string>> = {
   effective: 'effective',
@@ -30,13 +30,13 @@ const WIRE_NAMES: Readonly<Record<SetName, string>> = {
 export async function krgcapset(
   argv: readonly string[],
   terminal: Terminal,
-  ask: Asker = () => terminal.ownProcess().readLine(),
+  prompt: Prompt = () => terminal.standalone().readLine(),
 ): Promise<number> {
   const parsed = parseCapsetArguments(argv);
-  if (!parsed.ok) return report(parsed.error, terminal);
+  if (!parsed.ok) return reportRefusal(parsed.error, terminal);
   const request = parsed.value;
   if (request.version) {
-    terminal.print(`krgcapset ${terminal.ownProcess().version}\n`);
+    terminal.print(`krgcapset ${terminal.standalone().version}\n`);
     return 0;
   }
   if (request.help) {
@@ -46,13 +46,13 @@ export async function krgcapset(
   for (const notice of request.notices) terminal.warn(`Notice: ${notice}\n`);
   const pid = request.pid ?? terminal.parentPid;
   return terminal.withAgent((agent) =>
-    request.show ? show(agent, pid, terminal) : change(agent, pid, request, terminal, ask),
+    request.show ? show(agent, pid, terminal) : change(agent, pid, request, terminal, prompt),
   );
 }
 
 async function show(agent: LocalAgent, pid: number, terminal: Terminal): Promise<number> {
   const sets = await readSets(agent, pid);
-  if (!sets.ok) return report(sets.error, terminal);
+  if (!sets.ok) return reportRefusal(sets.error, terminal);
   terminal.print(formatShow(sets.value));
   return 0;
 }
@@ -70,18 +70,22 @@ async function change(
   pid: number,
   request: CapsetRequest,
   terminal: Terminal,
-  ask: Asker,
+  prompt: Prompt,
 ): Promise<number> {
   const { changes, unknown } = checkNames(request.changes);
   for (const name of unknown) terminal.warn(unknownNameText(name));
   const status = unknown.length > 0 ? 1 : 0;
   if (changes.length === 0 && request.lock === undefined) return status;
-  const refused = await refusedByPerson(agent, pid, request.force ? [] : changes, { terminal, ask, status });
-  if (refused !== undefined) return refused;
+  const declinedStatus = await confirmChange(agent, pid, request.force ? [] : changes, {
+    terminal,
+    prompt,
+    status,
+  });
+  if (declinedStatus !== undefined) return declinedStatus;
   const reply = await agent.capabilities({ pid, changes: wireChanges(changes, request.lock) });
-  if (!reply.ok) return report(reply.error, terminal);
-  if (reply.value.note) terminal.complain(printable(reply.value.note));
-  for (const sentence of explainEffects(changes)) terminal.complain(sentence);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  if (reply.value.note) terminal.printError(printable(reply.value.note));
+  for (const message of ineffectiveWarnings(changes)) terminal.printError(message);
   return status;
 }
 
@@ -89,22 +93,22 @@ function wireChanges(
   changes: readonly SetChange[],
   lock: boolean | undefined,
 ): { set: string; spec: string }[] {
-  const wire = changes.map(({ which, spec }) => ({ set: WIRE_NAMES[which], spec }));
+  const wire = changes.map(({ setName, spec }) => ({ set: WIRE_NAMES[setName], spec }));
   return lock === undefined ? wire : [...wire, { set: 'lock', spec: lock ? 'on' : 'off' }];
 }
 
 // The exit status when the person does not want to give up the right; undefined to go on.
-async function refusedByPerson(
+async function confirmChange(
   agent: LocalAgent,
   pid: number,
   changes: readonly SetChange[],
-  { terminal, ask, status }: { terminal: Terminal; ask: Asker; status: number },
+  { terminal, prompt, status }: { terminal: Terminal; prompt: Prompt; status: number },
 ): Promise<number | undefined> {
   if (!(await losesChangeCap(agent, pid, changes))) return undefined;
   terminal.print('Are you sure you want to loose the capability to change your capabilities (y/N)\n');
-  const answer = await ask();
+  const answer = await prompt();
   if (answer === undefined) {
-    terminal.complain('nobody answered, nothing was changed; use --force where nobody can be asked');
+    terminal.printError('nobody answered, nothing was changed; use --force where nobody can be asked');
     return 1;
   }
   return /^\s*y/i.test(answer) ? undefined : status;
@@ -116,7 +120,7 @@ async function losesChangeCap(
   pid: number,
   changes: readonly SetChange[],
 ): Promise<boolean> {
-  if (!changes.some(({ which }) => which === 'effective' || which === 'permitted')) return false;
+  if (!changes.some(({ setName }) => setName === 'effective' || setName === 'permitted')) return false;
   const before = await readSets(agent, pid);
   if (!before.ok) return false;
   const after = applyChanges(before.value, changes);

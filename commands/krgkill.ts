@@ -1,10 +1,10 @@
 // krgkill: signals processes of the whole cluster, from any node, with the options and messages of kill(1).
 import { legacyRefuse, ok, type Result } from '../proto/errors';
-import { ask, isDone, whyNot } from './act-results';
-import type { ActTarget } from '../proto';
+import { requestControl, succeeded, describeFailure } from './act-results';
+import type { ControlTarget } from '../proto';
 import { parsePid } from './arguments/pid-list';
-import { listSignals, parseSignal, tableSignals, translateSignal } from './arguments/signal-names';
-import { report, type Terminal } from './command';
+import { listSignals, parseSignal, formatSignalTable, translateSignal } from './arguments/signal-names';
+import { reportRefusal, type Terminal } from './command';
 
 const USAGE = `Usage: krgkill [-s SIGNAL | -SIGNAL] PID|-PGID...
   or:  krgkill -l [SIGNAL]...
@@ -25,33 +25,39 @@ interface Request {
 
 /** Sends a signal. Exit status 0 when all were sent, 1 when any was not, 2 for bad arguments. */
 export async function krgkill(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const text = textFor(argv, terminal);
-  if (text !== undefined) return text.ok ? say(terminal, text.value) : report(text.error, terminal);
+  const text = informationalOutput(argv, terminal);
+  if (text !== undefined)
+    return text.ok ? printText(terminal, text.value) : reportRefusal(text.error, terminal);
   const request = parseKill(argv);
-  if (!request.ok) return report(request.error, terminal);
+  if (!request.ok) return reportRefusal(request.error, terminal);
   const targets = targetsOf(request.value.targets);
-  return targets.ok ? send(request.value.signal, targets.value, terminal) : report(targets.error, terminal);
+  return targets.ok
+    ? send(request.value.signal, targets.value, terminal)
+    : reportRefusal(targets.error, terminal);
 }
 
-function say(terminal: Terminal, text: string): number {
+function printText(terminal: Terminal, text: string): number {
   terminal.print(text);
   return 0;
 }
 
 // What a command line asks for that signals nobody; undefined when it is about signalling.
-function textFor([first = '-h', ...rest]: readonly string[], terminal: Terminal): Result<string> | undefined {
+function informationalOutput(
+  [first = '-h', ...rest]: readonly string[],
+  terminal: Terminal,
+): Result<string> | undefined {
   if (/^(-h|--help)$/.test(first)) return ok(USAGE);
-  if (/^(-V|--version)$/.test(first)) return ok(`krgkill ${terminal.ownProcess().version}\n`);
-  if (/^(-L|--table)$/.test(first)) return ok(tableSignals());
+  if (/^(-V|--version)$/.test(first)) return ok(`krgkill ${terminal.standalone().version}\n`);
+  if (/^(-L|--table)$/.test(first)) return ok(formatSignalTable());
   if (!/^(-l|--list)(=|$)/.test(first)) return undefined;
-  const words = first.includes('=') ? [first.slice(first.indexOf('=') + 1), ...rest] : rest;
-  return words.length === 0 ? ok(listSignals()) : translateAll(words);
+  const args = first.includes('=') ? [first.slice(first.indexOf('=') + 1), ...rest] : rest;
+  return args.length === 0 ? ok(listSignals()) : translateAll(args);
 }
 
-function translateAll(words: readonly string[]): Result<string> {
+function translateAll(args: readonly string[]): Result<string> {
   let text = '';
-  for (const word of words) {
-    const translated = translateSignal(word);
+  for (const arg of args) {
+    const translated = translateSignal(arg);
     if (!translated.ok) return translated;
     text += `${translated.value}\n`;
   }
@@ -74,50 +80,52 @@ export function parseKill(argv: readonly string[]): Result<Request> {
   return first.startsWith('-') ? withSignal(first.slice(1), rest) : withSignal('TERM', argv);
 }
 
-function withSignal(name: string, words: readonly string[]): Result<Request> {
+function withSignal(name: string, args: readonly string[]): Result<Request> {
   const signal = parseSignal(name);
   if (!signal.ok) return signal;
-  const targets = words[0] === '--' ? words.slice(1) : words;
+  const targets = args[0] === '--' ? args.slice(1) : args;
   return targets.length > 0
     ? ok({ signal: signal.value, targets })
     : legacyRefuse('bad-input', 'nobody to signal: name a PID such as 65601, or -65601 for a process group');
 }
 
-function targetsOf(words: readonly string[]): Result<readonly ActTarget[]> {
-  const targets: ActTarget[] = [];
-  for (const word of words) {
-    if (word === '0' || word === '-0') {
+function targetsOf(args: readonly string[]): Result<readonly ControlTarget[]> {
+  const targets: ControlTarget[] = [];
+  for (const arg of args) {
+    if (arg === '0' || arg === '-0') {
       targets.push({ kind: 'group', id: 0 });
       continue;
     }
-    const pid = parsePid(word.replace(/^-/, ''));
+    const pid = parsePid(arg.replace(/^-/, ''));
     if (!pid.ok) return pid;
-    if (word === '-1')
+    if (arg === '-1')
       return legacyRefuse(
         'bad-input',
         '-1 would signal every process of every node; name those that are meant',
       );
-    targets.push({ kind: word.startsWith('-') ? 'group' : 'process', id: pid.value });
+    targets.push({ kind: arg.startsWith('-') ? 'group' : 'process', id: pid.value });
   }
   return ok(targets);
 }
 
-function send(signal: number, targets: readonly ActTarget[], terminal: Terminal): Promise<number> {
+function send(signal: number, targets: readonly ControlTarget[], terminal: Terminal): Promise<number> {
   return terminal.withAgent(async (agent) => {
-    const others = targets.filter(({ id }) => id !== 0);
-    const own = others.length < targets.length ? terminal.ownProcess() : undefined;
+    const remoteTargets = targets.filter(({ id }) => id !== 0);
+    const standalone = remoteTargets.length < targets.length ? terminal.standalone() : undefined;
     const results =
-      others.length === 0 ? [] : await ask(agent, { act: 'kill', value: signal, targets: others }, terminal);
+      remoteTargets.length === 0
+        ? []
+        : await requestControl(agent, { action: 'kill', value: signal, targets: remoteTargets }, terminal);
     if (typeof results === 'number') return results;
     let status = 0;
     results.forEach((result, index) => {
-      if (isDone(result)) return;
-      const { kind, id } = others[index] ?? {};
-      terminal.complain(`(${kind === 'group' ? '-' : ''}${id}): ${whyNot(result)}`);
+      if (succeeded(result)) return;
+      const { kind, id } = remoteTargets[index] ?? {};
+      terminal.printError(`(${kind === 'group' ? '-' : ''}${id}): ${describeFailure(result)}`);
       status = 1;
     });
     // Last, for it may be the end of this tool.
-    own?.signalGroup(signal);
+    standalone?.signalGroup(signal);
     return status;
   });
 }

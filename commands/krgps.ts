@@ -11,16 +11,16 @@ import {
 } from '../text/column-list';
 import { collect, newCommand, parseArguments } from './command-line';
 import { parsePidList } from './arguments/pid-list';
-import { choosePids, fillColumns } from './ps-texts';
-import { nameBookOf, type NameBook } from '../text/name-book';
+import { selectPids, fillColumns } from './ps-texts';
+import { createNameResolver, type NameResolver } from '../text/name-book';
 import { PROCESS_COLUMNS, type ProcessColumn } from '../text/process-columns';
 import { layoutTable } from '../text/table';
-import { report, type Terminal } from './command';
+import { reportRefusal, type Terminal } from './command';
 
 /** Options that are krg's own form's, and what ps takes besides. */
-const OWN_OPTION =
+const KRGPS_OPTION =
   /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version)$/;
-const PS_WORD = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
+const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
 
 interface Options {
   readonly format: readonly string[];
@@ -30,20 +30,20 @@ interface Options {
   readonly wide?: boolean;
 }
 
-interface Wishes {
+interface ListOptions {
   readonly columns: readonly ProcessColumn[];
   readonly sort: readonly SortKey[];
   readonly pids: readonly number[];
   readonly headers: boolean;
   readonly wide: boolean;
   /** Options of ps's that choose processes; empty: all. */
-  readonly chosen: readonly string[];
+  readonly psSelectors: readonly string[];
 }
 
-interface Found {
+interface Listing {
   readonly processes: readonly Process[];
   readonly unreachable: readonly string[];
-  readonly names: NameBook;
+  readonly names: NameResolver;
 }
 
 /**
@@ -60,30 +60,34 @@ export async function krgps(argv: readonly string[], terminal: Terminal): Promis
     .option('-e, --every', 'all processes; accepted because fingers know it, it is what krgps does anyway')
     .option('-A', 'the same')
     .addHelpText('after', `\nColumns: ${PROCESS_COLUMNS.map((column) => column.key).join(', ')}`);
-  const { own, others } = divide(argv);
-  const done = parseArguments(command, own, terminal);
+  const { krgpsArgs, psArgs } = splitArguments(argv);
+  const done = parseArguments(command, krgpsArgs, terminal);
   if (done !== undefined) return done;
-  const wishes = readWishes(command.opts<Options>(), others);
-  if (!wishes.ok) return report(wishes.error, terminal);
-  const found = await terminal.withAgent((agent) => find(agent, wishes.value, terminal));
-  return found.ok ? show(found.value, wishes.value, terminal) : report(found.error, terminal);
+  const listOptions = parseListOptions(command.opts<Options>(), psArgs);
+  if (!listOptions.ok) return reportRefusal(listOptions.error, terminal);
+  const listing = await terminal.withAgent((agent) => fetchListing(agent, listOptions.value, terminal));
+  return listing.ok
+    ? show(listing.value, listOptions.value, terminal)
+    : reportRefusal(listing.error, terminal);
 }
 
 // Only a list with a column that ps does not have comes here with options of ps's (native/view/needs.c).
-function divide(argv: readonly string[]): { own: string[]; others: string[] } {
-  const own: string[] = [];
-  const others: string[] = [];
+function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs: string[] } {
+  const krgpsArgs: string[] = [];
+  const psArgs: string[] = [];
   for (let index = 0; index < argv.length; index += 1) {
-    const word = argv[index] ?? '';
-    const isOwn = OWN_OPTION.test(word);
-    (isOwn ? own : others).push(word);
-    if (isOwn && /^(-o|-p|--format|--pid|--sort)$/.test(word) && argv[index + 1] !== undefined)
-      own.push(argv[(index += 1)] ?? '');
+    const arg = argv[index] ?? '';
+    const isKrgpsOption = KRGPS_OPTION.test(arg);
+    (isKrgpsOption ? krgpsArgs : psArgs).push(arg);
+    if (isKrgpsOption && /^(-o|-p|--format|--pid|--sort)$/.test(arg) && argv[index + 1] !== undefined)
+      krgpsArgs.push(argv[(index += 1)] ?? '');
   }
-  return others.some((word) => PS_WORD.test(word)) ? { own, others } : { own: [...argv], others: [] };
+  return psArgs.some((arg) => PS_OPTION.test(arg))
+    ? { krgpsArgs, psArgs }
+    : { krgpsArgs: [...argv], psArgs: [] };
 }
 
-function readWishes(options: Options, chosen: readonly string[]): Result<Wishes> {
+function parseListOptions(options: Options, psSelectors: readonly string[]): Result<ListOptions> {
   const columns = parseColumnList(options.format.length > 0 ? options.format : [DEFAULT_COLUMNS]);
   if (!columns.ok) return columns;
   const sort = options.sort === undefined ? ok([]) : parseSortKeys(options.sort);
@@ -96,56 +100,69 @@ function readWishes(options: Options, chosen: readonly string[]): Result<Wishes>
     pids: pids.value,
     headers: options.headers,
     wide: options.wide === true,
-    chosen,
+    psSelectors,
   });
 }
 
-const uses = (wishes: Wishes, ...keys: readonly string[]): boolean =>
-  [...wishes.columns, ...wishes.sort.map((key) => key.column)].some((column) => keys.includes(column.key));
+const uses = (listOptions: ListOptions, ...keys: readonly string[]): boolean =>
+  [...listOptions.columns, ...listOptions.sort.map((key) => key.column)].some((column) =>
+    keys.includes(column.key),
+  );
 
-async function find(agent: LocalAgent, wishes: Wishes, terminal: Terminal): Promise<Result<Found>> {
+async function fetchListing(
+  agent: LocalAgent,
+  listOptions: ListOptions,
+  terminal: Terminal,
+): Promise<Result<Listing>> {
   // Reasons cost the agents a look at every descriptor of every process: ask only when they are shown.
-  const request = { pids: [...wishes.pids], withReasons: uses(wishes, 'cantmove'), node: 0 };
+  const request = { pids: [...listOptions.pids], withReasons: uses(listOptions, 'cantmove'), node: 0 };
   const [list, nodes] = await Promise.all([
-    uses(wishes, 'saved') ? listWithSaves(agent, request) : agent.listProcesses(request),
-    uses(wishes, 'node', 'home', 'allow', 'deny') ? agent.nodes() : undefined,
+    uses(listOptions, 'saved') ? listWithCheckpointAges(agent, request) : agent.listProcesses(request),
+    uses(listOptions, 'node', 'home', 'allow', 'deny') ? agent.nodes() : undefined,
   ]);
   if (!list.ok) return list;
-  const filled = fillColumns([...wishes.columns, ...wishes.sort.map(({ column }) => column)], terminal);
+  const filled = fillColumns(
+    [...listOptions.columns, ...listOptions.sort.map(({ column }) => column)],
+    terminal,
+  );
   if (!filled.ok) return filled;
-  const chosen = wishes.chosen.length === 0 ? undefined : choosePids(wishes.chosen, terminal);
+  const chosen =
+    listOptions.psSelectors.length === 0 ? undefined : selectPids(listOptions.psSelectors, terminal);
   if (chosen?.ok === false) return chosen;
   const processes =
     chosen === undefined
       ? list.value.processes
       : list.value.processes.filter(({ pid }) => chosen.value.includes(pid));
   // Without the list of nodes their ids are shown: a process list is worth more than the names in it.
-  const names = nameBookOf(nodes?.ok === true ? nodes.value.nodes : [], terminal.readUsers);
+  const names = createNameResolver(nodes?.ok === true ? nodes.value.nodes : [], terminal.readUsers);
   return ok({ ...list.value, processes, names });
 }
 
 // Their homes know when they were saved, wherever they run.
-async function listWithSaves(agent: LocalAgent, request: ListRequest): Promise<Result<ProcessList>> {
+async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): Promise<Result<ProcessList>> {
   const [list, jobs] = await Promise.all([agent.listProcesses(request), agent.jobs()]);
   if (!list.ok || !jobs.ok) return jobs.ok ? list : jobs;
-  const saves = jobs.value.jobs.flatMap(({ members, savedMs }) =>
-    members.map((pid) => [pid, savedMs] as const),
+  const ages = jobs.value.jobs.flatMap(({ treePids, checkpointAgeMs }) =>
+    treePids.map((pid) => [pid, checkpointAgeMs] as const),
   );
-  const saved = new Map(saves);
-  const processes = list.value.processes.map((one) => ({ ...one, savedMs: saved.get(one.pid) ?? 0 }));
+  const ageByPid = new Map(ages);
+  const processes = list.value.processes.map((process) => ({
+    ...process,
+    checkpointAgeMs: ageByPid.get(process.pid) ?? 0,
+  }));
   return ok({ ...list.value, processes });
 }
 
-function show(found: Found, wishes: Wishes, terminal: Terminal): number {
-  const { names } = found;
-  const processes = sortProcesses(found.processes, wishes.sort, names);
-  const rows = processes.map((process) => wishes.columns.map((column) => column.text(process, names)));
-  const lines = layoutTable(wishes.columns, rows, {
-    headers: wishes.headers,
-    ...(terminal.columns === undefined || wishes.wide ? {} : { maxWidth: terminal.columns }),
+function show(listing: Listing, listOptions: ListOptions, terminal: Terminal): number {
+  const { names } = listing;
+  const processes = sortProcesses(listing.processes, listOptions.sort, names);
+  const rows = processes.map((process) => listOptions.columns.map((column) => column.text(process, names)));
+  const lines = layoutTable(listOptions.columns, rows, {
+    headers: listOptions.headers,
+    ...(terminal.columns === undefined || listOptions.wide ? {} : { maxWidth: terminal.columns }),
   });
   if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
-  for (const name of found.unreachable)
-    terminal.complain(`node ${name} did not answer; its processes are not listed`);
-  return wishes.pids.length > 0 && processes.length === 0 ? 1 : 0;
+  for (const name of listing.unreachable)
+    terminal.printError(`node ${name} did not answer; its processes are not listed`);
+  return listOptions.pids.length > 0 && processes.length === 0 ? 1 : 0;
 }

@@ -1,10 +1,10 @@
 // krgrenice: gives processes of the whole cluster another priority, with the options and messages of
 // renice(1).
-import type { ActTarget } from '../proto';
+import type { ControlTarget } from '../proto';
 import { ok, legacyRefuse, type Result } from '../proto/errors';
-import { ask, isDone, whyNot } from './act-results';
+import { requestControl, succeeded, describeFailure } from './act-results';
 import { parsePid } from './arguments/pid-list';
-import { report, type OwnProcess, type Terminal } from './command';
+import { reportRefusal, type StandaloneFeatures, type Terminal } from './command';
 
 const USAGE = `Usage: krgrenice [-n] PRIORITY [-p] PID...
   or:  krgrenice [-n] PRIORITY -g PGID...
@@ -24,26 +24,26 @@ const KINDS: ReadonlyMap<string, 'process' | 'group' | 'user'> = new Map([
   ['-u', 'user'],
   ['--user', 'user'],
 ]);
-const WORDS = { process: 'process ID', group: 'process group ID', user: 'user ID' } as const;
+const KIND_LABELS = { process: 'process ID', group: 'process group ID', user: 'user ID' } as const;
 const LOWEST = -20;
 const HIGHEST = 19;
 
-type ParseUsers = OwnProcess['parseUsers'];
+type ParseUsers = StandaloneFeatures['parseUsers'];
 
 interface Request {
   readonly priority: number;
-  readonly targets: readonly ActTarget[];
+  readonly targets: readonly ControlTarget[];
 }
 
 /** Changes priorities. Exit status 0 when all were changed, 1 when any was not, 2 for bad arguments. */
 export async function krgrenice(argv: readonly string[], terminal: Terminal): Promise<number> {
   const [first = ''] = argv;
   if (argv.length === 0 || first === '-h' || first === '--help' || first === '-V' || first === '--version') {
-    terminal.print(/^(-V|--version)$/.test(first) ? `krgrenice ${terminal.ownProcess().version}\n` : USAGE);
+    terminal.print(/^(-V|--version)$/.test(first) ? `krgrenice ${terminal.standalone().version}\n` : USAGE);
     return 0;
   }
-  const request = parseRenice(argv, (list) => terminal.ownProcess().parseUsers(list));
-  return request.ok ? change(request.value, terminal) : report(request.error, terminal);
+  const request = parseRenice(argv, (list) => terminal.standalone().parseUsers(list));
+  return request.ok ? change(request.value, terminal) : reportRefusal(request.error, terminal);
 }
 
 /**
@@ -65,36 +65,37 @@ export function parseRenice(
   return ok({ priority: Math.max(LOWEST, Math.min(HIGHEST, Number(text))), targets: targets.value });
 }
 
-function readTargets(words: readonly string[], parseUsers: ParseUsers): Result<readonly ActTarget[]> {
-  const targets: ActTarget[] = [];
+function readTargets(args: readonly string[], parseUsers: ParseUsers): Result<readonly ControlTarget[]> {
+  const targets: ControlTarget[] = [];
   let kind: 'process' | 'group' | 'user' = 'process';
-  for (const word of words) {
-    const other = KINDS.get(word);
-    kind = other ?? kind;
-    if (other !== undefined) continue;
-    const ids = kind === 'user' ? parseUsers(word) : onePid(word);
+  for (const arg of args) {
+    const newKind = KINDS.get(arg);
+    kind = newKind ?? kind;
+    if (newKind !== undefined) continue;
+    const ids = kind === 'user' ? parseUsers(arg) : parseSinglePid(arg);
     if (!ids.ok) return ids;
     for (const id of ids.value) targets.push({ kind, id });
   }
   return ok(targets);
 }
 
-function onePid(word: string): Result<readonly number[]> {
-  const pid = parsePid(word);
+function parseSinglePid(arg: string): Result<readonly number[]> {
+  const pid = parsePid(arg);
   return pid.ok ? ok([pid.value]) : pid;
 }
 
 function change({ priority, targets }: Request, terminal: Terminal): Promise<number> {
   return terminal.withAgent(async (agent) => {
-    const results = await ask(agent, { act: 'renice', value: priority, targets }, terminal);
+    const results = await requestControl(agent, { action: 'renice', value: priority, targets }, terminal);
     if (typeof results === 'number') return results;
     let status = 0;
     results.forEach((result, index) => {
       const { kind = 'process', id } = targets[index] ?? {};
-      const what = `${id} (${WORDS[kind as keyof typeof WORDS]})`;
-      if (isDone(result)) terminal.print(`${what} old priority ${result.before}, new priority ${priority}\n`);
+      const label = `${id} (${KIND_LABELS[kind as keyof typeof KIND_LABELS]})`;
+      if (succeeded(result))
+        terminal.print(`${label} old priority ${result.oldPriority}, new priority ${priority}\n`);
       else {
-        terminal.complain(`failed to set priority for ${what}: ${whyNot(result)}`);
+        terminal.printError(`failed to set priority for ${label}: ${describeFailure(result)}`);
         status = 1;
       }
     });

@@ -1,13 +1,13 @@
 // krgwait: waits until processes have ended, wherever they run and whoever's children they are, and ends with
 // the status of the last.
-import type { AwaitReply__Output } from '../proto';
+import type { AwaitExitReply__Output } from '../proto';
 import type { Result } from '../proto/errors';
 import { newCommand, parseArguments } from './command-line';
 import { parsePidList } from './arguments/pid-list';
-import { report, type Terminal } from './command';
+import { reportRefusal, type Terminal } from './command';
 
 const NO_SUCH_PROCESS = 127; // as `wait` of a shell
-const SIGNALLED = 128;
+const SIGNAL_STATUS_BASE = 128;
 
 /**
  * Waits for all. Exit status: that of the last; 127 if there is no such process, 1 if it cannot be waited
@@ -24,27 +24,32 @@ export async function krgwait(argv: readonly string[], terminal: Terminal): Prom
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const pids = parsePidList(command.args);
-  if (!pids.ok) return report(pids.error, terminal);
+  if (!pids.ok) return reportRefusal(pids.error, terminal);
   const quiet = command.opts<{ quiet?: boolean }>().quiet === true;
   return terminal.withAgent(async (agent) => {
-    const ends = await Promise.all(pids.value.map((pid) => agent.awaitEnd(pid)));
-    const statuses = ends.map((end, index) => statusOf(end, pids.value[index] ?? 0, quiet, terminal));
+    const exits = await Promise.all(pids.value.map((pid) => agent.awaitExit(pid)));
+    const statuses = exits.map((exit, index) => statusOf(exit, pids.value[index] ?? 0, quiet, terminal));
     return statuses.at(-1) ?? 0;
   });
 }
 
-function statusOf(end: Result<AwaitReply__Output>, pid: number, quiet: boolean, terminal: Terminal): number {
-  if (!end.ok) {
-    terminal.complain(end.error.sentence);
-    return end.error.kind === 'not-found' ? NO_SUCH_PROCESS : 1;
+function statusOf(
+  exit: Result<AwaitExitReply__Output>,
+  pid: number,
+  quiet: boolean,
+  terminal: Terminal,
+): number {
+  if (!exit.ok) {
+    terminal.printError(exit.error.message);
+    return exit.error.kind === 'not-found' ? NO_SUCH_PROCESS : 1;
   }
-  if (!end.value.known && !quiet)
-    terminal.complain(`${pid} has ended; only its parent knows with which status`);
-  return shellStatus(end.value.status);
+  if (!exit.value.statusKnown && !quiet)
+    terminal.printError(`${pid} has ended; only its parent knows with which status`);
+  return shellStatus(exit.value.status);
 }
 
 /** A status as wait(2) has it in the words of a shell: the exit status, or 128 and the signal. */
 export function shellStatus(status: number): number {
   const signal = status & 0x7f;
-  return signal === 0 ? (status >> 8) & 0xff : SIGNALLED + signal;
+  return signal === 0 ? (status >> 8) & 0xff : SIGNAL_STATUS_BASE + signal;
 }

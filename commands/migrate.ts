@@ -1,12 +1,12 @@
 // migrate: moves a process and waits until it runs there; silent on success, as openMosix's and Kerrighed's
 // were.
-import { parseWantedMode } from '../proto/move-mode';
+import { parseRequestedMode } from '../proto/move-mode';
 import { newCommand, parseArguments } from './command-line';
 import { parsePid } from './arguments/pid-list';
-import { nameBookOf } from '../text/name-book';
+import { createNameResolver } from '../text/name-book';
 import { printable } from '../text/printable';
 import { stepTable } from '../text/step-table';
-import { report, type Terminal } from './command';
+import { reportRefusal, type Terminal } from './command';
 
 /** Moves one process. Exit status 0 when it runs there, 1 when it was refused, 2 for bad arguments. */
 export async function migrate(argv: readonly string[], terminal: Terminal): Promise<number> {
@@ -27,26 +27,26 @@ export async function migrate(argv: readonly string[], terminal: Terminal): Prom
   if (done !== undefined) return done;
   const [pidText = '', target = ''] = command.args;
   const pid = parsePid(pidText);
-  if (!pid.ok) return report(pid.error, terminal);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
   if (target.trim() === '') {
-    terminal.complain('no target was named; write a node such as 2, or home, or balance');
+    terminal.printError('no target was named; write a node such as 2, or home, or balance');
     return 2;
   }
-  const wanted = command.opts<Wanted>();
-  const mode = parseWantedMode(wanted.mode ?? 'auto');
-  if (!mode.ok) return report(mode.error, terminal);
-  return move({ pid: pid.value, target: target.trim(), mode: mode.value }, wanted, terminal);
+  const options = command.opts<MigrateOptions>();
+  const mode = parseRequestedMode(options.mode ?? 'auto');
+  if (!mode.ok) return reportRefusal(mode.error, terminal);
+  return requestMigration({ pid: pid.value, target: target.trim(), mode: mode.value }, options, terminal);
 }
 
-interface Wanted {
+interface MigrateOptions {
   readonly verbose?: boolean;
   readonly trace?: boolean;
   readonly mode?: string;
 }
 
-async function move(
+async function requestMigration(
   { pid, target, mode }: { pid: number; target: string; mode: string },
-  wanted: Wanted,
+  options: MigrateOptions,
   terminal: Terminal,
 ): Promise<number> {
   return terminal.withAgent(async (agent) => {
@@ -57,23 +57,23 @@ async function move(
       reason,
       automatic: false,
       mode,
-      waitMemory: wanted.trace === true,
+      awaitMemory: options.trace === true,
     });
-    if (!reply.ok) return report(reply.error, terminal);
-    if (reply.value.note !== '') terminal.complain(`${pid} moved; ${reply.value.note}`);
-    if (wanted.verbose !== true && wanted.trace !== true) return 0;
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    if (reply.value.note !== '') terminal.printError(`${pid} moved; ${reply.value.note}`);
+    if (options.verbose !== true && options.trace !== true) return 0;
     const nodes = await agent.nodes();
-    const names = nameBookOf(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
-    const { frozenMs, totalMs, steps, mode: used, modeReason } = reply.value;
-    if (wanted.trace === true)
+    const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    const { downtimeMs, totalMs, steps, mode: used, modeReason } = reply.value;
+    if (options.trace === true)
       terminal.print(
         stepTable(steps, totalMs, (id) => names.nodeName(id))
           .map((line) => `${line}\n`)
           .join(''),
       );
-    if (wanted.trace === true && used !== '') terminal.print(`${printable(`${used}: ${modeReason}`)}\n`);
+    if (options.trace === true && used !== '') terminal.print(`${printable(`${used}: ${modeReason}`)}\n`);
     terminal.print(
-      `${pid} runs on ${names.nodeName(reply.value.node)}, frozen for ${frozenMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms\n`,
+      `${pid} runs on ${names.nodeName(reply.value.node)}, frozen for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms\n`,
     );
     return 0;
   });

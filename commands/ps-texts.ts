@@ -7,7 +7,7 @@ import type { Terminal } from './command';
 export function fillColumns(columns: readonly ProcessColumn[], terminal: Terminal): Result<undefined> {
   for (const { key, texts } of columns) {
     if (texts === undefined) continue;
-    const lines = terminal.ownProcess().askPs(['-e', '-ww', '-o', 'pid=', '-o', `${key}=`]);
+    const lines = terminal.standalone().runPs(['-e', '-ww', '-o', 'pid=', '-o', `${key}=`]);
     if (!lines.ok) return lines;
     for (const line of lines.value) {
       const [, pid = '', text = ''] = /^\s*(\d+)\s*(.*?)\s*$/.exec(line) ?? [];
@@ -18,7 +18,7 @@ export function fillColumns(columns: readonly ProcessColumn[], terminal: Termina
 }
 
 /** The PIDs that options of ps's choose, in its order. */
-export function choosePids(options: readonly string[], terminal: Terminal): Result<number[]> {
-  const lines = terminal.ownProcess().askPs([...options, '-o', 'pid=']);
+export function selectPids(options: readonly string[], terminal: Terminal): Result<number[]> {
+  const lines = terminal.standalone().runPs([...options, '-o', 'pid=']);
   return lines.ok ? ok(lines.value.map(Number)) : lines;
 }

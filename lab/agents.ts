@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { createAuthority, issueNodeCertificate, type KeyedCertificate } from '../agent/cluster/certificates';
 import { renderConfig, type Config } from '../agent/config/config';
 import { defaults } from '../agent/config/defaults';
-import type { WantedMode } from '../proto/move-mode';
+import type { RequestedMode } from '../proto/move-mode';
 import { tailOf, writeText } from './files';
 import { criuCommand, nodeFiles, nodeLog, treeFile } from './layout';
 import { legacyLabRefusal } from './refusal';
-import { seenBy } from './status';
-import { readCuts, runningInit, type Lab, type LabNode } from './state';
+import { peersSeenBy } from './status';
+import { readPartitions, runningInit, type Lab, type LabNode } from './state';
 import { waitFor } from './waiting';
 
-const READY_LEAST_MS = 30_000;
+const READY_BASE_TIMEOUT_MS = 30_000;
 // starting one takes a second of a CPU, and all nodes of a lab share those of one machine
-const READY_EACH_MS = 2_000;
+const READY_TIMEOUT_PER_NODE_MS = 2_000;
 const TLS = '/run/krg/tls';
 /** Survives the loss of power of a node, but not the lab. */
 const NODE_LIB = '/run/krg/lib';
@@ -23,9 +23,9 @@ const NODE_LIB = '/run/krg/lib';
 export interface AgentSettings {
   readonly balance: boolean;
   /** Seconds after which a silent host or home is taken for dead; undefined: the agent's default. */
-  readonly lostAfterS: number | undefined;
+  readonly deadAfterS: number | undefined;
   /** How memory travels in moves that do not say it themselves; undefined: the agent's default. */
-  readonly mode: WantedMode | undefined;
+  readonly mode: RequestedMode | undefined;
 }
 
 /** Refuses when the agent was never compiled. */
@@ -55,27 +55,31 @@ export async function writeAgentFiles(lab: Lab, settings: AgentSettings, now: Da
 /** Waits until each of the running nodes' agents serves and sees every other that no cut keeps from it. */
 export async function awaitAgents(lab: Lab, signal?: AbortSignal): Promise<void> {
   const up = lab.nodes.filter((node) => runningInit(lab.name, node.name) !== undefined);
-  const late = (): LabNode | undefined => up.find((node) => missingFor(lab, up, node).length > 0);
-  const timeoutMs = READY_LEAST_MS + READY_EACH_MS * up.length;
-  if ((await waitFor(() => late() === undefined, { timeoutMs, signal })) === true) return;
-  const node = late();
+  const findUnready = (): LabNode | undefined => up.find((node) => missingFor(lab, up, node).length > 0);
+  const timeoutMs = READY_BASE_TIMEOUT_MS + READY_TIMEOUT_PER_NODE_MS * up.length;
+  if ((await waitFor(() => findUnready() === undefined, { timeoutMs, signal })) === true) return;
+  const node = findUnready();
   if (node !== undefined)
-    throw legacyLabRefusal('failed', lateSentence(lab, node, missingFor(lab, up, node), timeoutMs));
+    throw legacyLabRefusal('failed', notReadyMessage(lab, node, missingFor(lab, up, node), timeoutMs));
 }
 
 function missingFor(lab: Lab, up: readonly LabNode[], node: LabNode): string[] {
-  const seen = seenBy(lab, node);
+  const seen = peersSeenBy(lab, node);
   if (seen === undefined) return [node.name];
-  const cuts = readCuts(lab.name).filter((cut) => cut.from === node.name || cut.to === node.name);
+  const partitions = readPartitions(lab.name).filter(
+    (partition) => partition.from === node.name || partition.to === node.name,
+  );
   const reachable = up.filter(
-    (other) => other !== node && !cuts.some((cut) => cut.from === other.name || cut.to === other.name),
+    (other) =>
+      other !== node &&
+      !partitions.some((partition) => partition.from === other.name || partition.to === other.name),
   );
   return reachable.map((other) => other.name).filter((name) => !seen.includes(name));
 }
 
-function lateSentence(lab: Lab, node: LabNode, missing: readonly string[], timeoutMs: number): string {
-  const what = missing.includes(node.name) ? 'does not serve' : `does not see ${missing.join(', ')}`;
-  return `the agent of ${node.name} ${what} after ${timeoutMs / 1000} s; the end of its log:${tailOf(nodeLog(lab.name, node.name), 10)}`;
+function notReadyMessage(lab: Lab, node: LabNode, missing: readonly string[], timeoutMs: number): string {
+  const problem = missing.includes(node.name) ? 'does not serve' : `does not see ${missing.join(', ')}`;
+  return `the agent of ${node.name} ${problem} after ${timeoutMs / 1000} s; the end of its log:${tailOf(nodeLog(lab.name, node.name), 10)}`;
 }
 
 function writeNodeFiles(
@@ -83,13 +87,13 @@ function writeNodeFiles(
   node: LabNode,
   settings: AgentSettings,
   caPem: string,
-  own: KeyedCertificate,
+  nodeCertificate: KeyedCertificate,
 ): void {
   const files = nodeFiles(lab.name, node.name);
   mkdirSync(join(files, 'tls'), { recursive: true, mode: 0o700 });
   writeText(join(files, 'tls/ca.pem'), caPem);
-  writeText(join(files, 'tls/cert.pem'), own.certPem);
-  writeText(join(files, 'tls/key.pem'), own.keyPem);
+  writeText(join(files, 'tls/cert.pem'), nodeCertificate.certPem);
+  writeText(join(files, 'tls/key.pem'), nodeCertificate.keyPem);
   writeText(join(files, 'krg.toml'), renderConfig(configOf(lab, node, settings)));
 }
 
@@ -114,9 +118,9 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     balance: { ...defaults.balance, enabled: settings.balance, speed: 1, person: 'no' },
     limits: {
       ...defaults.limits,
-      ...(settings.lostAfterS === undefined
+      ...(settings.deadAfterS === undefined
         ? {}
-        : { host_lost_s: settings.lostAfterS, home_lost_s: Math.ceil(0.75 * settings.lostAfterS) }),
+        : { host_lost_s: settings.deadAfterS, home_lost_s: Math.ceil(0.75 * settings.deadAfterS) }),
     },
     move: { ...defaults.move, mode: settings.mode ?? defaults.move.mode },
   };

@@ -15,15 +15,15 @@ export function makeCgroup(folder: string): void {
  * Ends everything in the cgroup and below it, frozen or not, and what enters it meanwhile, as a node does whose start
  * was interrupted; then removes it. False when it does not empty in time.
  */
-export async function endCgroup(folder: string): Promise<boolean> {
-  const gone = await waitFor(
+export async function destroyCgroup(folder: string): Promise<boolean> {
+  const removed = await waitFor(
     () => {
       killAll(folder);
       return !isPopulated(folder) && removeTree(Buffer.from(folder));
     },
     { timeoutMs: EMPTY_TIMEOUT_MS },
   );
-  return gone === true;
+  return removed === true;
 }
 
 function killAll(folder: string): void {
@@ -41,10 +41,10 @@ function isPopulated(folder: string): boolean {
 // Children first, whose names may be in any encoding. False when something was born into it meanwhile.
 function removeTree(folder: Buffer): boolean {
   try {
-    const below = readdirSync(folder, { withFileTypes: true, encoding: 'buffer' })
+    const children = readdirSync(folder, { withFileTypes: true, encoding: 'buffer' })
       .filter((entry) => entry.isDirectory())
       .map((entry) => Buffer.concat([folder, Buffer.from('/'), entry.name]));
-    if (!below.map(removeTree).every(Boolean)) return false;
+    if (!children.map(removeTree).every(Boolean)) return false;
     rmdirSync(folder);
     return true;
   } catch (error) {

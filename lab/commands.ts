@@ -2,12 +2,12 @@
 import { Command } from 'commander';
 import { readFileSync } from 'node:fs';
 import { readClusterSize } from '../proto/pid';
-import { parseWantedMode, type WantedMode } from '../proto/move-mode';
+import { parseRequestedMode, type RequestedMode } from '../proto/move-mode';
 import { execInNode } from './exec';
 import { interruptible } from './interruption';
 import { checkLabName, treeFile } from './layout';
-import { canNumberProcesses, requireRoot } from './machine';
-import { cutNodes, healAll, healNodes } from './network';
+import { canAssignPidRanges, requireRoot } from './machine';
+import { partitionNodes, healAll, healNodes } from './network';
 import { killNode } from './node';
 import { legacyLabRefusal, unwrap } from './refusal';
 import type * as StartModule from './start';
@@ -22,10 +22,10 @@ interface NameOption {
 }
 interface StartFlags extends NameOption {
   readonly nodes: string;
-  readonly mostNodes?: string;
+  readonly maxNodes?: string;
   readonly cpus?: string;
   readonly balance: string;
-  readonly lostAfter?: string;
+  readonly deadAfter?: string;
   readonly mode?: string;
   readonly agent: boolean;
   readonly bare?: boolean;
@@ -42,13 +42,13 @@ export function buildProgram(setStatus: (status: number) => void): Command {
     .description('Virtual nodes on one machine: try a cluster, break it, throw it away.')
     .version(readVersion(), '--version', 'print the version and exit')
     .showSuggestionAfterError(false);
-  addLife(program);
+  addLifecycle(program);
   addNodes(program, setStatus);
   addNetwork(program);
   return program;
 }
 
-function addLife(program: Command): void {
+function addLifecycle(program: Command): void {
   withName(program.command('start').description('start the nodes; returns when they see each other'))
     .option('--nodes <n>', 'how many', '3')
     .option('--most-nodes <63|127|255>', 'for how many the cluster is made (default: the smallest that do)')
@@ -94,7 +94,7 @@ function addLife(program: Command): void {
       await start(labName(program, flags), flags);
     });
   withName(program.command('status').description('show the nodes')).action((flags: NameOption) => {
-    say(describeLab(open(program, flags)));
+    printLine(describeLab(open(program, flags)));
   });
   withName(program.command('stop').description('end all nodes and remove every trace')).action(
     async (flags: NameOption) => {
@@ -136,7 +136,7 @@ function addNetwork(program: Command): void {
     .argument('<node>')
     .option('--one-way', 'only those from the first to the second')
     .action((from: string, to: string, flags: NameOption & { oneWay?: boolean }) => {
-      cutNodes(open(program, flags), from, to, flags.oneWay === true);
+      partitionNodes(open(program, flags), from, to, flags.oneWay === true);
     });
   withName(program.command('heal').description('end a cut, or all'))
     .argument('[node]')
@@ -156,7 +156,7 @@ function addNetwork(program: Command): void {
 async function start(name: string, flags: StartFlags): Promise<void> {
   const options = {
     nodes: /^\d+$/.test(flags.nodes) ? Number(flags.nodes) : badFlag('--nodes', flags.nodes, 'a number'),
-    size: flags.mostNodes === undefined ? undefined : unwrap(readClusterSize(flags.mostNodes)),
+    size: flags.maxNodes === undefined ? undefined : unwrap(readClusterSize(flags.maxNodes)),
     cpus: flags.cpus,
     balance:
       flags.balance === 'on' || (flags.balance !== 'off' && badFlag('--balance', flags.balance, 'on or off')),
@@ -167,19 +167,19 @@ async function start(name: string, flags: StartFlags): Promise<void> {
       flags.disks === 'own' || (flags.disks !== 'shared' && badFlag('--disks', flags.disks, 'own or shared')),
     roots: flags.root,
     shares: flags.share,
-    lostAfterS: flags.lostAfter === undefined ? undefined : secondsOf(flags.lostAfter),
+    deadAfterS: flags.deadAfter === undefined ? undefined : secondsOf(flags.deadAfter),
     mode: flags.mode === undefined ? undefined : modeOf(flags.mode),
     clockOffset: flags.clockOffset,
   };
   const { startLab } = await loadStart();
   const lab = await interruptible((signal) => startLab(name, options, signal));
-  if (!canNumberProcesses()) {
+  if (!canAssignPidRanges()) {
     process.stderr.write(
       'krglab: kernel.pid_max belongs to the whole machine before Linux 6.14 and is too low for PIDs that ' +
         'tell their node; "sysctl kernel.pid_max=4194304" raises it\n',
     );
   }
-  say(describeLab(lab));
+  printLine(describeLab(lab));
 }
 
 function secondsOf(text: string): number {
@@ -188,8 +188,8 @@ function secondsOf(text: string): number {
     : badFlag('--lost-after', text, 'a whole number of seconds from 1');
 }
 
-function modeOf(text: string): WantedMode {
-  const mode = parseWantedMode(text);
+function modeOf(text: string): RequestedMode {
+  const mode = parseRequestedMode(text);
   return mode.ok ? mode.value : badFlag('--mode', text, 'auto, copy, postcopy or precopy');
 }
 
@@ -198,8 +198,8 @@ async function loadStart(): Promise<typeof StartModule> {
   return import('./start.js');
 }
 
-function badFlag(flag: string, value: string, wanted: string): never {
-  throw legacyLabRefusal('bad-input', `${flag} ${value}: wanted ${wanted}`);
+function badFlag(flag: string, value: string, expected: string): never {
+  throw legacyLabRefusal('bad-input', `${flag} ${value}: wanted ${expected}`);
 }
 
 // Before or after the subcommand; the later one counts.
@@ -221,6 +221,6 @@ function readVersion(): string {
   return (JSON.parse(readFileSync(treeFile('package.json'), 'utf8')) as { version: string }).version;
 }
 
-function say(text: string): void {
+function printLine(text: string): void {
   process.stdout.write(`${text}\n`);
 }

@@ -5,14 +5,14 @@ import { treeFile } from './layout';
 /**
  * What an init of a real machine would have, and our own switches; not whatever the starting terminal had.
  */
-const KEPT = /^(HOME|LANG|LC_\w+|TZ|KRG\w*|CRIU_FAULT)$/;
+const INHERITED_ENV = /^(HOME|LANG|LC_\w+|TZ|KRG\w*|CRIU_FAULT)$/;
 /** That of a machine without krg's tree. */
 export const PLAIN_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 /** For a node's first process and its agent. */
 export function nodeEnvironment(): NodeJS.ProcessEnv {
-  const kept = Object.entries(process.env).filter(([name]) => KEPT.test(name));
-  return { ...Object.fromEntries(kept), PATH: nodePath() };
+  const inherited = Object.entries(process.env).filter(([name]) => INHERITED_ENV.test(name));
+  return { ...Object.fromEntries(inherited), PATH: nodePath() };
 }
 
 /**

@@ -8,7 +8,7 @@ import { labCgroup, treeFile } from './layout';
 import { legacyLabRefusal } from './refusal';
 import { findNode, openInit, type Lab } from './state';
 
-const PASSED_ON = [
+const FORWARDED_SIGNALS = [
   'SIGINT',
   'SIGTERM',
   'SIGHUP',
@@ -29,7 +29,7 @@ export async function execInNode(lab: Lab, nodeName: string, command: readonly s
     // terminal on stdin krg-enter reads Ctrl-C as a byte, and that terminal must be its own.
     detached: !isatty(0),
   });
-  passSignalsOn(child);
+  forwardSignals(child);
   return new Promise((resolve, reject) => {
     child.on('error', () => {
       reject(legacyLabRefusal('failed', 'native/build/krg-enter could not be started: run "npm run build"'));
@@ -52,7 +52,7 @@ export function enterArguments(
 ): string[] {
   const node = findNode(lab, nodeName);
   const { pid } = openInit(lab, node);
-  const own = process.cwd();
+  const currentDirectory = process.cwd();
   return [
     '--pid',
     String(pid),
@@ -61,7 +61,7 @@ export function enterArguments(
     '--cpus',
     node.cpus.join(','),
     '--cwd',
-    cwd ?? (existsSync(`/proc/${pid}/root${own}`) ? own : '/'),
+    cwd ?? (existsSync(`/proc/${pid}/root${currentDirectory}`) ? currentDirectory : '/'),
     '--env',
     `PATH=${lab.systemd ? PLAIN_PATH : nodePath()}`,
     '--',
@@ -69,8 +69,8 @@ export function enterArguments(
   ];
 }
 
-function passSignalsOn(child: ChildProcess): void {
-  for (const name of PASSED_ON) {
+function forwardSignals(child: ChildProcess): void {
+  for (const name of FORWARDED_SIGNALS) {
     process.on(name, () => {
       child.kill(name);
       // The shell that sent it waits for us to stop, too.

@@ -41,7 +41,7 @@ export function nodeFiles(lab: string, node: string): string {
  * What a node keeps when it loses power: its /run/krg/lib (`krg`), and what it has written to its own disk (`disk`) or,
  * of a bare node without one, to /etc (`etc`) and /var/lib (`lib`).
  */
-export function nodeKept(lab: string, node: string): string {
+export function nodePersistentDir(lab: string, node: string): string {
   return join(nodeFolder(lab, node), 'kept');
 }
 

@@ -58,6 +58,6 @@ export function hasPidMaxPerNamespace(version: string = release()): boolean {
  * Whether nodes can give out the PIDs that are theirs; writing the machine's own limit is not the lab's to
  * do.
  */
-export function canNumberProcesses(): boolean {
+export function canAssignPidRanges(): boolean {
   return hasPidMaxPerNamespace() || Number(readFileSync('/proc/sys/kernel/pid_max', 'utf8')) >= pidMax();
 }

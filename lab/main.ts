@@ -9,7 +9,7 @@ async function main(): Promise<void> {
   const program = buildProgram((status) => {
     process.exitCode = status;
   });
-  for (const command of [program, ...program.commands]) quieten(command);
+  for (const command of [program, ...program.commands]) silenceCommander(command);
   try {
     await program.parseAsync(process.argv);
   } catch (error) {
@@ -20,29 +20,29 @@ async function main(): Promise<void> {
 const silent = (): void => undefined;
 
 // Commander would print by itself and end the process with 1.
-function quieten(command: Command): void {
+function silenceCommander(command: Command): void {
   command.exitOverride().configureOutput({ outputError: silent, writeErr: silent });
 }
 
 function report(error: unknown): number {
   if (error instanceof CommanderError) return reportUsage(error);
-  if (error instanceof Interrupted) return complain(error.message, error.exitStatus);
-  if (error instanceof LabRefusal) return complain(error.message, exitCodeOf(error.refusal));
-  return complain(error instanceof Error ? (error.stack ?? error.message) : String(error), 1);
+  if (error instanceof Interrupted) return printError(error.message, error.exitStatus);
+  if (error instanceof LabRefusal) return printError(error.message, exitCodeOf(error.refusal));
+  return printError(error instanceof Error ? (error.stack ?? error.message) : String(error), 1);
 }
 
 function reportUsage(error: CommanderError): number {
   if (error.exitCode === 0) return 0; // --help
   if (error.code === 'commander.help')
-    return complain('say what to do: start, exec, status, stop, kill, boot, cut or heal', 2);
-  return complain(
+    return printError('say what to do: start, exec, status, stop, kill, boot, cut or heal', 2);
+  return printError(
     `${error.message.replace(/^error: |\. Expected .*$/g, '')}; krglab --help shows what there is`,
     2,
   );
 }
 
-function complain(sentence: string, status: number): number {
-  process.stderr.write(`krglab: ${sentence}\n`);
+function printError(message: string, status: number): number {
+  process.stderr.write(`krglab: ${message}\n`);
   return status;
 }
 

@@ -17,21 +17,21 @@ function timeNamespace(offset: number): string[] {
 const HUB_NAMESPACES = ['--pid', '--net'];
 
 /** Joins the cgroup before unshare makes it the root of what the node sees. */
-const JOIN = 'echo 0 >"$1/cgroup.procs" && shift && exec "$@"';
+const JOIN_CGROUP_SCRIPT = 'echo 0 >"$1/cgroup.procs" && shift && exec "$@"';
 /**
  * Waits for the command from outside of the node's cgroup. 129 is how reboot(2) ends a PID namespace, and what krg-init says who
  * was asked for the same.
  */
-const BOOT_AGAIN =
+const REBOOT_SCRIPT =
   'again=$1 lab=$2 node=$3 && shift 3 && "$@"; [ $? -ne 129 ] || exec "$again" --name "$lab" boot "$node" </dev/null 3>&-';
 /** Tells our own number for the first process, which would call itself 1, and becomes the command. */
-const TELL_PID = 'read -r pid _ </proc/self/stat && echo "$pid" >&3 && exec "$@" </dev/null';
+const REPORT_PID_SCRIPT = 'read -r pid _ </proc/self/stat && echo "$pid" >&3 && exec "$@" </dev/null';
 
 // krg's own among the local addresses (RFC 4193).
 const IPV6_PREFIX = 'fd6b:7267';
 const BRIDGE = 'br0';
 /** Locally administered, and no node's: the bridge delivers to nobody, as a cable that was cut does. */
-const NOWHERE = '02:00:00:00:00:fe';
+const BLACKHOLE_MAC = '02:00:00:00:00:fe';
 
 const LAUNCH_TIMEOUT_MS = 15_000;
 
@@ -64,8 +64,8 @@ export function launchNode(
   node: { readonly cpus: readonly number[]; readonly clockOffset: number },
 ): Launched {
   const namespaces = [...NODE_NAMESPACES, ...timeNamespace(node.clockOffset)];
-  const again = ['sh', '-c', BOOT_AGAIN, 'sh', treeFile('bin/krglab'), launch.lab, launch.name];
-  return start(launch, again, [
+  const rebootWrapper = ['sh', '-c', REBOOT_SCRIPT, 'sh', treeFile('bin/krglab'), launch.lab, launch.name];
+  return start(launch, rebootWrapper, [
     'taskset',
     '--cpu-list',
     node.cpus.join(','),
@@ -81,7 +81,7 @@ export function launchHub(launch: Launch): Launched {
   return start(
     launch,
     [],
-    ['unshare', '--fork', ...HUB_NAMESPACES, 'sh', '-c', TELL_PID, 'sh', ...launch.command],
+    ['unshare', '--fork', ...HUB_NAMESPACES, 'sh', '-c', REPORT_PID_SCRIPT, 'sh', ...launch.command],
   );
 }
 
@@ -119,18 +119,26 @@ export function connect(
  * From now on what the node sends to `address` is lost without a word. Answers to ARP do not go through the
  * neighbour table, so that the other direction goes on working.
  */
-export function lose(initPid: number, address: string): void {
-  ip(initPid, [`neigh replace ${address} lladdr ${NOWHERE} nud permanent dev eth0`]);
+export function dropPacketsTo(initPid: number, address: string): void {
+  ip(initPid, [`neigh replace ${address} lladdr ${BLACKHOLE_MAC} nud permanent dev eth0`]);
 }
 
 /** Undoes `lose`. */
-export function deliver(initPid: number, address: string): void {
+export function restorePacketsTo(initPid: number, address: string): void {
   tryIp(initPid, [`neigh del ${address} dev eth0`]);
 }
 
 function start(launch: Launch, outside: readonly string[], command: readonly string[]): Launched {
   const log = openSync(launch.log, 'a', 0o600);
-  const [program = '', ...args] = [...outside, 'sh', '-c', JOIN, 'sh', launch.cgroup, ...command];
+  const [program = '', ...args] = [
+    ...outside,
+    'sh',
+    '-c',
+    JOIN_CGROUP_SCRIPT,
+    'sh',
+    launch.cgroup,
+    ...command,
+  ];
   const child = spawn(program, args, {
     cwd: '/',
     env: launch.env,
@@ -138,15 +146,15 @@ function start(launch: Launch, outside: readonly string[], command: readonly str
     stdio: ['pipe', log, log, 'pipe'],
   });
   closeSync(log);
-  return follow(launch, child);
+  return monitorLaunch(launch, child);
 }
 
-function follow(launch: Launch, child: ChildProcess): Launched {
-  let told = '';
+function monitorLaunch(launch: Launch, child: ChildProcess): Launched {
+  let received = '';
   let ended = false;
-  const words = child.stdio[3] as Readable;
-  words.on('data', (bytes: Buffer) => {
-    told += bytes.toString('latin1');
+  const statusPipe = child.stdio[3] as Readable;
+  statusPipe.on('data', (bytes: Buffer) => {
+    received += bytes.toString('latin1');
   });
   child.on('error', () => {
     ended = true;
@@ -158,19 +166,22 @@ function follow(launch: Launch, child: ChildProcess): Launched {
     ended = true;
   }); // EPIPE: nobody will read "go"
 
-  const hear = async (pattern: RegExp, signal?: AbortSignal): Promise<string> => {
-    const heard = await waitFor(() => pattern.exec(told) ?? ended, { timeoutMs: LAUNCH_TIMEOUT_MS, signal });
-    if (heard !== undefined && heard !== true) return heard[1] ?? '';
+  const waitForStatus = async (pattern: RegExp, signal?: AbortSignal): Promise<string> => {
+    const match = await waitFor(() => pattern.exec(received) ?? ended, {
+      timeoutMs: LAUNCH_TIMEOUT_MS,
+      signal,
+    });
+    if (match !== undefined && match !== true) return match[1] ?? '';
     throw failedStart(launch.name, launch.log);
   };
   return {
-    pid: async (signal) => Number(await hear(/^(\d+)\n/, signal)),
+    pid: async (signal) => Number(await waitForStatus(/^(\d+)\n/, signal)),
     release: () => {
       child.stdin?.end('\n');
     },
     ready: async (signal) => {
-      await hear(/\n(R)/, signal);
-      words.destroy();
+      await waitForStatus(/\n(R)/, signal);
+      statusPipe.destroy();
       child.unref();
     },
   };

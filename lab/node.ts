@@ -3,24 +3,32 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { NODE_FLAGS } from '../agent/config/node-flags';
-import { nativeRange, pidMax, setClusterSize } from '../proto/pid';
-import { endCgroup, makeCgroup } from './cgroups';
+import { localRange, pidMax, setClusterSize } from '../proto/pid';
+import { destroyCgroup, makeCgroup } from './cgroups';
 import { nodeEnvironment } from './environment';
-import { criuCommand, labCgroup, nodeFiles, nodeFolder, nodeKept, nodeLog, treeFile } from './layout';
-import { canNumberProcesses, hasPidMaxPerNamespace } from './machine';
+import {
+  criuCommand,
+  labCgroup,
+  nodeFiles,
+  nodeFolder,
+  nodePersistentDir,
+  nodeLog,
+  treeFile,
+} from './layout';
+import { canAssignPidRanges, hasPidMaxPerNamespace } from './machine';
 import {
   connect,
   failedStart,
   launchHub,
   launchNode,
-  lose,
+  dropPacketsTo,
   makeBridge,
   type Launch,
   type Launched,
 } from './namespaces';
 import { haveEnded, identify, isRunning, killProcess, type ProcessIdentity } from './processes';
 import { legacyLabRefusal } from './refusal';
-import { findNode, HUB, readCuts, runningInit, writeInit, type Lab, type LabNode } from './state';
+import { findNode, HUB, readPartitions, runningInit, writeInit, type Lab, type LabNode } from './state';
 
 /** The krg.toml of a node, as the node sees it. */
 export const NODE_CONFIG = '/run/krg/krg.toml';
@@ -47,7 +55,7 @@ export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): P
   const hub = runningInit(lab.name, HUB);
   if (hub === undefined)
     throw legacyLabRefusal('failed', `lab ${lab.name} has lost its network: stop it and start it again`);
-  for (const folder of [nodeFiles(lab.name, node.name), nodeKept(lab.name, node.name)])
+  for (const folder of [nodeFiles(lab.name, node.name), nodePersistentDir(lab.name, node.name)])
     mkdirSync(folder, { recursive: true });
   const launched = launchNode(launchOf(lab, node.name, nodeCommand(lab, node)), node);
   await finishBoot(
@@ -56,8 +64,8 @@ export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): P
     launched,
     (init) => {
       connect(hub.pid, node, init.pid);
-      for (const cut of readCuts(lab.name))
-        if (cut.from === node.name) lose(init.pid, findNode(lab, cut.to).address);
+      for (const partition of readPartitions(lab.name))
+        if (partition.from === node.name) dropPacketsTo(init.pid, findNode(lab, partition.to).address);
     },
     signal,
   );
@@ -69,7 +77,7 @@ export async function killNode(lab: Lab, node: LabNode): Promise<void> {
   if (init !== undefined) killProcess(init);
   const cgroup = labCgroup(lab.cgroup2, lab.name, node.name);
   // what is not in the node's PID namespace, too: the unshare that waits for it
-  const ended = (await endCgroup(cgroup)) && (await haveEnded(init === undefined ? [] : [init]));
+  const ended = (await destroyCgroup(cgroup)) && (await haveEnded(init === undefined ? [] : [init]));
   if (!ended)
     throw legacyLabRefusal('failed', `processes of ${node.name} did not end; they are in ${cgroup}`);
 }
@@ -85,14 +93,14 @@ async function finishBoot(
   lab: Lab,
   name: string,
   launched: Launched,
-  wire: (init: ProcessIdentity) => void,
+  connectNetwork: (init: ProcessIdentity) => void,
   signal?: AbortSignal,
 ): Promise<void> {
   const init = identify(await launched.pid(signal));
   if (init === undefined) throw failedStart(name, nodeLog(lab.name, name));
   writeInit(lab.name, name, init);
   try {
-    wire(init);
+    connectNetwork(init);
   } catch (error) {
     // No network for a process that is gone: why it went is in its log.
     throw isRunning(init) ? error : failedStart(name, nodeLog(lab.name, name));
@@ -108,10 +116,10 @@ function nodeCommand(lab: Lab, node: LabNode): string[] {
     node.name,
     lab.cgroup2,
     nodeFiles(lab.name, node.name),
-    nodeKept(lab.name, node.name),
+    nodePersistentDir(lab.name, node.name),
     lab.systemd ? 'machine' : lab.bare ? 'bare' : 'made',
     node.disk ?? '',
-    (lab.systemd ? node.shares : seenOnDisk(node)).join(':'),
+    (lab.systemd ? node.shares : bindMountsOf(node)).join(':'),
     ...(lab.systemd ? ['/sbin/init'] : initCommand(lab, node)),
   ];
 }
@@ -127,7 +135,7 @@ function initCommand(lab: Lab, node: LabNode): string[] {
 }
 
 // krg itself, so that a new build is there at once; on a disk of other files also what krg needs beside it.
-function seenOnDisk({ disk, shares }: LabNode): string[] {
+function bindMountsOf({ disk, shares }: LabNode): string[] {
   if (disk === undefined) return [];
   const criu = dirname(criuCommand());
   const needed = criu.startsWith('/usr/') ? [process.execPath] : [process.execPath, criu];
@@ -138,7 +146,7 @@ function seenOnDisk({ disk, shares }: LabNode): string[] {
 // would.
 function agentCommand(lab: Lab, node: LabNode): string[] {
   const config = lab.bare ? BARE_CONFIG : NODE_CONFIG;
-  const written = join(nodeKept(lab.name, node.name), node.disk === undefined ? '' : 'disk');
+  const written = join(nodePersistentDir(lab.name, node.name), node.disk === undefined ? '' : 'disk');
   if (!lab.agent && !existsSync(join(written, config))) return [];
   return [
     '--respawn',
@@ -153,8 +161,8 @@ function agentCommand(lab: Lab, node: LabNode): string[] {
 
 // Where the limit is the machine's, it is left alone, and without it the kernel would refuse the cursor.
 function pidOptions({ size }: Lab, node: LabNode): string[] {
-  if (!canNumberProcesses()) return [];
+  if (!canAssignPidRanges()) return [];
   setClusterSize(size);
-  const { low, high } = nativeRange(node.id);
+  const { low, high } = localRange(node.id);
   return [...(hasPidMaxPerNamespace() ? ['--pid-max', String(pidMax())] : []), '--pids', `${low}:${high}`];
 }

@@ -5,13 +5,13 @@ import { legacyRefusal, type Refusal, type RefusalKind, type Result } from '../p
 /** An expected failure on its way up. `message` is the sentence the user sees. */
 export class LabRefusal extends Error {
   constructor(readonly refusal: Refusal) {
-    super(refusal.sentence);
+    super(refusal.message);
   }
 }
 
 /** `throw legacyLabRefusal('busy', ...)`: the sentence is shown to users as it stands. */
-export function legacyLabRefusal(kind: RefusalKind, sentence: string): LabRefusal {
-  return new LabRefusal(legacyRefusal(kind, sentence));
+export function legacyLabRefusal(kind: RefusalKind, message: string): LabRefusal {
+  return new LabRefusal(legacyRefusal(kind, message));
 }
 
 /** The value, or its refusal thrown. */

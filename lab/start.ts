@@ -12,7 +12,7 @@ import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state
 import { stopLab } from './stop';
 
 /** Agents that start come before what boots other nodes, of which the last would not get a CPU in time. */
-const MOST_AT_ONCE = 8;
+const MAX_CONCURRENT_BOOTS = 8;
 
 export interface StartOptions extends AgentSettings {
   readonly nodes: number;
@@ -45,7 +45,7 @@ export async function startLab(name: string, options: StartOptions, signal: Abor
     await bringUp(lab, options, signal);
     return lab;
   } catch (error) {
-    await takeBack(name);
+    await rollBack(name);
     throw error;
   }
 }
@@ -66,16 +66,16 @@ export async function restartNode(lab: Lab, node: LabNode, signal: AbortSignal):
 
 async function bringUp(lab: Lab, options: StartOptions, signal: AbortSignal): Promise<void> {
   const files = lab.agent ? [writeAgentFiles(lab, options, new Date())] : [];
-  await settle([bootHub(lab, signal), ...files]);
-  for (let first = 0; first < lab.nodes.length; first += MOST_AT_ONCE) {
-    const nodes = lab.nodes.slice(first, first + MOST_AT_ONCE);
-    await settle(nodes.map((node) => bootNode(lab, node, signal)));
+  await awaitAll([bootHub(lab, signal), ...files]);
+  for (let first = 0; first < lab.nodes.length; first += MAX_CONCURRENT_BOOTS) {
+    const nodes = lab.nodes.slice(first, first + MAX_CONCURRENT_BOOTS);
+    await awaitAll(nodes.map((node) => bootNode(lab, node, signal)));
     if (lab.agent) await awaitAgents(lab, signal);
   }
 }
 
 // A stop that came from elsewhere is why we are here, perhaps.
-async function takeBack(name: string): Promise<void> {
+async function rollBack(name: string): Promise<void> {
   try {
     await stopLab(name);
   } catch (error) {
@@ -84,14 +84,14 @@ async function takeBack(name: string): Promise<void> {
 }
 
 // All must have come to an end before anything may be taken back.
-async function settle(parts: readonly Promise<void>[]): Promise<void> {
+async function awaitAll(parts: readonly Promise<void>[]): Promise<void> {
   for (const part of await Promise.allSettled(parts)) if (part.status === 'rejected') throw part.reason;
 }
 
 function planLab(name: string, options: StartOptions): Lab {
-  const most = options.size ?? MAX_NODE;
-  if (!Number.isInteger(options.nodes) || options.nodes < 1 || options.nodes > most) {
-    throw legacyLabRefusal('bad-input', `a lab has 1 to ${most} nodes, not ${options.nodes}`);
+  const maxNodes = options.size ?? MAX_NODE;
+  if (!Number.isInteger(options.nodes) || options.nodes < 1 || options.nodes > maxNodes) {
+    throw legacyLabRefusal('bad-input', `a lab has 1 to ${maxNodes} nodes, not ${options.nodes}`);
   }
   const cpus = chooseCpus(options.cpus);
   const offsets = clockOffsets(options.clockOffset, options.nodes);
@@ -106,11 +106,11 @@ function planLab(name: string, options: StartOptions): Lab {
     disk: roots.get(`n${index + 1}`) ?? (options.ownDisks ? '/' : undefined),
     shares: shares.filter(([node]) => node === `n${index + 1}`).map(([, path]) => path),
   }));
-  const rootless = nodes.find((node) => !roots.has(node.name));
-  if (options.systemd && rootless !== undefined)
+  const nodeWithoutRoot = nodes.find((node) => !roots.has(node.name));
+  if (options.systemd && nodeWithoutRoot !== undefined)
     throw legacyLabRefusal(
       'bad-input',
-      `--systemd: say what ${rootless.name} boots, by --root ${rootless.name}=/srv/debian`,
+      `--systemd: say what ${nodeWithoutRoot.name} boots, by --root ${nodeWithoutRoot.name}=/srv/debian`,
     );
   const bare = options.bare || options.systemd;
   return {
@@ -141,12 +141,12 @@ function parseDirectory(option: string, text: string, nodes: number): [string, s
 function chooseCpus(list: string | undefined): number[] {
   const usable = usableCpus();
   if (list === undefined) return usable;
-  const wanted = expandCpus(list);
-  const strange = wanted.find((cpu) => !usable.includes(cpu));
-  if (strange === undefined) return wanted;
+  const requested = expandCpus(list);
+  const unusable = requested.find((cpu) => !usable.includes(cpu));
+  if (unusable === undefined) return requested;
   throw legacyLabRefusal(
     'bad-input',
-    `CPU ${strange} is not one krglab may use; those are ${usable.join(', ')}`,
+    `CPU ${unusable} is not one krglab may use; those are ${usable.join(', ')}`,
   );
 }
 

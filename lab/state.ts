@@ -43,7 +43,7 @@ export interface Lab {
 }
 
 /** Packets from the first node to the second are lost. */
-export interface Cut {
+export interface Partition {
   readonly from: string;
   readonly to: string;
 }
@@ -108,23 +108,23 @@ export function openInit(lab: Lab, node: LabNode): ProcessIdentity {
   return init;
 }
 
-export function writeCut(lab: string, cut: Cut): void {
-  writeFileSync(cutFile(lab, cut), '');
+export function writePartition(lab: string, partition: Partition): void {
+  writeFileSync(partitionFile(lab, partition), '');
 }
 
-export function removeCut(lab: string, cut: Cut): void {
-  rmSync(cutFile(lab, cut), { force: true });
+export function removePartition(lab: string, partition: Partition): void {
+  rmSync(partitionFile(lab, partition), { force: true });
 }
 
-export function readCuts(lab: string): Cut[] {
+export function readPartitions(lab: string): Partition[] {
   return list(join(labFolder(lab), 'cuts')).map((file) => {
     const [from = '', to = ''] = file.split('-');
     return { from, to };
   });
 }
 
-function cutFile(lab: string, cut: Cut): string {
-  return join(labFolder(lab), 'cuts', `${cut.from}-${cut.to}`);
+function partitionFile(lab: string, partition: Partition): string {
+  return join(labFolder(lab), 'cuts', `${partition.from}-${partition.to}`);
 }
 
 function list(folder: string): string[] {

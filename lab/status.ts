@@ -1,18 +1,20 @@
 // krglab status, and what start prints: a table of the nodes and a line for each cut.
 import { readText } from './files';
-import { readCuts, runningInit, type Lab, type LabNode } from './state';
+import { readPartitions, runningInit, type Lab, type LabNode } from './state';
 
 const HEADINGS = ['NODE', 'ADDRESS', 'CPUS', 'PID', 'STATE', 'SEES'];
 
 /** The lab as lines for a person. PID is the node's first process as the machine sees it. */
 export function describeLab(lab: Lab): string {
   const rows = [HEADINGS, ...lab.nodes.map((node) => rowOf(lab, node))];
-  const cuts = readCuts(lab.name).map((cut) => `cut: what ${cut.from} sends to ${cut.to} is lost`);
-  return [...alignColumns(rows), ...cuts].join('\n');
+  const partitions = readPartitions(lab.name).map(
+    (partition) => `cut: what ${partition.from} sends to ${partition.to} is lost`,
+  );
+  return [...alignColumns(rows), ...partitions].join('\n');
 }
 
 /** The names of the nodes a node's agent sees; undefined while it does not serve. */
-export function seenBy(lab: Lab, node: LabNode): string[] | undefined {
+export function peersSeenBy(lab: Lab, node: LabNode): string[] | undefined {
   const init = runningInit(lab.name, node.name);
   if (init === undefined) return undefined;
   return readText(`/proc/${init.pid}/root/run/krg/ready`)
@@ -22,7 +24,7 @@ export function seenBy(lab: Lab, node: LabNode): string[] | undefined {
 
 function rowOf(lab: Lab, node: LabNode): string[] {
   const init = runningInit(lab.name, node.name);
-  const sees = lab.agent || lab.bare ? (seenBy(lab, node)?.join(' ') ?? 'no agent') : '-';
+  const sees = lab.agent || lab.bare ? (peersSeenBy(lab, node)?.join(' ') ?? 'no agent') : '-';
   const state = init === undefined ? ['-', 'down', '-'] : [String(init.pid), 'up', sees];
   return [node.name, node.address, node.cpus.join(','), ...state];
 }

@@ -1,7 +1,7 @@
 // krglab stop: takes back everything a lab has made, however far its start came.
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { endCgroup } from './cgroups';
+import { destroyCgroup } from './cgroups';
 import { isMissing } from './files';
 import { labCgroup, labFolder, nodeLog } from './layout';
 import { cgroup2Mount } from './machine';
@@ -19,7 +19,7 @@ export async function stopLab(name: string): Promise<void> {
   const parts = readParts(name);
   const inits = parts.flatMap((part) => runningInit(name, part) ?? []);
   inits.forEach(killProcess);
-  const emptied = (await endCgroup(cgroup)) && (await haveEnded(inits));
+  const emptied = (await destroyCgroup(cgroup)) && (await haveEnded(inits));
   keepLogs(name, parts);
   if (!emptied)
     throw legacyLabRefusal('failed', `processes of lab ${name} did not end; they are in ${cgroup}`);

@@ -12,13 +12,13 @@ export interface Deadline {
 
 /** Looks until `look` gives something other than undefined and false; undefined when the time is up. */
 export async function waitFor<T>(
-  look: () => T | undefined | false,
+  check: () => T | undefined | false,
   deadline: Deadline,
 ): Promise<T | undefined> {
   const end = performance.now() + deadline.timeoutMs;
   for (;;) {
     deadline.signal?.throwIfAborted();
-    const found = look();
+    const found = check();
     if (found !== undefined && found !== false) return found;
     if (performance.now() >= end) return undefined;
     await sleep(POLL_MS);

@@ -10,13 +10,13 @@ export type AutomaticModes = Readonly<Record<string, AutomaticMode>>;
 export const AUTOMATIC = 'automatic';
 
 /** What each comes to, for people. */
-export const AUTOMATIC_MEANINGS: Readonly<Record<AutomaticMode, string>> = {
+export const AUTOMATIC_MODE_DESCRIPTIONS: Readonly<Record<AutomaticMode, string>> = {
   everything: 'all that people run moves by itself, but for system services',
   sessions: 'what users but root start in login sessions, by cron or at moves by itself',
   asked: 'only what has CAN_MIGRATE moves by itself: from krgrun or krgcapset',
 };
 
-const NAME = /^automatic-(?<kind>user|group)-(?<account>[\w.@\\$+][\w.@\\$+-]{0,63})$/;
+const SETTING_NAME = /^automatic-(?<kind>user|group)-(?<account>[\w.@\\$+][\w.@\\$+-]{0,63})$/;
 
 export type AccountKind = 'user' | 'group';
 
@@ -29,7 +29,7 @@ export function automaticNameFor(kind: AccountKind, account: string): string {
 export function accountOf(
   name: string,
 ): { readonly kind: AccountKind; readonly account: string } | undefined {
-  const { kind, account } = NAME.exec(name)?.groups ?? {};
+  const { kind, account } = SETTING_NAME.exec(name)?.groups ?? {};
   return account === undefined ? undefined : { kind: kind === 'user' ? 'user' : 'group', account };
 }
 

@@ -43,7 +43,7 @@ export type SetName = keyof CapabilitySets;
 
 /** One `SET VALUE` pair of a krgcapset command line. */
 export interface SetChange {
-  readonly which: SetName;
+  readonly setName: SetName;
   /** `+A,B` adds, `-A` removes, `A,B` replaces, a number (010 octal, 0x8, 8) replaces. */
   readonly spec: string;
 }
@@ -112,8 +112,8 @@ export function mayChangeSets(sets: CapabilitySets): boolean {
 }
 
 /** The sets after one change, or why Kerrighed would have refused it. See `applyChanges`. */
-export function applyChange(sets: CapabilitySets, which: SetName, spec: string): Result<CapabilitySets> {
-  return applyChanges(sets, [{ which, spec }]);
+export function applyChange(sets: CapabilitySets, setName: SetName, spec: string): Result<CapabilitySets> {
+  return applyChanges(sets, [{ setName, spec }]);
 }
 
 /**
@@ -123,36 +123,36 @@ export function applyChange(sets: CapabilitySets, which: SetName, spec: string):
 export function applyChanges(sets: CapabilitySets, changes: readonly SetChange[]): Result<CapabilitySets> {
   if (!mayChangeSets(sets))
     return legacyRefuse('not-permitted', 'this process has given up CHANGE_KERRIGHED_CAP');
-  let wanted = sets;
-  for (const { which, spec } of changes) {
-    const mask = parseSpec(spec, wanted[which]);
+  let requested = sets;
+  for (const { setName, spec } of changes) {
+    const mask = parseSpec(spec, requested[setName]);
     if (!mask.ok) return mask;
-    wanted = { ...wanted, [which]: mask.value };
+    requested = { ...requested, [setName]: mask.value };
   }
-  return judge(sets, wanted) ?? ok(wanted);
+  return validateSets(sets, requested) ?? ok(requested);
 }
 
 // Kerrighed's order: EINVAL for sets that do not nest, and permitted never grows. What is not permitted is
 // refused, where Kerrighed silently left it out; what has no effect anyhow may be in any set.
-function judge(before: CapabilitySets, wanted: CapabilitySets): Refused | undefined {
+function validateSets(before: CapabilitySets, requested: CapabilitySets): Refused | undefined {
   return (
-    refuseGain(before.permitted, wanted.permitted) ??
-    refuseOutside(wanted, 'effective', 'permitted') ??
-    refuseOutside(wanted, 'inheritablePermitted', 'permitted') ??
-    refuseOutside(wanted, 'inheritableEffective', 'inheritablePermitted')
+    refuseGain(before.permitted, requested.permitted) ??
+    refuseOutside(requested, 'effective', 'permitted') ??
+    refuseOutside(requested, 'inheritablePermitted', 'permitted') ??
+    refuseOutside(requested, 'inheritableEffective', 'inheritablePermitted')
   );
 }
 
-function refuseGain(before: CapabilityMask, wanted: CapabilityMask): Refused | undefined {
-  const gained = wanted & ~before & SUPPORTED;
+function refuseGain(before: CapabilityMask, requested: CapabilityMask): Refused | undefined {
+  const gained = requested & ~before & SUPPORTED;
   if (gained === 0) return undefined;
   return legacyRefuse(
     'not-permitted',
-    `${list(gained)} was dropped from the permitted set, and what is dropped cannot come back`,
+    `${formatMask(gained)} was dropped from the permitted set, and what is dropped cannot come back`,
   );
 }
 
-const SET_WORDS: Readonly<Record<SetName, string>> = {
+const SET_LABELS: Readonly<Record<SetName, string>> = {
   effective: 'effective',
   permitted: 'permitted',
   inheritableEffective: 'inheritable effective',
@@ -164,7 +164,7 @@ function refuseOutside(sets: CapabilitySets, inner: SetName, outer: SetName): Re
   if (outside === 0) return undefined;
   return legacyRefuse(
     'failed',
-    `${list(outside)} would be in the ${SET_WORDS[inner]} set but not in the ${SET_WORDS[outer]} set`,
+    `${formatMask(outside)} would be in the ${SET_LABELS[inner]} set but not in the ${SET_LABELS[outer]} set`,
   );
 }
 
@@ -206,7 +206,7 @@ function parseNames(text: string): Result<CapabilityMask> {
   for (const token of text.split(',')) {
     const name = capabilityNamed(token);
     if (name === undefined) {
-      const authorized = `Authorized capability names are: ${list(SUPPORTED)}`;
+      const authorized = `Authorized capability names are: ${formatMask(SUPPORTED)}`;
       return legacyRefuse('bad-input', `Unrecognized capability: ${token}. ${authorized}`);
     }
     mask |= maskOf([name]);
@@ -218,10 +218,10 @@ function parseNames(text: string): Result<CapabilityMask> {
  * The capability a word names: it must begin with the full name, and what follows is not looked at, as in
  * Kerrighed's tool.
  */
-export function capabilityNamed(word: string): CapabilityName | undefined {
-  return NAMES.find((known) => word.startsWith(known));
+export function capabilityNamed(token: string): CapabilityName | undefined {
+  return NAMES.find((name) => token.startsWith(name));
 }
 
-function list(mask: CapabilityMask): string {
+function formatMask(mask: CapabilityMask): string {
   return namesIn(mask).join(', ');
 }

@@ -40,9 +40,9 @@ export function encodeSets(
   nodes: NodeSets = ANYWHERE,
 ): string {
   const { effective, permitted, inheritableEffective, inheritablePermitted } = sets;
-  const own = `e${octal(effective)}.p${octal(permitted)}`;
+  const ownSets = `e${octal(effective)}.p${octal(permitted)}`;
   const inheritable = `d${octal(inheritableEffective)}.i${octal(inheritablePermitted)}`;
-  return `${own}.${inheritable}.l${locked ? 1 : 0}${filtered ? '.f1' : ''}${written('a', nodes.allow)}${written('n', nodes.deny)}@${ownerPid}.${serial}`;
+  return `${ownSets}.${inheritable}.l${locked ? 1 : 0}${filtered ? '.f1' : ''}${encodeNodeSet('a', nodes.allow)}${encodeNodeSet('n', nodes.deny)}@${ownerPid}.${serial}`;
 }
 
 /** What a directory name says, or undefined when it is not a name `encodeSets` writes. */
@@ -88,9 +88,9 @@ export function effectiveSetsFor(name: string, pid: number): CapabilitySets | un
 export function withMigration(name: string, ownerPid: number): string {
   const record = decodeSets(name);
   const sets = record?.sets ?? defaultSets();
-  const given = maskOf(['CAN_MIGRATE']);
-  const effective = sets.effective | (given & sets.permitted);
-  const inheritableEffective = sets.inheritableEffective | (given & sets.inheritablePermitted);
+  const canMigrate = maskOf(['CAN_MIGRATE']);
+  const effective = sets.effective | (canMigrate & sets.permitted);
+  const inheritableEffective = sets.inheritableEffective | (canMigrate & sets.inheritablePermitted);
   return withChanges(record, ownerPid, { sets: { ...sets, effective, inheritableEffective } });
 }
 
@@ -112,7 +112,7 @@ function withChanges(
   return encodeSets(ownerPid, sets, locked, serial, filtered, nodes);
 }
 
-function written(letter: string, nodes: readonly number[] | undefined): string {
+function encodeNodeSet(letter: string, nodes: readonly number[] | undefined): string {
   return nodes === undefined ? '' : `.${letter}${encodeNodes(nodes)}`;
 }
 

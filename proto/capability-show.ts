@@ -20,8 +20,8 @@ const PADDING = 2;
 
 /** The text of `krgcapset --show`, ending in a newline. An empty set prints an empty line, as it did. */
 export function formatShow(sets: CapabilitySets): string {
-  return SECTIONS.map(([title, which]) => {
-    const mask = sets[which];
+  return SECTIONS.map(([title, setName]) => {
+    const mask = sets[setName];
     return `${title} Capabilities: 0${mask.toString(8)}\n${formatNames(mask)}`;
   }).join('');
 }

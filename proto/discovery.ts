@@ -5,7 +5,7 @@
 export const SERVICE = '_krg._tcp.local';
 
 /** A cluster as a machine that is in none finds it. */
-export interface FoundCluster {
+export interface DiscoveredCluster {
   /** The authority's name, such as `krg n1 3f2a9c1e`. */
   readonly name: string;
   /** Where machines join, HOST:PORT. */
@@ -15,28 +15,31 @@ export interface FoundCluster {
 }
 
 /** As much of a DNS record as is read here. */
-export interface SeenRecord {
+export interface ReceivedRecord {
   readonly type: string;
   readonly name: string;
   readonly data?: unknown;
 }
 
 /** A DNS record that is told. */
-export type ToldRecord = { readonly name: string; readonly ttl: number } & (
+export type AdvertisedRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: 'PTR' | 'A'; readonly data: string }
   | { readonly type: 'SRV'; readonly data: { readonly target: string; readonly port: number } }
   | { readonly type: 'TXT'; readonly data: string[] }
 );
 
 const TTL_S = 120; // what RFC 6762 has for records with an address
-const LONGEST_LABEL = 63;
+const MAX_LABEL_LENGTH = 63;
 const NAME = /^[\w .-]{1,96}$/;
-const AT = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}:\d{1,5}$/;
+const JOIN_ADDRESS = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}:\d{1,5}$/;
 const AUTHORITY = /^[\w-]{43}$/;
 
 /** The answer to who asks for the service; `address` is where the host is, if that is an IPv4 address. */
-export function recordsOf({ name, at, authority }: FoundCluster, address: string | undefined): ToldRecord[] {
-  const instance = `${name.replaceAll('.', '-').slice(0, LONGEST_LABEL)}.${SERVICE}`;
+export function buildRecords(
+  { name, at, authority }: DiscoveredCluster,
+  address: string | undefined,
+): AdvertisedRecord[] {
+  const instance = `${name.replaceAll('.', '-').slice(0, MAX_LABEL_LENGTH)}.${SERVICE}`;
   const [host = '', port = ''] = at.split(':');
   const target =
     // no name that the machine itself may have
@@ -50,7 +53,7 @@ export function recordsOf({ name, at, authority }: FoundCluster, address: string
 }
 
 /** The clusters in an answer, whoever sent it. */
-export function clustersIn(records: readonly SeenRecord[]): FoundCluster[] {
+export function parseClusters(records: readonly ReceivedRecord[]): DiscoveredCluster[] {
   return records
     .filter((record) => record.type === 'TXT' && record.name.endsWith(`.${SERVICE}`))
     .flatMap(({ data }) => {
@@ -61,6 +64,8 @@ export function clustersIn(records: readonly SeenRecord[]): FoundCluster[] {
           .filter((pair) => pair !== undefined),
       );
       const [name = '', at = '', authority = ''] = ['name', 'at', 'authority'].map((key) => values.get(key));
-      return NAME.test(name) && AT.test(at) && AUTHORITY.test(authority) ? [{ name, at, authority }] : [];
+      return NAME.test(name) && JOIN_ADDRESS.test(at) && AUTHORITY.test(authority)
+        ? [{ name, at, authority }]
+        : [];
     });
 }

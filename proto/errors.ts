@@ -16,7 +16,7 @@ export interface Refusal {
   readonly kind: RefusalKind;
   /** Identifies the specific refusal. Absent in legacy refusals, and when a newer peer sent an unknown code. */
   readonly code?: RefusalCode;
-  readonly sentence: string;
+  readonly message: string;
   /** The message without the prefix that `withContext` added. Absent when there is no prefix. */
   readonly detail?: string;
   readonly facts?: RefusalFacts;
@@ -47,7 +47,7 @@ type RefusalArguments = { [Code in RefusalCode]: [code: Code, ...RefusalParamete
 export function refusal(...[code, parameters]: RefusalArguments): Refusal {
   const { kind, message, advice, remedy }: RefusalDefinition<never> = REFUSALS[code];
   const values = parameters as never; // RefusalArguments has already matched the parameters to the code
-  return { kind, code, sentence: `${message(values)}. ${advice?.(values) ?? remedy}` };
+  return { kind, code, message: `${message(values)}. ${advice?.(values) ?? remedy}` };
 }
 
 /** Builds a failed `Result` from an entry in `REFUSALS`. */
@@ -62,7 +62,7 @@ export function refused(error: Refusal): Refused {
 
 /** Prefixes the message with the operation that failed, such as "n2 cannot accept 65601". Keeps the code. */
 export function withContext(context: string, cause: Refusal): Refusal {
-  return { ...cause, sentence: `${context}: ${cause.sentence}`, detail: cause.sentence };
+  return { ...cause, message: `${context}: ${cause.message}`, detail: cause.message };
 }
 
 /** Prefixes a refusal with the process that cannot migrate. `comm` is the name of the process. */
@@ -76,18 +76,18 @@ export function cannotAccept(node: string, pid: number, cause: Refusal): Refusal
 }
 
 /** Formats a refusal for users as `message [code]`. */
-export function formatRefusal({ code, sentence }: Pick<Refusal, 'code' | 'sentence'>): string {
-  return code === undefined ? sentence : `${sentence} [${code}]`;
+export function formatRefusal({ code, message }: Pick<Refusal, 'code' | 'message'>): string {
+  return code === undefined ? message : `${message} [${code}]`;
 }
 
 /** Builds a free-text refusal without a code. Do not add calls: use `refusal`. */
-export function legacyRefusal(kind: RefusalKind, sentence: string, facts?: RefusalFacts): Refusal {
-  return facts === undefined ? { kind, sentence } : { kind, sentence, facts };
+export function legacyRefusal(kind: RefusalKind, message: string, facts?: RefusalFacts): Refusal {
+  return facts === undefined ? { kind, message } : { kind, message, facts };
 }
 
 /** Builds a failed `Result` from free text. Do not add calls: use `refuse`. */
-export function legacyRefuse(kind: RefusalKind, sentence: string, facts?: RefusalFacts): Refused {
-  return refused(legacyRefusal(kind, sentence, facts));
+export function legacyRefuse(kind: RefusalKind, message: string, facts?: RefusalFacts): Refused {
+  return refused(legacyRefusal(kind, message, facts));
 }
 
 /** Whether this version knows the kind. A peer of another version may send an unknown kind. */
@@ -104,16 +104,16 @@ export function isRefusalCode(code: string): code is RefusalCode {
 interface ReceivedRefusal {
   readonly kind?: string | undefined;
   readonly code?: string | undefined;
-  readonly sentence: string;
+  readonly message: string;
   readonly detail?: string | undefined;
 }
 
 /** Validates a received refusal: an unknown kind becomes `failed`, and an unknown code is dropped. */
-export function decodeRefusal({ kind = '', code = '', sentence, detail = '' }: ReceivedRefusal): Refusal {
+export function decodeRefusal({ kind = '', code = '', message, detail = '' }: ReceivedRefusal): Refusal {
   return {
     kind: isRefusalKind(kind) ? kind : 'failed',
     ...(isRefusalCode(code) ? { code } : {}),
-    sentence,
+    message,
     ...(detail === '' ? {} : { detail }),
   };
 }
@@ -129,7 +129,7 @@ export function exitCodeOf(refusal: Refusal): 1 | 2 {
 /** A refusal that is thrown: for a row of steps with one `catch` that undoes those that were taken. */
 export class RefusalError extends Error {
   constructor(readonly refusal: Refusal) {
-    super(refusal.sentence);
+    super(refusal.message);
   }
 }
 

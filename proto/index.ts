@@ -12,7 +12,7 @@ import {
   type Type,
   type Writer,
 } from 'protobufjs/light';
-import { bytesOf, isPlain, textOf } from './byte-text';
+import { bytesOf, isValidUtf8, textOf } from './byte-text';
 import definitions from './generated/krg.json';
 
 /**
@@ -27,7 +27,7 @@ const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
  */
 export const packageDefinition: Readonly<Record<string, ServiceDefinition>> = Object.fromEntries(
   (Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace).nestedArray
-    .filter((each) => each instanceof Service)
+    .filter((nested) => nested instanceof Service)
     .map((service) => [service.fullName.slice(1), defineService(service)]),
 );
 
@@ -67,7 +67,7 @@ function codecOf(type: Type | null): {
 // Names of files in messages are in any encoding.
 class NameWriter extends BufferWriter {
   override string(value: string): Writer {
-    return isPlain(value) ? super.string(value) : this.bytes(bytesOf(value));
+    return isValidUtf8(value) ? super.string(value) : this.bytes(bytesOf(value));
   }
 }
 
@@ -87,18 +87,18 @@ export type { ProtoGrpcType as TaskPackage } from './generated/task';
 export type { TasksClient, TasksHandlers } from './generated/krg/Tasks';
 export type { TaskHostClient, TaskHostHandlers } from './generated/krg/TaskHost';
 
-export type * from './generated/krg/ActReply';
-export type * from './generated/krg/ActRequest';
-export type * from './generated/krg/ActResult';
-export type * from './generated/krg/ActTarget';
+export type * from './generated/krg/ControlReply';
+export type * from './generated/krg/ControlRequest';
+export type * from './generated/krg/ControlResult';
+export type * from './generated/krg/ControlTarget';
 export type * from './generated/krg/Actor';
-export type * from './generated/krg/AskReply';
-export type * from './generated/krg/AskRequest';
-export type * from './generated/krg/AskingMachine';
-export type * from './generated/krg/AskingReply';
-export type * from './generated/krg/AskingRequest';
-export type * from './generated/krg/AwaitReply';
-export type * from './generated/krg/AwaitRequest';
+export type * from './generated/krg/ApprovalReply';
+export type * from './generated/krg/ApprovalRequest';
+export type * from './generated/krg/PendingJoin';
+export type * from './generated/krg/PendingJoinsReply';
+export type * from './generated/krg/PendingJoinsRequest';
+export type * from './generated/krg/AwaitExitReply';
+export type * from './generated/krg/AwaitExitRequest';
 export type * from './generated/krg/BalanceReply';
 export type * from './generated/krg/BalanceRequest';
 export type * from './generated/krg/CapabilityChange';
@@ -108,8 +108,8 @@ export type * from './generated/krg/Channel';
 export type * from './generated/krg/GossipHello';
 export type * from './generated/krg/GossipMessage';
 export type * from './generated/krg/CgroupLimits';
-export type * from './generated/krg/ProveReply';
-export type * from './generated/krg/ProveRequest';
+export type * from './generated/krg/AttestReply';
+export type * from './generated/krg/AttestRequest';
 export type * from './generated/krg/SharedLimits';
 export type * from './generated/krg/Checkpoint';
 export type * from './generated/krg/CheckpointList';
@@ -124,13 +124,13 @@ export type * from './generated/krg/DescribeReply';
 export type * from './generated/krg/DumpReply';
 export type * from './generated/krg/DumpRequest';
 export type * from './generated/krg/Empty';
-export type * from './generated/krg/EndRequest';
-export type * from './generated/krg/ExpelEvent';
-export type * from './generated/krg/ExpelRequest';
+export type * from './generated/krg/TerminateRequest';
+export type * from './generated/krg/DrainEvent';
+export type * from './generated/krg/DrainRequest';
 export type * from './generated/krg/FileIdentity';
 export type * from './generated/krg/FileRange';
 export type * from './generated/krg/HomeFiles';
-export type * from './generated/krg/RoomRef';
+export type * from './generated/krg/SandboxRef';
 export type * from './generated/krg/FileLock';
 export type * from './generated/krg/HomeMount';
 export type * from './generated/krg/TargetFiles';
@@ -148,10 +148,10 @@ export type * from './generated/krg/Location';
 export type * from './generated/krg/LogEntries';
 export type * from './generated/krg/LogEntry';
 export type * from './generated/krg/LogRequest';
-export type * from './generated/krg/LoggedMove';
-export type * from './generated/krg/Member';
-export type * from './generated/krg/MemberRumour';
-export type * from './generated/krg/MemberTalk';
+export type * from './generated/krg/LoggedMigration';
+export type * from './generated/krg/ProcessDescription';
+export type * from './generated/krg/MemberRumor';
+export type * from './generated/krg/SwimPacket';
 export type * from './generated/krg/MigrateReply';
 export type * from './generated/krg/MigrateRequest';
 export type * from './generated/krg/NetbootReply';
@@ -170,7 +170,7 @@ export type * from './generated/krg/Removal';
 export type * from './generated/krg/RemoveRequest';
 export type * from './generated/krg/RenewReply';
 export type * from './generated/krg/RenewRequest';
-export type * from './generated/krg/LimitRequest';
+export type * from './generated/krg/SetLimitsRequest';
 export type * from './generated/krg/ReniceRequest';
 export type * from './generated/krg/ReserveReply';
 export type * from './generated/krg/ReserveRequest';
@@ -185,7 +185,7 @@ export type * from './generated/krg/SchedulerSetting';
 export type * from './generated/krg/StealReply';
 export type * from './generated/krg/StealRequest';
 export type * from './generated/krg/Step';
-export type * from './generated/krg/Kinship';
+export type * from './generated/krg/ProcessRelations';
 export type * from './generated/krg/Terminals';
 export type * from './generated/krg/TaskChunk';
 export type * from './generated/krg/TaskStart';
@@ -194,14 +194,14 @@ export type * from './generated/krg/ThreadsRequest';
 export type * from './generated/krg/TokenReply';
 export type * from './generated/krg/TokenRequest';
 export type * from './generated/krg/TokenStatus';
-export type * from './generated/krg/UnitDescription';
-export type * from './generated/krg/UnitRef';
-export type * from './generated/krg/UserRights';
-export type * from './generated/krg/ViewFileReply';
-export type * from './generated/krg/ViewFileRequest';
-export type * from './generated/krg/ViewReply';
-export type * from './generated/krg/ViewRequest';
-export type * from './generated/krg/ViewText';
+export type * from './generated/krg/TreeDescription';
+export type * from './generated/krg/TreeRef';
+export type * from './generated/krg/UserCredentials';
+export type * from './generated/krg/ProcFileReply';
+export type * from './generated/krg/ProcFileRequest';
+export type * from './generated/krg/ProcViewReply';
+export type * from './generated/krg/ProcViewRequest';
+export type * from './generated/krg/ProcText';
 export type * from './generated/krg/WhyReply';
 export type * from './generated/krg/WhyRequest';
 export type * from './generated/krg/ClusterChange';
@@ -209,11 +209,11 @@ export type * from './generated/krg/Destination';
 export type * from './generated/krg/DestinationsReply';
 export type * from './generated/krg/DestinationsRequest';
 export type * from './generated/krg/IdleCount';
-export type * from './generated/krg/MoveUnderWay';
-export type * from './generated/krg/NodePast';
-export type * from './generated/krg/PastReply';
-export type * from './generated/krg/PastRequest';
-export type * from './generated/krg/PastSpan';
+export type * from './generated/krg/ActiveMigration';
+export type * from './generated/krg/NodeLoadHistory';
+export type * from './generated/krg/HistoryReply';
+export type * from './generated/krg/HistoryRequest';
+export type * from './generated/krg/HistorySpan';
 export type * from './generated/krg/RefusedCall';
 export type * from './generated/krg/Viewer';
 export type * from './generated/krg/WatchRequest';

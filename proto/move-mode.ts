@@ -8,19 +8,19 @@ import { ok, legacyRefuse, type Result } from './errors';
  * - `precopy`: its memory is sent while it still runs, again and again, and only what it wrote last while it
  * is held
  */
-export const MOVE_MODES = ['copy', 'postcopy', 'precopy'] as const;
+export const MIGRATION_MODES = ['copy', 'postcopy', 'precopy'] as const;
 
-export type MoveMode = (typeof MOVE_MODES)[number];
+export type MigrationMode = (typeof MIGRATION_MODES)[number];
 
 /** What a user may ask for; `auto` leaves the choice to krg. */
-export const WANTED_MODES = ['auto', ...MOVE_MODES] as const;
+export const REQUESTED_MODES = ['auto', ...MIGRATION_MODES] as const;
 
-export type WantedMode = (typeof WANTED_MODES)[number];
+export type RequestedMode = (typeof REQUESTED_MODES)[number];
 
 /** The mode a user or a message names; nothing said means `auto`. Refuses any other word with `bad-input`. */
-export function parseWantedMode(text: string): Result<WantedMode> {
-  const known = WANTED_MODES.find((mode) => mode === (text === '' ? 'auto' : text));
-  return known === undefined
+export function parseRequestedMode(text: string): Result<RequestedMode> {
+  const match = REQUESTED_MODES.find((mode) => mode === (text === '' ? 'auto' : text));
+  return match === undefined
     ? legacyRefuse('bad-input', `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`)
-    : ok(known);
+    : ok(match);
 }

@@ -50,8 +50,8 @@ function parseItem<T extends NamedNode>(item: string, nodes: readonly T[]): Resu
   if (bounds !== null && !nodes.some((node) => node.name === item)) {
     return byRange(Number(bounds[1]), Number(bounds[2]), nodes);
   }
-  const one = parseNode(item, nodes);
-  return one.ok ? ok([one.value]) : one;
+  const parsed = parseNode(item, nodes);
+  return parsed.ok ? ok([parsed.value]) : parsed;
 }
 
 function byRange<T extends NamedNode>(low: number, high: number, nodes: readonly T[]): Result<readonly T[]> {
@@ -72,7 +72,7 @@ function byId<T extends NamedNode>(id: number, nodes: readonly T[]): Result<T> {
   if (!isNodeId(id)) return outOfRange(id);
   const node = nodes.find((candidate) => candidate.id === id);
   return node === undefined
-    ? legacyRefuse('not-found', `there is no node with id ${id}; ${known(nodes)}`, { node: id })
+    ? legacyRefuse('not-found', `there is no node with id ${id}; ${describeKnownNodes(nodes)}`, { node: id })
     : ok(node);
 }
 
@@ -80,7 +80,9 @@ function byName<T extends NamedNode>(name: string, nodes: readonly T[]): Result<
   const matches = nodes.filter((node) => node.name === name);
   const [only, second] = matches;
   if (only === undefined)
-    return legacyRefuse('not-found', `there is no node called ${quote(name)}; ${known(nodes)}`, { name });
+    return legacyRefuse('not-found', `there is no node called ${quote(name)}; ${describeKnownNodes(nodes)}`, {
+      name,
+    });
   if (second !== undefined) {
     return legacyRefuse(
       'bad-input',
@@ -101,7 +103,7 @@ function malformed(text: string): Refused {
   );
 }
 
-function known(nodes: readonly NamedNode[]): string {
+function describeKnownNodes(nodes: readonly NamedNode[]): string {
   if (nodes.length === 0) return 'no node is known';
   const shown = nodes.slice(0, 8).map((node) => `${node.id} (${node.name})`);
   const rest = nodes.length - shown.length;

@@ -22,15 +22,15 @@ export function mayRunOn({ allow, deny }: NodeSets, node: number): boolean {
 /**
  * What holds for processes that move as one: each of them must be allowed. The joint `allow` may be empty.
  */
-export function jointSets(sets: readonly NodeSets[]): NodeSets {
+export function intersectNodeSets(sets: readonly NodeSets[]): NodeSets {
   // looked at for every process, four times a second
   if (sets.every(({ allow, deny }) => allow === undefined && deny === undefined)) return ANYWHERE;
   const allow = sets.reduce<readonly number[] | undefined>(
-    (joint, one) =>
-      one.allow === undefined ? joint : (joint?.filter((node) => one.allow?.includes(node)) ?? one.allow),
+    (joint, set) =>
+      set.allow === undefined ? joint : (joint?.filter((node) => set.allow?.includes(node)) ?? set.allow),
     undefined,
   );
-  const deny = [...new Set(sets.flatMap((one) => one.deny ?? []))].sort((left, right) => left - right);
+  const deny = [...new Set(sets.flatMap((set) => set.deny ?? []))].sort((left, right) => left - right);
   return { ...(allow === undefined ? {} : { allow }), ...(deny.length === 0 ? {} : { deny }) };
 }
 
@@ -49,14 +49,17 @@ export function decodeNodes(text: string): readonly number[] {
  * Both sets in words that fit behind "its user": "allows only n2, n3 and denies n1"; undefined: there are
  * none.
  */
-export function setsText({ allow, deny }: NodeSets, nameOf: (node: number) => string): string | undefined {
+export function formatNodeSets(
+  { allow, deny }: NodeSets,
+  nameOf: (node: number) => string,
+): string | undefined {
   const list = (nodes: readonly number[]): string =>
     nodes.length === 0 ? 'no node' : nodes.map(nameOf).join(', ');
-  const words = [
+  const phrases = [
     ...(allow === undefined ? [] : [`allows only ${list(allow)}`]),
     ...(deny === undefined ? [] : [`denies ${list(deny)}`]),
   ];
-  return words.length === 0 ? undefined : words.join(' and ');
+  return phrases.length === 0 ? undefined : phrases.join(' and ');
 }
 
 /**
@@ -65,18 +68,18 @@ export function setsText({ allow, deny }: NodeSets, nameOf: (node: number) => st
  */
 export function withNodes(
   sets: NodeSets,
-  which: 'allow' | 'deny',
+  setName: 'allow' | 'deny',
   spec: string,
-  known: readonly number[],
+  clusterNodes: readonly number[],
 ): Result<NodeSets> {
-  const others: NodeSets = which === 'allow' ? { deny: sets.deny } : { allow: sets.allow };
-  const isNone = spec === (which === 'allow' ? 'all' : 'none');
+  const unchanged: NodeSets = setName === 'allow' ? { deny: sets.deny } : { allow: sets.allow };
+  const isNone = spec === (setName === 'allow' ? 'all' : 'none');
   const nodes = isNone ? [] : spec.split(',').map(Number);
-  const stranger = nodes.find((node) => !known.includes(node));
-  if (stranger !== undefined) return legacyRefuse('bad-input', `there is no node ${stranger}`);
+  const unknownNode = nodes.find((node) => !clusterNodes.includes(node));
+  if (unknownNode !== undefined) return legacyRefuse('bad-input', `there is no node ${unknownNode}`);
   const ascending = [...new Set(nodes)].sort((left, right) => left - right);
-  const changed = { ...others, ...(isNone ? {} : { [which]: ascending }) };
-  if (!known.some((node) => mayRunOn(changed, node)))
+  const changed = { ...unchanged, ...(isNone ? {} : { [setName]: ascending }) };
+  if (!clusterNodes.some((node) => mayRunOn(changed, node)))
     return legacyRefuse(
       'bad-input',
       'no node would be left that it may run on: allow another one, or deny fewer',

@@ -1,7 +1,7 @@
 // Values that no message may have, whoever sent it: impossible figures, PIDs and nodes, texts and lists
 // without measure. Read from the definitions, so that a message added later is checked as well.
 import definitions from './generated/krg.json';
-import { MAX_NODE, SHOWN_LIMIT } from './pid';
+import { MAX_NODE, DISPLAY_PID_LIMIT } from './pid';
 
 interface Field {
   readonly type: string;
@@ -12,15 +12,15 @@ interface Field {
 
 type Message = Readonly<Record<string, unknown>>;
 /** Why a value is nonsense; undefined: it may be read. */
-type Look = (value: unknown) => string | undefined;
+type Validator = (value: unknown) => string | undefined;
 
 // the kernel's limit for one argument of a program; nothing else that is said is as long
-const MOST_TEXT = 131_072;
-const MOST_ENTRIES = 65_536; // as many as a node has PIDs
-const PIDS = /^(pid|ppid|tid|member|pids|tids|group|session|detached|gone)$/;
-const NODES = /^(node|source|target|from|by)$/;
+const MAX_TEXT_LENGTH = 131_072;
+const MAX_ENTRIES = 65_536; // as many as a node has PIDs
+const PID_FIELDS = /^(pid|ppid|tid|pids|tids|group|session|detached|removedPids)$/;
+const NODE_FIELDS = /^(node|source|target|from|by)$/;
 /** Where infinity means "any". */
-const ENDLESS = new Set(['limitRunnable']);
+const INFINITY_ALLOWED = new Set(['limitRunnable']);
 
 const types = definitions.nested.krg.nested as unknown as Readonly<
   Record<
@@ -31,7 +31,7 @@ const types = definitions.nested.krg.nested as unknown as Readonly<
     }
   >
 >;
-const looks = new Map<string, readonly (readonly [string, Look])[]>();
+const validatorCache = new Map<string, readonly (readonly [string, Validator])[]>();
 
 /** What a service is asked by each of its methods: the names of the messages. */
 export function requestTypes(service: string): Readonly<Record<string, string>> {
@@ -44,74 +44,74 @@ export function requestTypes(service: string): Readonly<Record<string, string>> 
  * Why a message is not to be read, in words that name the field; undefined: it may be. About a microsecond
  * for a short one.
  */
-export function nonsenseIn(type: string, message: unknown): string | undefined {
-  for (const [name, look] of looksAt(type)) {
+export function validateMessage(type: string, message: unknown): string | undefined {
+  for (const [name, validate] of validatorsFor(type)) {
     const value = (message as Message)[name];
-    const why = value === undefined ? undefined : look(value);
-    if (why !== undefined) return why.startsWith('.') ? `${name}${why}` : `${name} ${why}`;
+    const problem = value === undefined ? undefined : validate(value);
+    if (problem !== undefined) return problem.startsWith('.') ? `${name}${problem}` : `${name} ${problem}`;
   }
   return undefined;
 }
 
-function looksAt(type: string): readonly (readonly [string, Look])[] {
-  const known = looks.get(type);
-  if (known !== undefined) return known;
-  const made = Object.entries(types[type]?.fields ?? {}).flatMap(([name, field]) => {
-    const look = lookAt(name, field);
-    const lookAtAll = field.keyType === undefined ? (field.rule === 'repeated' ? each : only) : eachEntry;
-    return look === undefined ? [] : [[name, lookAtAll(look)] as const];
+function validatorsFor(type: string): readonly (readonly [string, Validator])[] {
+  const cached = validatorCache.get(type);
+  if (cached !== undefined) return cached;
+  const validators = Object.entries(types[type]?.fields ?? {}).flatMap(([name, field]) => {
+    const validate = fieldValidator(name, field);
+    const wrap = field.keyType === undefined ? (field.rule === 'repeated' ? eachElement : single) : eachEntry;
+    return validate === undefined ? [] : [[name, wrap(validate)] as const];
   });
-  looks.set(type, made);
-  return made;
+  validatorCache.set(type, validators);
+  return validators;
 }
 
 // Bytes are as long as the message may be, and inodes have all 64 bits.
-function lookAt(name: string, { type }: Field): Look | undefined {
-  if (type === 'string') return lookAtText;
-  if (type === 'double') return lookAtFigure(name);
-  if (type === 'uint32' && PIDS.test(name))
-    return (value) => (Number(value) < SHOWN_LIMIT ? undefined : 'is no PID');
-  if (type === 'uint32' && NODES.test(name))
+function fieldValidator(name: string, { type }: Field): Validator | undefined {
+  if (type === 'string') return validateText;
+  if (type === 'double') return numberValidator(name);
+  if (type === 'uint32' && PID_FIELDS.test(name))
+    return (value) => (Number(value) < DISPLAY_PID_LIMIT ? undefined : 'is no PID');
+  if (type === 'uint32' && NODE_FIELDS.test(name))
     return (value) => (Number(value) <= MAX_NODE ? undefined : 'is no node');
-  return types[type] === undefined ? undefined : (value) => lookInside(type, value);
+  return types[type] === undefined ? undefined : (value) => validateNested(type, value);
 }
 
-function lookAtFigure(name: string): Look {
-  if (name === 'move')
+function numberValidator(name: string): Validator {
+  if (name === 'migrationId')
     return (value) =>
       Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is no number of an attempt';
   return (value) =>
-    Number.isFinite(value) || (value === Infinity && ENDLESS.has(name)) ? undefined : 'is no number';
+    Number.isFinite(value) || (value === Infinity && INFINITY_ALLOWED.has(name)) ? undefined : 'is no number';
 }
 
-function lookInside(type: string, value: unknown): string | undefined {
-  const why = value === null ? undefined : nonsenseIn(type, value);
-  return why === undefined ? undefined : `.${why}`;
+function validateNested(type: string, value: unknown): string | undefined {
+  const problem = value === null ? undefined : validateMessage(type, value);
+  return problem === undefined ? undefined : `.${problem}`;
 }
 
-function lookAtText(value: unknown): string | undefined {
+function validateText(value: unknown): string | undefined {
   const text = String(value);
-  if (text.length > MOST_TEXT) return 'is too long';
+  if (text.length > MAX_TEXT_LENGTH) return 'is too long';
   if (/[\ud800-\udc7f\udd00-\udfff]/u.test(text)) return 'is no text'; // and could stand in no answer: byte-text.ts
   return text.includes('\0') ? 'has a zero in it' : undefined;
 }
 
-const only = (look: Look): Look => look;
+const single = (validate: Validator): Validator => validate;
 
-function eachEntry(look: Look): Look {
-  const lookAtEach = each(
-    (entry) => lookAtText((entry as readonly unknown[])[0]) ?? look((entry as readonly unknown[])[1]),
+function eachEntry(validate: Validator): Validator {
+  const validateEntries = eachElement(
+    (entry) => validateText((entry as readonly unknown[])[0]) ?? validate((entry as readonly unknown[])[1]),
   );
-  return (value) => lookAtEach(Object.entries(value as object));
+  return (value) => validateEntries(Object.entries(value as object));
 }
 
-function each(look: Look): Look {
+function eachElement(validate: Validator): Validator {
   return (value) => {
     const entries = value as readonly unknown[];
-    if (entries.length > MOST_ENTRIES) return 'has too many entries';
+    if (entries.length > MAX_ENTRIES) return 'has too many entries';
     for (const entry of entries) {
-      const why = look(entry);
-      if (why !== undefined) return why;
+      const problem = validate(entry);
+      if (problem !== undefined) return problem;
     }
     return undefined;
   };

@@ -19,14 +19,14 @@ export const MIN_NODE = 1;
 export const MAX_NODE = 255;
 
 /** Every number that stands for a process in what people are shown, aliases included, is below this. */
-export const SHOWN_LIMIT = PIDS * (MAX_NODE + 1);
+export const DISPLAY_PID_LIMIT = PIDS * (MAX_NODE + 1);
 
 // The cluster that this program is a part of. It is in one from start to end, and so is every PID it meets.
 let localBits = PID_BITS - 6;
 
 /** The size that a user means by `text`. */
 export function readClusterSize(text: string): Result<ClusterSize> {
-  const size = CLUSTER_SIZES.find((one) => String(one) === text);
+  const size = CLUSTER_SIZES.find((candidate) => String(candidate) === text);
   return size === undefined
     ? legacyRefuse('bad-input', `--most-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
     : ok(size);
@@ -38,7 +38,7 @@ export function setClusterSize(size: ClusterSize): void {
 }
 
 /** How many nodes the cluster was made for, which is the largest id in it. */
-export function mostNodes(): number {
+export function maxNodes(): number {
   return 2 ** (PID_BITS - localBits) - 1;
 }
 
@@ -88,7 +88,7 @@ export function localPart(pid: number): number {
 }
 
 /** The PIDs a node gives to processes born on it outside the guest namespace: the lower half of its range. */
-export function nativeRange(node: number): PidRange {
+export function localRange(node: number): PidRange {
   const base = baseOf(node);
   return { low: base + SKIPPED_LOCALS, high: base + 2 ** (localBits - 1) - 1 };
 }
@@ -104,7 +104,7 @@ export function guestRange(node: number): PidRange {
 }
 
 /** True for a PID that this node gave to a child born in its guest namespace. */
-export function isBornInGuest(pid: number, node: number): boolean {
+export function isGuestRangePid(pid: number, node: number): boolean {
   const { low, high } = guestRange(node);
   return pid >= low && pid <= high;
 }
@@ -125,24 +125,24 @@ export function alias(node: number, pid: number): number {
  * The PID in the cluster of a process outside the guest namespace. A machine that has run for a while before
  * krg came has processes with PIDs of other nodes' ranges: only their alias is unique.
  */
-export function nativePid(node: number, hostPid: number): number {
-  const { low, high } = nativeRange(node);
-  return isClusterPid(hostPid) && (hostPid < low || hostPid > high) ? alias(node, hostPid) : hostPid;
+export function localPid(node: number, outerPid: number): number {
+  const { low, high } = localRange(node);
+  return isClusterPid(outerPid) && (outerPid < low || outerPid > high) ? alias(node, outerPid) : outerPid;
 }
 
 /** The node and the PID behind an alias, or undefined when the number is a plain PID or no alias at all. */
-export function parseAlias(shown: number): NodePid | undefined {
-  if (!Number.isInteger(shown) || shown < PIDS) return undefined;
-  const node = Math.floor(shown / PIDS);
-  return isNodeId(node) ? { node, pid: shown % PIDS } : undefined;
+export function parseAlias(displayPid: number): NodePid | undefined {
+  if (!Number.isInteger(displayPid) || displayPid < PIDS) return undefined;
+  const node = Math.floor(displayPid / PIDS);
+  return isNodeId(node) ? { node, pid: displayPid % PIDS } : undefined;
 }
 
 /**
  * The home of whatever people are shown under this number, PID or alias; undefined for a plain PID from
  * before krg.
  */
-export function homeOf(shown: number): number | undefined {
-  return parseAlias(shown)?.node ?? homeNode(shown);
+export function homeOf(displayPid: number): number | undefined {
+  return parseAlias(displayPid)?.node ?? homeNode(displayPid);
 }
 
 function baseOf(node: number): number {
@@ -152,6 +152,6 @@ function baseOf(node: number): number {
 
 // An id outside the range would silently name another node's PIDs: a broken invariant, not a user's mistake.
 function assertNode(node: number): void {
-  if (!isNodeId(node) || node > mostNodes())
-    throw new RangeError(`node id ${node} is not in ${MIN_NODE}..${mostNodes()}`);
+  if (!isNodeId(node) || node > maxNodes())
+    throw new RangeError(`node id ${node} is not in ${MIN_NODE}..${maxNodes()}`);
 }

@@ -1,13 +1,13 @@
 // The scheduler of one node as a state machine: an event in, the next state and decisions with reasons out.
 // Time and chance are arguments, so that the simulator runs the same code.
-import { altered, withBoard, ownEntry, type SchedulerState } from './state/state';
-import { answerReserve } from './rules/admission';
-import { overdueQuestions } from './state/questions';
-import { findQuestion } from './rules/reservations';
-import { keepOnly } from './state/backoff';
-import { mergeBoard, selectEntries, withoutStrangers } from './gossip/board';
-import type { News } from './gossip/news';
-import { withArrived, withArriving, bookingFor, withoutExpired, withoutShown } from './state/bookings';
+import { withChanges, withLoadTable, buildSelfEntry, type SchedulerState } from './state/state';
+import { handleReserveRequest } from './rules/admission';
+import { overdueRequests } from './state/questions';
+import { findPendingRequest } from './rules/reservations';
+import { pruneBackoffs } from './state/backoff';
+import { mergeLoadTable, selectEntries, withoutNonMembers } from './gossip/board';
+import type { LoadUpdates } from './gossip/news';
+import { withArrived, withArriving, findReservation, withoutExpired, withoutSampled } from './state/bookings';
 import type {
   ArrivedEvent,
   ArrivingEvent,
@@ -15,38 +15,38 @@ import type {
   GossipEvent,
   MemberEvent,
   MembersEvent,
-  ReserveAnswerEvent,
+  ReserveReplyEvent,
   SampleEvent,
   SchedulerEvent,
 } from './state/events';
-import { withoutEnded } from './rules/ended-processes';
-import { evictBarred } from './rules/eviction';
-import { returnWaiting } from './rules/file-waits';
+import { withoutExitedProcess } from './rules/ended-processes';
+import { evictDisallowed } from './rules/eviction';
+import { returnFileBoundGuests } from './rules/file-waits';
 import { exportAgeMs } from './policies/best-leaver';
-import { partOf, processLoads } from './load/load';
-import { moveFinished, moveObserved, withoutLostMoves } from './rules/moves';
+import { runnableShareOf, processLoads } from './load/load';
+import { withMigrationFinished, withExternalMigration, expireMigrations } from './rules/moves';
 import { withoutDecisions, andThen, type Step } from './state/step-outcome';
-import { retold, sampledLoad, withFigures } from './load/own-load';
+import { withNextSeq, withLoadSample, withLoadChanges } from './load/own-load';
 import type { Rng } from './gossip/gossip-peers';
 import type { ProcessSample } from './load/samples';
-import { placeBirth, birthAnswered } from './rules/placement';
-import { policyNamed } from './policies/named';
-import { shedLoad, moveAnswered } from './rules/load-shedding';
+import { placeProgram, handlePlacementReply } from './rules/placement';
+import { getPolicy } from './policies/named';
+import { shedLoad, handleMigrationReply } from './rules/load-shedding';
 import {
-  withWorkBeforeAnswer,
-  askForWork,
-  withStealAnswer,
-  answerSteal,
-  withoutOverdueTheft,
+  withEarlyStolenArrival,
+  requestWork,
+  withStealReply,
+  handleStealRequest,
+  expireStealRequest,
 } from './rules/work-stealing';
 import { chooseGossipPeers, announceFreeCpu } from './rules/free-cpu-gossip';
 import { usherMemory } from './rules/memory-ushering';
-import { leavingPids, stayingHere, viewOf } from './rules/cluster-view';
+import { leavingPids, remainingRunnable, buildClusterView } from './rules/cluster-view';
 
 /** What has begun to arrive is counted for so long, in ms, when nothing more is heard of it. */
-const ARRIVAL_LIMIT_MS = 60_000;
+const ARRIVAL_TIMEOUT_MS = 60_000;
 /** What has arrived is counted until samples show it, or for so long, in ms: two samples and a bit. */
-const UNSEEN_LIMIT_MS = 2_500;
+const UNSAMPLED_ARRIVAL_TTL_MS = 2_500;
 
 /** One step. `now` must never run backwards between steps; `rng` returns numbers in [0, 1). */
 export function step(state: SchedulerState, event: SchedulerEvent, now: number, rng: Rng): Step {
@@ -67,121 +67,134 @@ const HANDLERS: {
   // What comes all the time.
   gossip: receiveGossip,
   'gossip-due': (state, { to }, now, rng) =>
-    andThen(settleOverdue(state, now, rng), (next) =>
+    andThen(expireOverdue(state, now, rng), (next) =>
       sendGossip(next, to ?? chooseGossipPeers(next, next.config.gossip.fanout, rng), true, now),
     ),
   sample: (state, event, now, rng) =>
-    andThen(settleOverdue(withSample(state, event, now), now, rng), (next) => decideMoves(next, now, rng)),
+    andThen(expireOverdue(withSample(state, event, now), now, rng), (next) =>
+      decideMigrations(next, now, rng),
+    ),
 
   // What nodes ask each other, and a launcher asks.
   'reserve-asked': (state, event, now) => {
-    const lastBirthAtMs = event.purpose === 'birth' ? now : state.lastBirthAtMs;
-    const bookings = withoutExpired(state.bookings, now);
-    return answerReserve(altered(state, { lastBirthAtMs, bookings }), event, now);
+    const lastPlacementAtMs = event.purpose === 'birth' ? now : state.lastPlacementAtMs;
+    const reservations = withoutExpired(state.reservations, now);
+    return handleReserveRequest(withChanges(state, { lastPlacementAtMs, reservations }), event, now);
   },
-  'reserve-answer': receiveReserveAnswer,
-  'steal-asked': answerSteal,
-  'steal-answer': (state, event, now) => withoutDecisions(withStealAnswer(state, event, now)),
-  place: (state, event, now, rng) => placeBirth(altered(state, { lastBirthAtMs: now }), event, now, rng),
+  'reserve-answer': receiveReserveReply,
+  'steal-asked': handleStealRequest,
+  'steal-answer': (state, event, now) => withoutDecisions(withStealReply(state, event, now)),
+  place: (state, event, now, rng) =>
+    placeProgram(withChanges(state, { lastPlacementAtMs: now }), event, now, rng),
 
   // What becomes of processes.
   'migration-started': (state, { pid, target }, now) =>
-    withoutDecisions(moveObserved(state, pid, target, now)),
+    withoutDecisions(withExternalMigration(state, pid, target, now)),
   'migration-finished': (state, event, now, rng) => {
-    const next = moveFinished(state, event, now);
-    return event.ok ? decideMoves(next, now, rng) : withoutDecisions(next);
+    const next = withMigrationFinished(state, event, now);
+    return event.ok ? decideMigrations(next, now, rng) : withoutDecisions(next);
   },
   arriving: (state, event, now) => withoutDecisions(processArriving(state, event, now)),
   arrived: (state, event, now) => withoutDecisions(processArrived(state, event, now)),
-  ended: (state, event, now, rng) => decideMoves(withoutEnded(state, event), now, rng),
+  ended: (state, event, now, rng) => decideMigrations(withoutExitedProcess(state, event), now, rng),
 
   // Who is there, and how this node is set.
   members: (state, event) => withoutDecisions(withMembers(state, event)),
   member: (state, event) => withoutDecisions(withMember(state, event)),
-  peers: (state, { nodeIds }) => withoutDecisions(altered(state, { peers: nodeIds })),
-  degraded: (state, { degraded }) => withoutDecisions(altered(state, { degraded, own: retold(state.own) })),
-  balance: (state, { on }) => withoutDecisions(altered(state, { balance: on, lastCause: undefined })),
+  peers: (state, { nodeIds }) => withoutDecisions(withChanges(state, { peers: nodeIds })),
+  degraded: (state, { degraded }) =>
+    withoutDecisions(withChanges(state, { degraded, localLoad: withNextSeq(state.localLoad) })),
+  balance: (state, { on }) => withoutDecisions(withChanges(state, { balance: on, lastCause: undefined })),
   admission: (state, { admission }) =>
-    withoutDecisions(altered(state, { admission, own: retold(state.own) })),
+    withoutDecisions(withChanges(state, { admission, localLoad: withNextSeq(state.localLoad) })),
   configure: (state, event) => withoutDecisions(withConfiguration(state, event)),
 };
 
 // Everything that should move, be sent for or be asked for now: for memory, by node sets, for files, by load.
-function decideMoves(state: SchedulerState, now: number, rng: Rng): Step {
-  let outcome = usherMemory(altered(state, { lastLookAtMs: now }), now);
-  outcome = andThen(outcome, (next) => evictBarred(next, now, rng));
-  outcome = andThen(outcome, (next) => returnWaiting(next, now));
+function decideMigrations(state: SchedulerState, now: number, rng: Rng): Step {
+  let outcome = usherMemory(withChanges(state, { lastDecisionAtMs: now }), now);
+  outcome = andThen(outcome, (next) => evictDisallowed(next, now, rng));
+  outcome = andThen(outcome, (next) => returnFileBoundGuests(next, now));
   outcome = andThen(outcome, (next) => shedLoad(next, now, rng));
-  return andThen(outcome, (next) => askForWork(next, now, rng));
+  return andThen(outcome, (next) => requestWork(next, now, rng));
 }
 
 function receiveGossip(state: SchedulerState, event: GossipEvent, now: number, rng: Rng): Step {
   const reply = sendGossip(
-    withNews(state, event.entries, now),
+    withLoadUpdates(state, event.entries, now),
     event.wantsReply ? [event.from] : [],
     false,
     now,
   );
   return andThen(reply, (next) => {
-    const isTooSoon = now - next.lastLookAtMs < next.config.policy.lookEveryMs;
-    return isTooSoon || !policyNamed(next.policyName).looksAtNews
+    const isTooSoon = now - next.lastDecisionAtMs < next.config.policy.minDecisionIntervalMs;
+    return isTooSoon || !getPolicy(next.policyName).reactsToGossip
       ? withoutDecisions(next)
-      : decideMoves(next, now, rng);
+      : decideMigrations(next, now, rng);
   });
 }
 
 function sendGossip(state: SchedulerState, to: readonly number[], wantsReply: boolean, now: number): Step {
   if (to.length === 0) return withoutDecisions(state);
-  const entry = ownEntry(state);
-  const entries = selectEntries(state.board, entry, now, state.config.gossip);
+  const entry = buildSelfEntry(state);
+  const entries = selectEntries(state.loadTable, entry, now, state.config.gossip);
   const next =
-    entry === undefined || entry === state.told?.entry
+    entry === undefined || entry === state.lastAdvertised?.entry
       ? state
-      : altered(state, { told: { own: state.own, entry } });
+      : withChanges(state, { lastAdvertised: { localLoad: state.localLoad, entry } });
   return { state: next, decisions: [{ kind: 'gossip', to, entries, wantsReply }] };
 }
 
-function withNews(state: SchedulerState, entries: News, now: number): SchedulerState {
+function withLoadUpdates(state: SchedulerState, entries: LoadUpdates, now: number): SchedulerState {
   const { nodeId, gossip: config } = state.config;
-  const board = mergeBoard(state.board, entries, nodeId, now, config);
-  return board === state.board ? state : withBoard(state, board);
+  const loadTable = mergeLoadTable(state.loadTable, entries, nodeId, now, config);
+  return loadTable === state.loadTable ? state : withLoadTable(state, loadTable);
 }
 
 function withSample(state: SchedulerState, { node, processes }: SampleEvent, now: number): SchedulerState {
-  const { own, config } = state;
-  const next = altered(state, {
-    own: sampledLoad(own, node, stayingHere(state), 0, now),
+  const { localLoad, config } = state;
+  const next = withChanges(state, {
+    localLoad: withLoadSample(localLoad, node, remainingRunnable(state), 0, now),
     processes,
     smoothedLoads: processLoads(state.smoothedLoads, processes),
-    bookings: withoutShown(state.bookings, processes, (process) => partOf(process, node.runnable, node)),
+    reservations: withoutSampled(state.reservations, processes, (process) =>
+      runnableShareOf(process, node.runnable, node),
+    ),
     // A process under way may be missing from the samples and still come back.
-    refusals:
-      state.refusals.size === 0 ? state.refusals : keepOnly(state.refusals, isKnown(state, processes)),
+    processBackoffs:
+      state.processBackoffs.size === 0
+        ? state.processBackoffs
+        : pruneBackoffs(state.processBackoffs, isTracked(state, processes)),
   });
   if (processes.length === 0) return next; // nobody may leave
-  const view = viewOf(next);
+  const view = buildClusterView(next);
   return view === undefined
     ? next
-    : altered(next, { own: withFigures(next.own, { exportAgeMs: exportAgeMs(view, now, config.policy) }) });
+    : withChanges(next, {
+        localLoad: withLoadChanges(next.localLoad, { exportAgeMs: exportAgeMs(view, now, config.policy) }),
+      });
 }
 
-function isKnown(state: SchedulerState, processes: readonly ProcessSample[]): (pid: number) => boolean {
+function isTracked(state: SchedulerState, processes: readonly ProcessSample[]): (pid: number) => boolean {
   const present = new Set(processes.map(({ pid }) => pid));
   const leaving = leavingPids(state);
   return (pid) => present.has(pid) || leaving.has(pid);
 }
 
 // What nobody answered, nobody came for, or nobody reported the end of.
-function settleOverdue(state: SchedulerState, now: number, rng: Rng): Step {
-  const { questions, underWay, bookings, theft, config } = state;
-  if (questions.length + underWay.length + bookings.all.length === 0 && theft.asked === undefined)
+function expireOverdue(state: SchedulerState, now: number, rng: Rng): Step {
+  const { pendingRequests, activeMigrations, reservations, stealing, config } = state;
+  if (
+    pendingRequests.length + activeMigrations.length + reservations.all.length === 0 &&
+    stealing.pending === undefined
+  )
     return withoutDecisions(state);
-  const clean = withoutOverdueTheft(
-    withoutLostMoves(altered(state, { bookings: withoutExpired(state.bookings, now) }), now),
+  const clean = expireStealRequest(
+    expireMigrations(withChanges(state, { reservations: withoutExpired(state.reservations, now) }), now),
     now,
   );
-  return overdueQuestions(questions, now, config.policy.answerLimitMs).reduce((step, { id, to }) => {
-    const answer = {
+  return overdueRequests(pendingRequests, now, config.policy.replyTimeoutMs).reduce((step, { id, to }) => {
+    const reply = {
       kind: 'reserve-answer',
       from: to,
       id,
@@ -190,22 +203,17 @@ function settleOverdue(state: SchedulerState, now: number, rng: Rng): Step {
       code: 'unreachable',
       reason: 'it did not answer',
     } as const;
-    return andThen(step, (next) => receiveReserveAnswer(next, answer, now, rng));
+    return andThen(step, (next) => receiveReserveReply(next, reply, now, rng));
   }, withoutDecisions(clean));
 }
 
-function receiveReserveAnswer(
-  before: SchedulerState,
-  answer: ReserveAnswerEvent,
-  now: number,
-  rng: Rng,
-): Step {
-  const state = answer.news === undefined ? before : withNews(before, answer.news, now);
-  const question = findQuestion(state, answer);
-  if (question === undefined) return withoutDecisions(state); // too late: it was taken for unreachable
-  return question.cause === 'birth'
-    ? birthAnswered(state, question, answer, now, rng)
-    : moveAnswered(state, question, answer, now, rng);
+function receiveReserveReply(before: SchedulerState, reply: ReserveReplyEvent, now: number, rng: Rng): Step {
+  const state = reply.hints === undefined ? before : withLoadUpdates(before, reply.hints, now);
+  const request = findPendingRequest(state, reply);
+  if (request === undefined) return withoutDecisions(state); // too late: it was taken for unreachable
+  return request.cause === 'birth'
+    ? handlePlacementReply(state, request, reply, now, rng)
+    : handleMigrationReply(state, request, reply, now, rng);
 }
 
 function processArriving(
@@ -213,29 +221,29 @@ function processArriving(
   { pid, reservation }: ArrivingEvent,
   now: number,
 ): SchedulerState {
-  const ready = reservation === undefined ? state : withWorkBeforeAnswer(state, reservation.from, pid, now);
-  const booking = bookingFor(ready.bookings, pid, reservation);
-  return altered(ready, {
-    bookings: withArriving(ready.bookings, pid, booking, now + ARRIVAL_LIMIT_MS),
-    own: retold(ready.own, 1),
+  const ready = reservation === undefined ? state : withEarlyStolenArrival(state, reservation.from, pid, now);
+  const matched = findReservation(ready.reservations, pid, reservation);
+  return withChanges(ready, {
+    reservations: withArriving(ready.reservations, pid, matched, now + ARRIVAL_TIMEOUT_MS),
+    localLoad: withNextSeq(ready.localLoad, 1),
   });
 }
 
 function processArrived(state: SchedulerState, { pid, ok }: ArrivedEvent, now: number): SchedulerState {
-  return altered(state, {
-    bookings: withArrived(state.bookings, pid, ok, now + UNSEEN_LIMIT_MS),
-    own: retold(state.own),
+  return withChanges(state, {
+    reservations: withArrived(state.reservations, pid, ok, now + UNSAMPLED_ARRIVAL_TTL_MS),
+    localLoad: withNextSeq(state.localLoad),
   });
 }
 
 function withMembers(state: SchedulerState, event: MembersEvent): SchedulerState {
-  const others = event.members.filter(({ nodeId }) => nodeId !== state.config.nodeId);
+  const others = event.syncMembers.filter(({ nodeId }) => nodeId !== state.config.nodeId);
   const members = new Map(others.map(({ nodeId, status }) => [nodeId, status]));
-  return altered(state, {
+  return withChanges(state, {
     members,
     changedMembers: new Map(),
-    board: withoutStrangers(state.board, members),
-    shunned: keepOnly(state.shunned, (nodeId) => members.has(nodeId)),
+    loadTable: withoutNonMembers(state.loadTable, members),
+    nodeBackoffs: pruneBackoffs(state.nodeBackoffs, (nodeId) => members.has(nodeId)),
   });
 }
 
@@ -245,7 +253,7 @@ function withMember(state: SchedulerState, { nodeId, status }: MemberEvent): Sch
   // Back to what all share: nothing is left to remember of it.
   if (state.members.get(nodeId) === status) changedMembers.delete(nodeId);
   else changedMembers.set(nodeId, status);
-  return altered(state, { changedMembers });
+  return withChanges(state, { changedMembers });
 }
 
 function withConfiguration(
@@ -253,6 +261,8 @@ function withConfiguration(
   { policy: policyName, options, switches }: ConfigureEvent,
 ): SchedulerState {
   const policy = { ...state.config.policy, ...options };
-  const next = altered(state, { policyName, config: { ...state.config, policy }, lastCause: undefined });
-  return switches === undefined ? next : altered(next, { switches, own: retold(state.own) });
+  const next = withChanges(state, { policyName, config: { ...state.config, policy }, lastCause: undefined });
+  return switches === undefined
+    ? next
+    : withChanges(next, { switches, localLoad: withNextSeq(state.localLoad) });
 }

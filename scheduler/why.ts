@@ -1,28 +1,34 @@
 // Why a process is where it is, in sentences for `krgadm why`, and what would have to change for it to move.
 // By the same functions that decide.
 import { mayRunOn } from '../proto/node-sets';
-import { balanceTargets, hasMemoryFor, limitFor, ROUNDING, stretchThere } from './policies/balance-targets';
-import { hindranceOf, whyNot } from './policies/candidates';
+import {
+  balanceTargets,
+  hasMemoryFor,
+  runnableLimitFor,
+  EPSILON,
+  targetStretch,
+} from './policies/balance-targets';
+import { ineligibilityOf, ineligibleReason } from './policies/candidates';
 import {
   costFactor,
   gainMs,
-  payingStretch,
+  breakEvenStretch,
   residencyMs,
-  residualMs,
-  seenCapacity,
+  expectedRemainingMs,
+  effectiveCapacity,
   usedCpuMs,
 } from './policies/gain';
-import { keptBy } from './config/node-switches';
-import { demandHere } from './load/own-load';
-import { isPressed, stretchHere } from './policies/balance';
-import { bytesText, cpusText, msText } from './state/quantities';
+import { pinningSwitch } from './config/node-switches';
+import { estimateDemand } from './load/own-load';
+import { isOverloaded, localStretch } from './policies/balance';
+import { formatBytes, formatCpus, formatMs } from './state/quantities';
 import type { ProcessSample } from './load/samples';
 import type { SchedulerState } from './state/state';
 import type { Target } from './policies/targets';
 import type { ClusterView } from './policies/view';
-import { viewOf } from './rules/cluster-view';
+import { buildClusterView } from './rules/cluster-view';
 
-interface Asked {
+interface ExplainInput {
   readonly process: ProcessSample;
   readonly view: ClusterView;
   readonly state: SchedulerState;
@@ -33,94 +39,105 @@ interface Asked {
  * Sentences without an end, for a person: where it is and since when, what its node has, and what keeps it or
  * makes it go.
  */
-export function whyHere(state: SchedulerState, pid: number, now: number): string[] {
+export function explainPlacement(state: SchedulerState, pid: number, now: number): string[] {
   const { nodeName } = state.config;
-  const process = state.processes.find((one) => one.pid === pid);
-  const view = viewOf(state);
+  const process = state.processes.find((candidate) => candidate.pid === pid);
+  const view = buildClusterView(state);
   if (view === undefined) return [`${nodeName} has not looked at its processes yet`];
   if (process === undefined)
     return [
       `${nodeName} does not balance ${pid}: it is not here, has ended, is younger than the last look, or may not move (CAN_MIGRATE)`,
     ];
-  const asked = { process, view, state, now };
-  return [origin(asked), loadSentence(asked), ...(hindrances(asked) ?? comparison(asked))];
+  const input = { process, view, state, now };
+  return [
+    describeOrigin(input),
+    describeLoad(input),
+    ...(describeBlockers(input) ?? compareWithTargets(input)),
+  ];
 }
 
-function origin({ process, state, now }: Asked): string {
-  const { pid, name, moves, lastMovedAtMs, bornAtMs } = process;
-  const who = `${pid} (${name})`;
-  const times = moves === 1 ? 'once' : `${moves} times`;
-  if (lastMovedAtMs === undefined)
-    return `${who} was born on ${state.config.nodeName} ${msText(now - bornAtMs)} ago and has not left it`;
-  return `${who} came to ${state.config.nodeName} ${msText(now - lastMovedAtMs)} ago; it has moved ${times} in ${msText(now - bornAtMs)}`;
+function describeOrigin({ process, state, now }: ExplainInput): string {
+  const { pid, name, migrationCount, lastMigratedAtMs, startedAtMs } = process;
+  const subject = `${pid} (${name})`;
+  const times = migrationCount === 1 ? 'once' : `${migrationCount} times`;
+  if (lastMigratedAtMs === undefined)
+    return `${subject} was born on ${state.config.nodeName} ${formatMs(now - startedAtMs)} ago and has not left it`;
+  return `${subject} came to ${state.config.nodeName} ${formatMs(now - lastMigratedAtMs)} ago; it has moved ${times} in ${formatMs(now - startedAtMs)}`;
 }
 
-function loadSentence({ process, view, now }: Asked): string {
-  const { node, nodeName, lastingRunnable } = view;
-  const person = node.personPresent ? ', and a person sits there' : '';
+function describeLoad({ process, view, now }: ExplainInput): string {
+  const { node, nodeName, sustainedRunnable } = view;
+  const interactiveText = node.hasInteractiveUser ? ', and a person sits there' : '';
   return (
-    `${nodeName} has ${figure(lastingRunnable)} runnable on ${cpusText(node.cpus)} of speed ${figure(node.speed)}${person}; it uses ${figure(process.load)} CPUs, has used ${msText(usedCpuMs(process, now))} of CPU, ` +
-    `and a move would cost it about ${msText(process.moveCostMs)} (${bytesText(process.rssBytes)})`
+    `${nodeName} has ${formatNumber(sustainedRunnable)} runnable on ${formatCpus(node.cpus)} of speed ${formatNumber(node.speed)}${interactiveText}; it uses ${formatNumber(process.load)} CPUs, has used ${formatMs(usedCpuMs(process, now))} of CPU, ` +
+    `and a move would cost it about ${formatMs(process.migrationCostMs)} (${formatBytes(process.rssBytes)})`
   );
 }
 
 // What keeps it wherever it might go.
-function hindrances({ process, view, state, now }: Asked): string[] | undefined {
+function describeBlockers({ process, view, state, now }: ExplainInput): string[] | undefined {
   const { policy } = state.config;
   if (!state.balance)
     return [
       `Balancing is off on ${view.nodeName}: it stays until \`krgadm cluster start\` or a migrate by hand`,
     ];
-  const kept = keptBy(state.switches, view.nodeId, process.pid);
-  if (kept !== undefined)
+  const pinnedBy = pinningSwitch(state.switches, view.nodeId, process.pid);
+  if (pinnedBy !== undefined)
     return [
-      `${view.nodeName} keeps ${kept === 'stay' ? 'its processes' : 'what was born there'} (${kept}): it stays until \`krgadm node no${kept} ${view.nodeName}\` or a migrate by hand`,
+      `${view.nodeName} keeps ${pinnedBy === 'stay' ? 'its processes' : 'what was born there'} (${pinnedBy}): it stays until \`krgadm node no${pinnedBy} ${view.nodeName}\` or a migrate by hand`,
     ];
-  if (!mayRunOn(process, view.nodeId)) return [exiled({ process, view, state, now })];
+  if (!mayRunOn(process, view.nodeId)) return [describeEviction({ process, view, state, now })];
   if (state.policyName === 'none')
     return ['The policy is none: it stays until another is set or somebody migrates it'];
   const residency = state.policyName === 'balance' ? residencyMs(process, policy) : policy.minResidencyMs;
-  const why = whyNot(process, view, now, policy, residency);
-  return why === undefined ? undefined : [passing({ process, view, state, now }, why, residency)];
+  const blocker = ineligibleReason(process, view, now, policy, residency);
+  return blocker === undefined
+    ? undefined
+    : [describeTemporaryBlocker({ process, view, state, now }, blocker, residency)];
 }
 
 // What keeps it for now, as `whyNot` says it, and for how long.
-function passing({ process, view, state, now }: Asked, why: string, residency: number): string {
+function describeTemporaryBlocker(
+  { process, view, state, now }: ExplainInput,
+  blocker: string,
+  residency: number,
+): string {
   const { policy } = state.config;
-  switch (hindranceOf(process, view, now, policy, residency)) {
+  switch (ineligibilityOf(process, view, now, policy, residency)) {
     case 'resident':
-      return `It ${why}: after ${process.moves} moves it stays ${msText(residency)} where it came to, so until ${msText(residency - (now - (process.lastMovedAtMs ?? now)))} from now`;
+      return `It ${blocker}: after ${process.migrationCount} moves it stays ${formatMs(residency)} where it came to, so until ${formatMs(residency - (now - (process.lastMigratedAtMs ?? now)))} from now`;
     case 'resting':
-      return `It ${why} and rests for another ${msText((state.refusals.get(process.pid)?.untilMs ?? now) - now)}`;
+      return `It ${blocker} and rests for another ${formatMs((state.processBackoffs.get(process.pid)?.untilMs ?? now) - now)}`;
     case 'idle':
-      return `It ${why}, so moving it would gain nothing: it would have to use ${Math.round(policy.minFairShare * 100)} % of a fair share`;
+      return `It ${blocker}, so moving it would gain nothing: it would have to use ${Math.round(policy.minFairShare * 100)} % of a fair share`;
     case 'immovable':
-      return `It cannot move: ${why}`;
+      return `It cannot move: ${blocker}`;
     default:
-      return `It ${why}`;
+      return `It ${blocker}`;
   }
 }
 
 // It may not stay; what lets it go, or keeps it all the same.
-function exiled({ process, view, state, now }: Asked): string {
-  const bar = `It may not run on ${view.nodeName} by its node sets`;
+function describeEviction({ process, view, state, now }: ExplainInput): string {
+  const prefix = `It may not run on ${view.nodeName} by its node sets`;
   const { policy } = state.config;
-  const able = balanceTargets(view, now, policy).filter(
+  const eligible = balanceTargets(view, now, policy).filter(
     ({ entry }) => mayRunOn(process, entry.nodeId) && hasMemoryFor(entry, process.rssBytes, policy),
   );
-  const restsUntilMs = state.refusals.get(process.pid)?.untilMs ?? now;
-  if (!process.movable) return `${bar}, but cannot move: ${process.cantMove ?? 'nobody knows why'}`;
-  if (view.leaving.has(process.pid)) return `${bar}, and is leaving`;
-  if (restsUntilMs > now)
-    return `${bar}, but was refused a short while ago and rests for another ${msText(restsUntilMs - now)}`;
-  if (able.length === 0)
-    return `${bar}, and no node that it may run on and that could take it has been heard of lately: it leaves as soon as one is`;
-  return `${bar}, so it leaves next, for ${able.map(({ entry }) => entry.name).join(' or ')}`;
+  const backoffUntilMs = state.processBackoffs.get(process.pid)?.untilMs ?? now;
+  if (!process.migratable)
+    return `${prefix}, but cannot move: ${process.blockedReason ?? 'nobody knows why'}`;
+  if (view.leaving.has(process.pid)) return `${prefix}, and is leaving`;
+  if (backoffUntilMs > now)
+    return `${prefix}, but was refused a short while ago and rests for another ${formatMs(backoffUntilMs - now)}`;
+  if (eligible.length === 0)
+    return `${prefix}, and no node that it may run on and that could take it has been heard of lately: it leaves as soon as one is`;
+  return `${prefix}, so it leaves next, for ${eligible.map(({ entry }) => entry.name).join(' or ')}`;
 }
 
 // Nothing keeps it: every other node against this one.
-function comparison(asked: Asked): string[] {
-  const { process, view, state, now } = asked;
+function compareWithTargets(input: ExplainInput): string[] {
+  const { process, view, state, now } = input;
   if (state.policyName !== 'balance')
     return [
       `Nothing keeps it; the policy is ${state.policyName}, which moves another process first, or none to the nodes it has heard of`,
@@ -128,60 +145,68 @@ function comparison(asked: Asked): string[] {
   const { policy } = state.config;
   const targets = balanceTargets(view, now, policy);
   if (targets.length === 0) return ['No other node that takes processes has been heard of lately'];
-  const able = targets.filter(
+  const eligible = targets.filter(
     ({ entry }) => mayRunOn(process, entry.nodeId) && hasMemoryFor(entry, process.rssBytes, policy),
   );
-  if (able.length === 0)
+  if (eligible.length === 0)
     return [
-      `None of the ${targets.length} nodes heard of may run it (allow and deny sets, and CPUs newer than its home's for what begins programs) and has ${bytesText(process.rssBytes * policy.memoryMargin)} of memory to give`,
+      `None of the ${targets.length} nodes heard of may run it (allow and deny sets, and CPUs newer than its home's for what begins programs) and has ${formatBytes(process.rssBytes * policy.memoryMargin)} of memory to give`,
     ];
-  const demand = demandHere(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
-  const best = able.reduce((least, one) =>
-    stretchThere(one, demand, policy) < stretchThere(least, demand, policy) ? one : least,
+  const demand = estimateDemand(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
+  const best = eligible.reduce((minimum, candidate) =>
+    targetStretch(candidate, demand, policy) < targetStretch(minimum, demand, policy) ? candidate : minimum,
   );
-  return [worth(asked, best, demand), change(asked, best, demand)];
+  return [describeGain(input, best, demand), describeThresholds(input, best, demand)];
 }
 
-function worth({ process, view, state, now }: Asked, { entry, runnable }: Target, demand: number): string {
+function describeGain(
+  { process, view, state, now }: ExplainInput,
+  { entry, runnable }: Target,
+  demand: number,
+): string {
   const { policy } = state.config;
-  const there = stretchThere({ entry, runnable }, demand, policy);
-  const here = stretchHere(view, policy);
-  const residual = residualMs(process, now, policy);
-  const gain = gainMs(residual, here, there, process.moveCostMs);
-  const compared = `${entry.name} would have ${figure(runnable + demand)} on ${cpusText(entry.cpus)} of speed ${figure(entry.speed)}: a second of work takes ${msText(here * 1000)} here and ${msText(there * 1000)} there, margin included`;
-  const least = (costFactor(view.lastBirthAtMs, now, policy) - 1) * process.moveCostMs;
-  if (gain > least)
-    return `The best other node is better: ${compared}; with ${msText(residual)} still to do it would gain ${msText(gain)}, so it or one that gains more moves next`;
+  const remoteStretch = targetStretch({ entry, runnable }, demand, policy);
+  const currentStretch = localStretch(view, policy);
+  const residual = expectedRemainingMs(process, now, policy);
+  const gain = gainMs(residual, currentStretch, remoteStretch, process.migrationCostMs);
+  const compared = `${entry.name} would have ${formatNumber(runnable + demand)} on ${formatCpus(entry.cpus)} of speed ${formatNumber(entry.speed)}: a second of work takes ${formatMs(currentStretch * 1000)} here and ${formatMs(remoteStretch * 1000)} there, margin included`;
+  const minimum = (costFactor(view.lastPlacementAtMs, now, policy) - 1) * process.migrationCostMs;
+  if (gain > minimum)
+    return `The best other node is better: ${compared}; with ${formatMs(residual)} still to do it would gain ${formatMs(gain)}, so it or one that gains more moves next`;
   if (gain > 0)
-    return `The best other node is better: ${compared}; but with ${msText(residual)} still to do it would gain ${msText(gain)}, and a move that costs ${msText(process.moveCostMs)} is made from ${msText(least)} on`;
-  return `The best other node is no better: ${compared}; with ${msText(residual)} still to do it would lose ${msText(-gain)} by moving`;
+    return `The best other node is better: ${compared}; but with ${formatMs(residual)} still to do it would gain ${formatMs(gain)}, and a move that costs ${formatMs(process.migrationCostMs)} is made from ${formatMs(minimum)} on`;
+  return `The best other node is no better: ${compared}; with ${formatMs(residual)} still to do it would lose ${formatMs(-gain)} by moving`;
 }
 
 // The one figure on each side from which on it would go.
-function change({ process, view, state, now }: Asked, { entry }: Target, demand: number): string {
+function describeThresholds(
+  { process, view, state, now }: ExplainInput,
+  { entry }: Target,
+  demand: number,
+): string {
   const { policy } = state.config;
-  const residual = residualMs(process, now, policy);
-  const costMs = costFactor(view.lastBirthAtMs, now, policy) * process.moveCostMs;
-  const most = limitFor(
+  const residual = expectedRemainingMs(process, now, policy);
+  const costMs = costFactor(view.lastPlacementAtMs, now, policy) * process.migrationCostMs;
+  const maxRunnable = runnableLimitFor(
     entry,
     demand,
-    payingStretch(residual, stretchHere(view, policy) * (1 - ROUNDING), costMs),
+    breakEvenStretch(residual, localStretch(view, policy) * (1 - EPSILON), costMs),
     policy,
   );
-  const least =
-    stretchThere({ entry, runnable: 0 }, demand, policy) + (residual > 0 ? costMs / residual : Infinity);
-  const { cpus, speed } = seenCapacity(view.node, view.node.personPresent, policy);
-  const needed = Math.max(cpus + policy.excessRunnable, least * cpus * speed);
+  const minimum =
+    targetStretch({ entry, runnable: 0 }, demand, policy) + (residual > 0 ? costMs / residual : Infinity);
+  const { cpus, speed } = effectiveCapacity(view.node, view.node.hasInteractiveUser, policy);
+  const needed = Math.max(cpus + policy.excessRunnable, minimum * cpus * speed);
   const ifEmpty = Number.isFinite(needed)
-    ? `; with ${entry.name} empty, once ${view.nodeName} has more than ${figure(needed)}`
+    ? `; with ${entry.name} empty, once ${view.nodeName} has more than ${formatNumber(needed)}`
     : '';
-  if (!isPressed(view, policy))
-    return `It would go if ${view.nodeName} had ${figure(view.node.cpus + policy.excessRunnable)} runnable or more, or for a node more than ${figure(policy.stabilityMargin)} times as fast${ifEmpty}`;
-  return most < 0
+  if (!isOverloaded(view, policy))
+    return `It would go if ${view.nodeName} had ${formatNumber(view.node.cpus + policy.excessRunnable)} runnable or more, or for a node more than ${formatNumber(policy.stabilityMargin)} times as fast${ifEmpty}`;
+  return maxRunnable < 0
     ? `It would not go even if ${entry.name} were empty${ifEmpty}`
-    : `It would go once ${entry.name} has fewer than ${figure(most)} runnable${ifEmpty}`;
+    : `It would go once ${entry.name} has fewer than ${formatNumber(maxRunnable)} runnable${ifEmpty}`;
 }
 
-function figure(value: number): string {
+function formatNumber(value: number): string {
   return value.toFixed(1);
 }

@@ -21,7 +21,7 @@ export class BundleError extends Error {
   override readonly name = 'BundleError';
 }
 
-const NODE = 'node20'; // the oldest that a node of the cluster may have
+const NODE_TARGET = 'node20'; // the oldest that a node of the cluster may have
 
 /**
  * Bundles a .js, .mjs, .cjs or .ts file. The same sources give the same hash, wherever they lie. Throws a
@@ -40,21 +40,21 @@ export async function bundleTask(path: string): Promise<Bundle> {
     bundle: true,
     platform: 'node',
     format: 'cjs',
-    target: NODE,
+    target: NODE_TARGET,
     supported: { 'dynamic-import': false },
     sourcemap: 'inline',
     logLevel: 'silent',
     define: { 'import.meta.url': '__krg_url' },
     banner: { js: "const __krg_url = require('node:url').pathToFileURL(__filename).href;" },
     loader: { '.wasm': 'binary', '.txt': 'text' },
-    plugins: [ours, addons],
+    plugins: [taskApiPlugin, rejectAddonsPlugin],
   }).catch((error: BuildFailure) => {
-    throw new BundleError(sentences(error));
+    throw new BundleError(formatBuildErrors(error));
   });
-  refuseAddons(metafile, folder);
+  assertNoNativeAddons(metafile, folder);
   const code = Buffer.from(outputFiles[0]?.contents ?? []);
   const external = Object.values(metafile.outputs).flatMap(({ imports }) =>
-    imports.filter((one) => one.external).map((one) => one.path),
+    imports.filter((imported) => imported.external).map((imported) => imported.path),
   );
   return {
     code,
@@ -65,11 +65,11 @@ export async function bundleTask(path: string): Promise<Bundle> {
 }
 
 /** Ends the process that esbuild keeps for further bundles; another one is begun when it is needed. */
-export async function endBundling(): Promise<void> {
+export async function stopBundler(): Promise<void> {
   await stop();
 }
 
-const ours: Plugin = {
+const taskApiPlugin: Plugin = {
   name: 'krg/task',
   setup: (build) => {
     const path = require.resolve('./define'); // where it lies is not to be seen in the hash
@@ -81,15 +81,15 @@ const ours: Plugin = {
   },
 };
 
-const addons: Plugin = {
+const rejectAddonsPlugin: Plugin = {
   name: 'addons',
   setup: (build) =>
     build.onLoad({ filter: /\.node$/ }, ({ path }) => ({
-      errors: [{ text: addonSentence(packageOf(path) ?? basename(path)) }],
+      errors: [{ text: addonErrorMessage(packageOf(path) ?? basename(path)) }],
     })),
 };
 
-const addonSentence = (name: string): string =>
+const addonErrorMessage = (name: string): string =>
   `${name} is a native addon, which is compiled for one machine: a task cannot take it along`;
 
 /** The package a file belongs to, by the last node_modules of its path. */
@@ -98,17 +98,17 @@ function packageOf(path: string): string | undefined {
 }
 
 // Most addons are found by a loader that looks for them when the program runs.
-function refuseAddons({ inputs }: Metafile, folder: string): void {
+function assertNoNativeAddons({ inputs }: Metafile, folder: string): void {
   const packages = new Set(
     Object.keys(inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
   );
   const addon = [...packages].find((root) =>
-    ['binding.gyp', 'prebuilds'].some((sign) => existsSync(resolve(folder, root, sign))),
+    ['binding.gyp', 'prebuilds'].some((marker) => existsSync(resolve(folder, root, marker))),
   );
-  if (addon !== undefined) throw new BundleError(addonSentence(packageOf(`${addon}/`) ?? addon));
+  if (addon !== undefined) throw new BundleError(addonErrorMessage(packageOf(`${addon}/`) ?? addon));
 }
 
-function sentences({ errors, message }: BuildFailure): string {
+function formatBuildErrors({ errors, message }: BuildFailure): string {
   if (errors === undefined || errors.length === 0) return message;
   return errors
     .map(({ text, location }) => (location === null ? text : `${location.file}:${location.line}: ${text}`))

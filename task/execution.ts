@@ -5,60 +5,60 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { legacyRefuse, type Result } from '../proto/errors';
-import type { DueReason, FromRunner, Message, ToRunner } from './messages';
-import { changed, changeOf, fits, isChange } from './change';
-import { open, sign, type Opened } from './sealed';
-import { Shared } from './shared';
+import type { CheckpointReason, FromRunner, Message, ToRunner } from './messages';
+import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from './change';
+import { verifyCheckpoint, signCheckpoint, type VerifiedCheckpoint } from './sealed';
+import { SharedControl } from './shared';
 import type { FromWorker, ToWorker, WorkerTask } from './worker-messages';
 
-const LOOK_MS = 250; // how old what is told of progress may be
-const FIRST_LATE_MS = 1000;
+const POLL_INTERVAL_MS = 250; // how old what is told of progress may be
+const FIRST_OVERDUE_REPORT_MS = 1000;
 const GRACE_MS = 2000;
 const STACK_MB = 64; // states are written recursively: chains of some 100,000 objects
 
-interface Wanted {
-  readonly reason: DueReason;
+interface CheckpointRequest {
+  readonly reason: CheckpointReason;
   readonly stop: boolean;
   readonly sinceMs: number;
-  lateMs: number;
+  nextOverdueReportMs: number;
 }
 
-export interface Outside {
+export interface RunnerChannel {
   /** `said` is called when the kernel has the message. */
-  readonly say: (message: Message<FromRunner>, said?: () => void) => void;
+  readonly send: (message: Message<FromRunner>, onSent?: () => void) => void;
 }
 
-export class Execution {
-  private readonly shared = new Shared();
+export class TaskExecution {
+  private readonly shared = new SharedControl();
   private worker: Worker | undefined;
   private program: ToRunner['load'] | undefined;
   /** Brought before the task began, which then is told what has changed since. */
-  private ahead: Buffer | undefined;
+  private precopiedState: Buffer | undefined;
   /** The same at the other end of a move: the checkpoint that went ahead. */
-  private told: Buffer | undefined;
+  private deltaBase: Buffer | undefined;
   private hasBegun = false;
-  private wanted: Wanted | undefined;
+  private pendingRequest: CheckpointRequest | undefined;
   private signal: NodeJS.Signals | undefined;
-  private toldProgress = 0;
-  private ended = false;
+  private reportedProgress = 0;
+  private hasEnded = false;
   /**
    * After a checkpoint for a move: the task may be going on elsewhere, and does nothing here, not even its
    * tidying up.
    */
-  private stopped = false;
+  private isStopped = false;
 
-  constructor(private readonly outside: Outside) {}
+  constructor(private readonly channel: RunnerChannel) {}
 
-  hear(message: Message<ToRunner>): void {
+  handleMessage(message: Message<ToRunner>): void {
     switch (message.type) {
       case 'load':
         return this.load(message);
       case 'ahead':
-        return this.keep(message);
+        return this.storePrecopy(message);
       case 'begin':
         return this.begin(message);
       case 'due':
-        return this.want(message.reason, message.stop);
+        return this.requestCheckpoint(message.reason, message.stop);
       case 'resume':
         return this.resume();
       case 'leave':
@@ -72,7 +72,7 @@ export class Execution {
     const { code, name = 'task.js', args } = program;
     const hash = createHash('sha256').update(code).digest('hex');
     if (hash !== program.hash)
-      return this.refuse(`the program has the hash ${hash}, and should have ${program.hash}`);
+      return this.failToStart(`the program has the hash ${hash}, and should have ${program.hash}`);
     this.program = program;
     const workerData: WorkerTask = { code, name, args, shared: this.shared.buffer };
     this.worker = new Worker(join(__dirname, 'worker-main.js'), {
@@ -82,77 +82,82 @@ export class Execution {
       stdout: true,
       stderr: true, // which keeps Node.js from reading them; output.ts
     });
-    this.worker.on('message', (message: FromWorker) => this.hearWorker(message));
+    this.worker.on('message', (message: FromWorker) => this.handleWorkerMessage(message));
     this.worker.on('error', ({ message, stack = message }) =>
       this.fail({ message, stack, began: this.hasBegun }),
     );
-    this.worker.on('exit', (code) => this.left(code));
-    setInterval(() => this.look(), LOOK_MS).unref();
+    this.worker.on('exit', (code) => this.handleWorkerExit(code));
+    setInterval(() => this.reportStatus(), POLL_INTERVAL_MS).unref();
   }
 
-  private keep({ sealed }: ToRunner['ahead']): void {
-    this.ahead = sealed;
-    this.outside.say({ type: 'ready' });
+  private storePrecopy({ sealed }: ToRunner['ahead']): void {
+    this.precopiedState = sealed;
+    this.channel.send({ type: 'ready' });
   }
 
   private begin({ sealed }: ToRunner['begin']): void {
-    const opened = sealed === undefined ? undefined : this.opened(sealed);
-    if (opened?.ok === false) return this.refuse(opened.error.sentence);
+    const verified = sealed === undefined ? undefined : this.openCheckpoint(sealed);
+    if (verified?.ok === false) return this.failToStart(verified.error.message);
     this.hasBegun = true;
-    if (opened === undefined) {
-      this.want('start', false);
-      return this.tell({ begin: undefined });
+    if (verified === undefined) {
+      this.requestCheckpoint('start', false);
+      return this.postToWorker({ begin: undefined });
     }
-    const { payload, writer } = opened.value;
+    const { payload, writer } = verified.value;
     this.worker?.postMessage({ begin: { payload, writer } } satisfies ToWorker, [
       payload.buffer as ArrayBuffer,
     ]);
   }
 
-  private opened(said: Buffer): Result<Opened> {
-    const { ahead, program } = this;
-    this.ahead = undefined;
+  private openCheckpoint(received: Buffer): Result<VerifiedCheckpoint> {
+    const { precopiedState, program } = this;
+    this.precopiedState = undefined;
     if (program === undefined) return legacyRefuse('failed', 'there is no program yet');
-    if (isChange(said) && !fits(ahead, said))
+    if (isDelta(received) && !isDeltaApplicable(precopiedState, received))
       return legacyRefuse('failed', 'what has changed in the state is here, and the state before it is not');
-    const opened = open(isChange(said) && ahead !== undefined ? changed(ahead, said, true) : said, program);
-    return opened.ok && opened.value.bundleHash !== program.hash
+    const verified = verifyCheckpoint(
+      isDelta(received) && precopiedState !== undefined
+        ? applyDelta(precopiedState, received, true)
+        : received,
+      program,
+    );
+    return verified.ok && verified.value.bundleHash !== program.hash
       ? legacyRefuse('failed', 'the checkpoint is one of another program')
-      : opened;
+      : verified;
   }
 
-  private refuse(sentence: string): void {
-    this.fail({ message: sentence, stack: sentence, began: false });
+  private failToStart(message: string): void {
+    this.fail({ message, stack: message, began: false });
   }
 
-  private want(reason: DueReason, stop: boolean): void {
-    if (this.wanted?.stop === true) return; // more than that cannot be wanted
-    this.wanted = {
+  private requestCheckpoint(reason: CheckpointReason, stop: boolean): void {
+    if (this.pendingRequest?.stop === true) return; // more than that cannot be wanted
+    this.pendingRequest = {
       reason,
       stop,
-      sinceMs: this.wanted?.sinceMs ?? performance.now(),
-      lateMs: this.wanted?.lateMs ?? FIRST_LATE_MS,
+      sinceMs: this.pendingRequest?.sinceMs ?? performance.now(),
+      nextOverdueReportMs: this.pendingRequest?.nextOverdueReportMs ?? FIRST_OVERDUE_REPORT_MS,
     };
     this.shared.setDue(true);
   }
 
   private resume(): void {
-    if (this.stopped) this.tell('go on');
-    this.stopped = false;
+    if (this.isStopped) this.postToWorker('go on');
+    this.isStopped = false;
   }
 
-  private tell(message: ToWorker): void {
+  private postToWorker(message: ToWorker): void {
     this.worker?.postMessage(message);
   }
 
-  private hearWorker(message: FromWorker): void {
+  private handleWorkerMessage(message: FromWorker): void {
     switch (message.type) {
       case 'checkpoint':
-        return this.checkpoint(message);
+        return this.sealCheckpoint(message);
       case 'ready':
       case 'began':
       case 'log':
-        return this.outside.say(message);
+        return this.channel.send(message);
       case 'done':
         return this.end(message, () => process.exit(0));
       case 'failed':
@@ -162,47 +167,47 @@ export class Execution {
 
   // A task that only moves waits, so that nothing changes between what is wanted and what is answered; any
   // other need not wait for what follows.
-  private checkpoint({
+  private sealCheckpoint({
     image,
     outputBytes,
   }: {
     readonly image: Uint8Array;
     readonly outputBytes: number;
   }): void {
-    const { reason = 'periodic', stop = false } = this.wanted ?? {};
+    const { reason = 'periodic', stop = false } = this.pendingRequest ?? {};
     if (this.program === undefined) return;
-    this.wanted = undefined;
-    this.stopped = stop;
+    this.pendingRequest = undefined;
+    this.isStopped = stop;
     this.shared.setDue(false);
-    if (!stop) this.tell('go on');
-    const { key, hash: bundleHash, incarnation } = this.program;
-    const sealed = sign(Buffer.from(image.buffer, image.byteOffset, image.byteLength), {
+    if (!stop) this.postToWorker('go on');
+    const { key, hash: bundleHash, generation } = this.program;
+    const sealed = signCheckpoint(Buffer.from(image.buffer, image.byteOffset, image.byteLength), {
       key,
       bundleHash,
-      incarnation,
+      generation,
     });
-    const change = stop && this.told !== undefined ? changeOf(this.told, sealed) : undefined;
-    this.told = reason === 'soon' ? sealed : undefined;
-    this.outside.say({ type: 'checkpoint', sealed: change ?? sealed, outputBytes, reason, stopped: stop });
+    const delta = stop && this.deltaBase !== undefined ? computeDelta(this.deltaBase, sealed) : undefined;
+    this.deltaBase = reason === 'soon' ? sealed : undefined;
+    this.channel.send({ type: 'checkpoint', sealed: delta ?? sealed, outputBytes, reason, isStopped: stop });
   }
 
-  private look(): void {
+  private reportStatus(): void {
     const { progress } = this.shared;
-    if (progress !== this.toldProgress) this.outside.say({ type: 'progress', fraction: progress });
-    this.toldProgress = progress;
-    if (this.wanted === undefined) return;
-    const ms = Math.round(performance.now() - this.wanted.sinceMs);
-    if (ms < this.wanted.lateMs) return;
-    this.wanted.lateMs = 2 * ms;
-    this.outside.say({ type: 'late', ms });
+    if (progress !== this.reportedProgress) this.channel.send({ type: 'progress', fraction: progress });
+    this.reportedProgress = progress;
+    if (this.pendingRequest === undefined) return;
+    const ms = Math.round(performance.now() - this.pendingRequest.sinceMs);
+    if (ms < this.pendingRequest.nextOverdueReportMs) return;
+    this.pendingRequest.nextOverdueReportMs = 2 * ms;
+    this.channel.send({ type: 'late', ms });
   }
 
   private abort({ signal, graceMs = GRACE_MS }: ToRunner['abort']): void {
     // asked twice, or there is nobody to ask
-    if (this.signal !== undefined || !this.hasBegun || this.stopped) return this.die(signal);
+    if (this.signal !== undefined || !this.hasBegun || this.isStopped) return this.raiseSignal(signal);
     this.signal = signal;
     this.shared.abort(constants.signals[signal]);
-    this.tell('abort');
+    this.postToWorker('abort');
     setTimeout(
       () =>
         this.fail({
@@ -216,13 +221,14 @@ export class Execution {
 
   private fail(failure: Omit<FromRunner['failed'], 'signal'>): void {
     const { signal } = this;
-    if (signal !== undefined) return this.end({ type: 'failed', ...failure, signal }, () => this.die(signal));
-    if (failure.began && !this.ended) process.stderr.write(`${failure.stack}\n`);
+    if (signal !== undefined)
+      return this.end({ type: 'failed', ...failure, signal }, () => this.raiseSignal(signal));
+    if (failure.began && !this.hasEnded) process.stderr.write(`${failure.stack}\n`);
     this.end({ type: 'failed', ...failure }, () => process.exit(1));
   }
 
   // process.exit() of the task, which is no fault, or nothing left that run() could wait for.
-  private left(code: number): void {
+  private handleWorkerExit(code: number): void {
     const message =
       code === 0
         ? 'the task ended without a result: run() waits for something that cannot come any more'
@@ -232,13 +238,13 @@ export class Execution {
       this.end({ type: 'failed', message, stack: message, began: this.hasBegun }, () => process.exit(code));
   }
 
-  private end(message: Message<FromRunner>, then: () => void): void {
-    if (this.ended) return;
-    this.ended = true;
-    this.outside.say(message, then);
+  private end(message: Message<FromRunner>, onSent: () => void): void {
+    if (this.hasEnded) return;
+    this.hasEnded = true;
+    this.channel.send(message, onSent);
   }
 
-  private die(signal: NodeJS.Signals): void {
+  private raiseSignal(signal: NodeJS.Signals): void {
     process.removeAllListeners(signal);
     process.kill(process.pid, signal);
   }

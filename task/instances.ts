@@ -1,79 +1,79 @@
 // Takes instances with a codec out of a state before it is written, and puts them in again after it was read.
 // The state given is never changed.
 import { types } from 'node:util';
-import type { Kinds, NamedCodec } from './kinds';
+import type { ValueClassifier, NamedCodec } from './kinds';
 import { StateError } from './survey';
 
 /**
  * An instance apart from the state: the empty object that stands for it there, the name of its codec, what
  * toState() gave.
  */
-export type Apart = readonly [placeholder: object, codec: string, state: unknown];
+export type ExtractedInstance = readonly [placeholder: object, codec: string, state: unknown];
 
 /** Copies arrays, objects, maps and sets with their identities and cycles, and leaves all else as it is. */
-class Taking {
-  readonly apart: Apart[] = [];
+class InstanceExtractor {
+  readonly extracted: ExtractedInstance[] = [];
   private readonly copies = new Map<object, object>();
-  private readonly open = new Set<object>();
+  private readonly inProgress = new Set<object>();
 
-  constructor(private readonly kinds: Kinds) {}
+  constructor(private readonly kinds: ValueClassifier) {}
 
   copy(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
-    const known = this.copies.get(value);
-    if (known !== undefined) return known;
-    const kind = this.kinds.of(value);
-    switch (kind.sort) {
+    const existing = this.copies.get(value);
+    if (existing !== undefined) return existing;
+    const kind = this.kinds.classify(value);
+    switch (kind.category) {
       case 'object':
-        return this.properties(value, this.begin(value, {}));
+        return this.copyProperties(value, this.registerCopy(value, {}));
       case 'bare':
-        return this.properties(value, this.begin(value, Object.create(null) as object));
+        return this.copyProperties(value, this.registerCopy(value, Object.create(null) as object));
       case 'array':
-        return this.properties(value, this.begin(value, new Array((value as unknown[]).length)));
+        return this.copyProperties(value, this.registerCopy(value, new Array((value as unknown[]).length)));
       case 'map':
-        return this.map(value as Map<unknown, unknown>);
+        return this.copyMap(value as Map<unknown, unknown>);
       case 'set':
-        return this.set(value as Set<unknown>);
+        return this.copySet(value as Set<unknown>);
       case 'instance':
-        return this.instance(value, kind.codec);
+        return this.extractInstance(value, kind.codec);
       default:
         return value;
     }
   }
 
-  private begin<T extends object>(original: object, copy: T): T {
+  private registerCopy<T extends object>(original: object, copy: T): T {
     this.copies.set(original, copy);
     return copy;
   }
 
-  private properties(from: object, to: object): object {
-    for (const [key, value] of Object.entries(from)) put(to, key, this.copy(value));
+  private copyProperties(from: object, to: object): object {
+    for (const [key, value] of Object.entries(from)) setOwnProperty(to, key, this.copy(value));
     return to;
   }
 
-  private map(from: Map<unknown, unknown>): object {
-    const to = this.begin(from, new Map<unknown, unknown>());
+  private copyMap(from: Map<unknown, unknown>): object {
+    const to = this.registerCopy(from, new Map<unknown, unknown>());
     for (const [key, value] of from) to.set(this.copy(key), this.copy(value));
     return to;
   }
 
-  private set(from: Set<unknown>): object {
-    const to = this.begin(from, new Set<unknown>());
+  private copySet(from: Set<unknown>): object {
+    const to = this.registerCopy(from, new Set<unknown>());
     for (const value of from) to.add(this.copy(value));
     return to;
   }
 
-  private instance(value: object, codec: NamedCodec): object {
-    if (this.open.has(value)) {
+  private extractInstance(value: object, codec: NamedCodec): object {
+    if (this.inProgress.has(value)) {
       throw new StateError(
         `an instance of ${codec.name} in the state contains itself through toState(): leave the way back out there, and have fromState() of the outer one set it`,
       );
     }
-    this.open.add(value);
+    this.inProgress.add(value);
     const placeholder = {};
-    this.apart.push([placeholder, codec.name, this.copy(codec.toState(value))]);
-    this.open.delete(value);
-    return this.begin(value, placeholder);
+    this.extracted.push([placeholder, codec.name, this.copy(codec.toState(value))]);
+    this.inProgress.delete(value);
+    return this.registerCopy(value, placeholder);
   }
 }
 
@@ -81,75 +81,75 @@ class Taking {
  * The state with placeholders for its instances, and the instances. Throws a StateError for one that contains
  * itself.
  */
-export function takeInstances(
+export function extractInstances(
   state: unknown,
-  kinds: Kinds,
-): { readonly state: unknown; readonly apart: readonly Apart[] } {
-  const taking = new Taking(kinds);
-  return { state: taking.copy(state), apart: taking.apart };
+  kinds: ValueClassifier,
+): { readonly state: unknown; readonly extracted: readonly ExtractedInstance[] } {
+  const extractor = new InstanceExtractor(kinds);
+  return { state: extractor.copy(state), extracted: extractor.extracted };
 }
 
 /** Walks in the order in which they were taken, so that what an instance is made from is there before it. */
-class Putting {
+class InstanceRestorer {
   private readonly seen = new Set<object>();
-  private readonly made = new Map<object, unknown>();
-  private readonly apart: ReadonlyMap<object, Apart>;
+  private readonly restored = new Map<object, unknown>();
+  private readonly extracted: ReadonlyMap<object, ExtractedInstance>;
 
   constructor(
-    apart: readonly Apart[],
+    extracted: readonly ExtractedInstance[],
     private readonly codecs: readonly NamedCodec[],
   ) {
-    this.apart = new Map(apart.map((one) => [one[0], one]));
+    this.extracted = new Map(extracted.map((entry) => [entry[0], entry]));
   }
 
-  fill(value: unknown): unknown {
+  restore(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value;
-    const apart = this.apart.get(value);
-    if (apart !== undefined) return this.instance(apart);
+    const extracted = this.extracted.get(value);
+    if (extracted !== undefined) return this.restoreInstance(extracted);
     if (this.seen.has(value) || ArrayBuffer.isView(value)) return value;
     this.seen.add(value);
-    if (types.isMap(value)) this.map(value);
-    else if (types.isSet(value)) this.set(value);
-    else for (const [key, inner] of Object.entries(value)) put(value, key, this.fill(inner));
+    if (types.isMap(value)) this.restoreMap(value);
+    else if (types.isSet(value)) this.restoreSet(value);
+    else for (const [key, inner] of Object.entries(value)) setOwnProperty(value, key, this.restore(inner));
     return value;
   }
 
-  private instance([placeholder, name, state]: Apart): unknown {
-    if (this.made.has(placeholder)) return this.made.get(placeholder);
-    const codec = this.codecs.find((one) => one.name === name);
+  private restoreInstance([placeholder, name, state]: ExtractedInstance): unknown {
+    if (this.restored.has(placeholder)) return this.restored.get(placeholder);
+    const codec = this.codecs.find((entry) => entry.name === name);
     if (codec === undefined)
       throw new StateError(
         `the state has an instance of ${name} in it, and this program has no codec of that name`,
       );
-    const instance = codec.fromState(this.fill(state));
-    this.made.set(placeholder, instance);
-    return instance;
+    const restoredValue = codec.fromState(this.restore(state));
+    this.restored.set(placeholder, restoredValue);
+    return restoredValue;
   }
 
-  private map(map: Map<unknown, unknown>): void {
-    const entries = [...map];
-    map.clear(); // or a key that is replaced would go to the end
-    for (const [key, value] of entries) map.set(this.fill(key), this.fill(value));
+  private restoreMap(target: Map<unknown, unknown>): void {
+    const entries = [...target];
+    target.clear(); // or a key that is replaced would go to the end
+    for (const [key, value] of entries) target.set(this.restore(key), this.restore(value));
   }
 
-  private set(set: Set<unknown>): void {
-    const values = [...set];
-    set.clear();
-    for (const value of values) set.add(this.fill(value));
+  private restoreSet(target: Set<unknown>): void {
+    const values = [...target];
+    target.clear();
+    for (const value of values) target.add(this.restore(value));
   }
 }
 
 /** The state with its instances again. It is changed in place. */
-export function putInstances(
+export function restoreInstances(
   state: unknown,
-  apart: readonly Apart[],
+  extracted: readonly ExtractedInstance[],
   codecs: readonly NamedCodec[],
 ): unknown {
-  return new Putting(apart, codecs).fill(state);
+  return new InstanceRestorer(extracted, codecs).restore(state);
 }
 
 // __proto__ is a name like any other here.
-function put(object: object, key: string, value: unknown): void {
+function setOwnProperty(object: object, key: string, value: unknown): void {
   if (key === '__proto__')
     Object.defineProperty(object, key, { value, configurable: true, enumerable: true, writable: true });
   else (object as Record<string, unknown>)[key] = value;

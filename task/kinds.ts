@@ -15,10 +15,10 @@ export interface NamedCodec {
  * `bare`: an object without prototype. `instance`: a codec has to save it. `whole`: nothing in it needs a
  * look.
  */
-export type Kind =
-  | { readonly sort: 'object' | 'bare' | 'array' | 'map' | 'set' | 'regexp' | 'buffer' | 'whole' }
-  | { readonly sort: 'instance'; readonly codec: NamedCodec }
-  | { readonly sort: 'refused'; readonly why: string };
+export type ValueKind =
+  | { readonly category: 'object' | 'bare' | 'array' | 'map' | 'set' | 'regexp' | 'buffer' | 'whole' }
+  | { readonly category: 'instance'; readonly codec: NamedCodec }
+  | { readonly category: 'refused'; readonly reason: string };
 
 const ERRORS = [Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
@@ -31,8 +31,8 @@ const errorCodecs = ERRORS.map((type): AnyCodec => ({
     stack: error.stack,
     ...(error.cause === undefined ? {} : { cause: error.cause }),
   }),
-  fromState: ({ message, stack, cause, ...more }: Error) => {
-    const error = Object.assign(new type(message), more);
+  fromState: ({ message, stack, cause, ...rest }: Error) => {
+    const error = Object.assign(new type(message), rest);
     Object.defineProperty(error, 'stack', {
       value: stack,
       configurable: true,
@@ -55,16 +55,16 @@ const errorCodecs = ERRORS.map((type): AnyCodec => ({
 const isPooled = ({ length, buffer: { byteLength } }: Buffer): boolean =>
   // some align it
   length < byteLength && byteLength >= Buffer.poolSize && byteLength <= Buffer.poolSize + 4096;
-const pooled: AnyCodec = {
+const pooledBufferCodec: AnyCodec = {
   type: Buffer as unknown as new () => Buffer,
   name: 'Buffer',
   toState: (buffer: Buffer) => new Uint8Array(buffer),
   fromState: ({ buffer, byteOffset, length }: Uint8Array) => Buffer.from(buffer, byteOffset, length),
 };
 
-const builtIn: readonly AnyCodec[] = [
+const builtInCodecs: readonly AnyCodec[] = [
   ...errorCodecs,
-  pooled,
+  pooledBufferCodec,
   { type: URL, toState: (url: URL) => url.href, fromState: (href: string) => new URL(href) },
   {
     type: URLSearchParams,
@@ -73,7 +73,7 @@ const builtIn: readonly AnyCodec[] = [
   },
 ];
 
-const advice: Readonly<Record<string, string>> = {
+const adviceByTag: Readonly<Record<string, string>> = {
   Promise: 'a Promise: await it before the checkpoint',
   SharedArrayBuffer:
     'a SharedArrayBuffer, and memory that is shared cannot travel: copy it into an ArrayBuffer',
@@ -90,8 +90,8 @@ const advice: Readonly<Record<string, string>> = {
  * Codecs of a task and those krg has itself. Throws when two have one name: a checkpoint would not tell them
  * apart.
  */
-export function namedCodecs(codecs: readonly AnyCodec[] = []): NamedCodec[] {
-  const named = [...builtIn, ...codecs].map((codec): NamedCodec => {
+export function resolveCodecs(codecs: readonly AnyCodec[] = []): NamedCodec[] {
+  const named = [...builtInCodecs, ...codecs].map((codec): NamedCodec => {
     const type = typeof codec === 'function' ? codec : codec.type;
     return {
       name: codec.name ?? type.name,
@@ -100,15 +100,18 @@ export function namedCodecs(codecs: readonly AnyCodec[] = []): NamedCodec[] {
       fromState: (state) => codec.fromState(state as never),
     };
   });
-  const twice = named.find(({ name }, index) => named.findIndex((other) => other.name === name) !== index);
-  if (twice !== undefined)
-    throw new TypeError(`two codecs are called ${twice.name}: give one of them another name`);
+  const duplicate = named.find(
+    ({ name }, index) => named.findIndex((other) => other.name === name) !== index,
+  );
+  if (duplicate !== undefined)
+    throw new TypeError(`two codecs are called ${duplicate.name}: give one of them another name`);
   return named;
 }
 
-const above = (prototype: object): object | null => Object.getPrototypeOf(prototype) as object | null;
+const parentPrototype = (prototype: object): object | null =>
+  Object.getPrototypeOf(prototype) as object | null;
 
-const sorts: ReadonlyArray<
+const categoryTests: ReadonlyArray<
   readonly [is: (object: unknown) => boolean, sort: 'array' | 'map' | 'set' | 'regexp' | 'whole']
 > = [
   [Array.isArray, 'array'],
@@ -125,45 +128,50 @@ const sorts: ReadonlyArray<
 
 // Prototypes are not compared: code in a vm context has its own Object, Array and Map. A derived class is
 // told by one prototype more.
-function builtInKind(sample: object, prototype: object): Kind | undefined {
-  const parent = above(prototype);
-  if (parent === null) return Object.hasOwn(prototype, 'isPrototypeOf') ? { sort: 'object' } : undefined;
-  const root = above(parent);
+function builtInKind(sample: object, prototype: object): ValueKind | undefined {
+  const parent = parentPrototype(prototype);
+  if (parent === null) return Object.hasOwn(prototype, 'isPrototypeOf') ? { category: 'object' } : undefined;
+  const root = parentPrototype(parent);
   if (types.isTypedArray(sample))
-    return root !== null && above(root) === null ? { sort: 'whole' } : undefined;
+    return root !== null && parentPrototype(root) === null ? { category: 'whole' } : undefined;
   if (root !== null) return undefined;
-  const sort = types.isDataView(sample) ? 'whole' : sorts.find(([is]) => is(sample))?.[1];
-  return sort === undefined ? undefined : { sort };
+  const category = types.isDataView(sample)
+    ? 'whole'
+    : categoryTests.find(([matches]) => matches(sample))?.[1];
+  return category === undefined ? undefined : { category };
 }
 
-function refusalOf(sample: object, prototype: object): Kind {
+function unsupportedKind(sample: object, prototype: object): ValueKind {
   const tag = Object.prototype.toString.call(sample).slice(8, -1);
   const { constructor } = prototype as { constructor?: unknown };
   const name =
     typeof constructor === 'function' && constructor.name !== ''
       ? constructor.name
       : 'a class without a name';
-  return { sort: 'refused', why: advice[tag] ?? `an instance of ${name}: give it a toState/fromState pair` };
+  return {
+    category: 'refused',
+    reason: adviceByTag[tag] ?? `an instance of ${name}: give it a toState/fromState pair`,
+  };
 }
 
 /** Looks at one object of each prototype and knows the others. */
-export class Kinds {
-  private readonly known = new Map<object | null, Kind>([[null, { sort: 'bare' }]]);
-  private readonly pooled: Kind | undefined;
+export class ValueClassifier {
+  private readonly kindsByPrototype = new Map<object | null, ValueKind>([[null, { category: 'bare' }]]);
+  private readonly pooledBufferKind: ValueKind | undefined;
 
   constructor(codecs: readonly NamedCodec[]) {
-    for (const codec of codecs) this.known.set(codec.prototype, { sort: 'instance', codec });
-    this.pooled = this.known.get(Buffer.prototype as object);
-    this.known.set(Buffer.prototype as object, { sort: 'buffer' });
+    for (const codec of codecs) this.kindsByPrototype.set(codec.prototype, { category: 'instance', codec });
+    this.pooledBufferKind = this.kindsByPrototype.get(Buffer.prototype as object);
+    this.kindsByPrototype.set(Buffer.prototype as object, { category: 'buffer' });
   }
 
-  of(object: object): Kind {
+  classify(object: object): ValueKind {
     const prototype = Object.getPrototypeOf(object) as object | null;
-    const known = this.known.get(prototype);
-    if (known?.sort === 'buffer' && isPooled(object as Buffer)) return this.pooled ?? known;
-    if (known !== undefined || prototype === null) return known ?? { sort: 'bare' };
-    const kind = builtInKind(object, prototype) ?? refusalOf(object, prototype);
-    this.known.set(prototype, kind);
+    const cached = this.kindsByPrototype.get(prototype);
+    if (cached?.category === 'buffer' && isPooled(object as Buffer)) return this.pooledBufferKind ?? cached;
+    if (cached !== undefined || prototype === null) return cached ?? { category: 'bare' };
+    const kind = builtInKind(object, prototype) ?? unsupportedKind(object, prototype);
+    this.kindsByPrototype.set(prototype, kind);
     return kind;
   }
 }

@@ -5,7 +5,7 @@
  * Why a checkpoint is wanted. `start`: once, at the beginning, so that a state that cannot travel is found at
  * once. `soon`: a move is near, and the next checkpoint is to be what has changed since this one.
  */
-export type DueReason = 'start' | 'soon' | 'move' | 'periodic';
+export type CheckpointReason = 'start' | 'soon' | 'move' | 'periodic';
 
 /** To the runner. */
 export interface ToRunner {
@@ -17,7 +17,7 @@ export interface ToRunner {
     readonly hash: string;
     readonly name?: string;
     readonly args: readonly string[];
-    readonly incarnation: number;
+    readonly generation: number;
     readonly key: Buffer;
   };
   /** A state from shortly before the task will begin. Answered by `ready`. */
@@ -53,8 +53,8 @@ export interface FromRunner {
   checkpoint: {
     readonly sealed: Buffer;
     readonly outputBytes: number;
-    readonly reason: DueReason;
-    readonly stopped: boolean;
+    readonly reason: CheckpointReason;
+    readonly isStopped: boolean;
   };
   progress: { readonly fraction: number };
   /**
@@ -94,7 +94,7 @@ const fieldsFromRunner: Readonly<
 };
 
 /** Whether a runner of ours would say this. The code of a user runs in its process and could say anything. */
-export function isFromRunner(message: Readonly<Record<string, unknown>>): boolean {
+export function isValidRunnerMessage(message: Readonly<Record<string, unknown>>): boolean {
   const { type } = message;
   if (typeof type !== 'string' || !Object.hasOwn(fieldsFromRunner, type)) return false;
   return Object.entries(fieldsFromRunner[type as keyof FromRunner]).every(([name, kind]) =>
@@ -104,18 +104,21 @@ export function isFromRunner(message: Readonly<Record<string, unknown>>): boolea
 
 export type Message<Map> = { [Type in keyof Map]: { readonly type: Type } & Map[Type] }[keyof Map];
 
-const MOST_JSON_BYTES = 16 * 2 ** 20; // arguments; states travel as bytes
+const MAX_JSON_BYTES = 16 * 2 ** 20; // arguments; states travel as bytes
 /**
  * Of what a runner says: it is large texts, and those are cut. Read, it can be thirty times as much, and in the
  * agent.
  */
-export const MOST_SAID_BYTES = 2 ** 20;
-const MOST_TEXT = 50_000; // characters, of which one can take six bytes
+export const MAX_RUNNER_JSON_BYTES = 2 ** 20;
+const MAX_TEXT_LENGTH = 50_000; // characters, of which one can take six bytes
 
 /** A message of a runner with its texts cut to what whoever started it takes. */
-export function withShortTexts<Said extends object>(message: Said): Said {
-  const cut = (value: unknown): unknown => (typeof value === 'string' ? value.slice(0, MOST_TEXT) : value);
-  return Object.fromEntries(Object.entries(message).map(([name, value]) => [name, cut(value)])) as Said;
+export function truncateTexts<Payload extends object>(message: Payload): Payload {
+  const truncate = (value: unknown): unknown =>
+    typeof value === 'string' ? value.slice(0, MAX_TEXT_LENGTH) : value;
+  return Object.fromEntries(
+    Object.entries(message).map(([name, value]) => [name, truncate(value)]),
+  ) as Payload;
 }
 
 /** The pieces of one message, to be written one after the other. */
@@ -129,72 +132,76 @@ export function encodeMessage(message: { readonly type: string }): Buffer[] {
   return [Buffer.concat([length, json]), ...blobs.map(([, blob]) => blob)];
 }
 
-type Awaited = { readonly bytes: Buffer; readonly then: (bytes: Buffer) => void };
+type PendingRead = { readonly bytes: Buffer; readonly onFilled: (bytes: Buffer) => void };
 
 /** Puts messages together however their bytes were cut. Throws for what no runner of ours would say. */
 export class MessageReader<Map> {
-  private awaited: Awaited;
-  private filled = 0;
+  private pendingRead: PendingRead;
+  private filledBytes = 0;
   private readonly complete: Array<Message<Map>> = [];
   /** Of a message that is not whole yet. */
-  heldBytes = 0;
+  bufferedBytes = 0;
 
   /** `room`: how many bytes more it may take in. `mostJson`: how much of a message may be JSON. */
   constructor(
-    private readonly room = () => 4 * 2 ** 30,
-    private readonly mostJson = MOST_JSON_BYTES,
+    private readonly freeBytes = () => 4 * 2 ** 30,
+    private readonly maxJsonBytes = MAX_JSON_BYTES,
   ) {
-    this.awaited = this.length();
+    this.pendingRead = this.expectLength();
   }
 
   push(chunk: Buffer): Array<Message<Map>> {
-    for (let at = 0; at < chunk.length || this.filled === this.awaited.bytes.length;) {
-      const { bytes, then } = this.awaited;
-      const copied = chunk.copy(bytes, this.filled, at);
-      at += copied;
-      this.filled += copied;
-      if (this.filled < bytes.length) break;
-      this.filled = 0;
-      then(bytes);
+    for (let offset = 0; offset < chunk.length || this.filledBytes === this.pendingRead.bytes.length;) {
+      const { bytes, onFilled } = this.pendingRead;
+      const copied = chunk.copy(bytes, this.filledBytes, offset);
+      offset += copied;
+      this.filledBytes += copied;
+      if (this.filledBytes < bytes.length) break;
+      this.filledBytes = 0;
+      onFilled(bytes);
     }
     return this.complete.splice(0);
   }
 
-  private length(): Awaited {
+  private expectLength(): PendingRead {
     return {
       bytes: Buffer.alloc(4),
-      then: (bytes) => {
-        const length = bytes.readUInt32LE();
-        if (length > this.mostJson) throw new Error(`a message of ${length} bytes is impossible`);
-        this.awaited = { bytes: Buffer.allocUnsafe(length), then: (json) => this.json(json) };
+      onFilled: (bytes) => {
+        const expectLength = bytes.readUInt32LE();
+        if (expectLength > this.maxJsonBytes)
+          throw new Error(`a message of ${expectLength} bytes is impossible`);
+        this.pendingRead = {
+          bytes: Buffer.allocUnsafe(expectLength),
+          onFilled: (parseJson) => this.parseJson(parseJson),
+        };
       },
     };
   }
 
-  private json(bytes: Buffer): void {
+  private parseJson(bytes: Buffer): void {
     const [message, blobs] = JSON.parse(bytes.toString()) as [
       Record<string, unknown>,
       ReadonlyArray<readonly [string, number]>,
     ];
-    const next = (index: number): void => {
-      const [name, length] = blobs[index] ?? [];
-      if (name === undefined || length === undefined) {
+    const expectBlob = (index: number): void => {
+      const [name, expectLength] = blobs[index] ?? [];
+      if (name === undefined || expectLength === undefined) {
         this.complete.push(message as Message<Map>);
-        this.heldBytes = 0;
-        this.awaited = this.length();
+        this.bufferedBytes = 0;
+        this.pendingRead = this.expectLength();
         return;
       }
-      if (!(length >= 0 && length <= this.room()))
-        throw new Error(`${name} of ${length} bytes is impossible: ${this.room()} are allowed`);
-      this.heldBytes += length;
-      this.awaited = {
-        bytes: Buffer.allocUnsafeSlow(length),
-        then: (blob) => {
+      if (!(expectLength >= 0 && expectLength <= this.freeBytes()))
+        throw new Error(`${name} of ${expectLength} bytes is impossible: ${this.freeBytes()} are allowed`);
+      this.bufferedBytes += expectLength;
+      this.pendingRead = {
+        bytes: Buffer.allocUnsafeSlow(expectLength),
+        onFilled: (blob) => {
           message[name] = blob;
-          next(index + 1);
+          expectBlob(index + 1);
         },
       };
     };
-    next(0);
+    expectBlob(0);
   }
 }

@@ -4,7 +4,7 @@ import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 
 const RETRY_MS = 2;
-const nobody = new Int32Array(new SharedArrayBuffer(4));
+const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
 /** A stream that has written when write() returns. */
 export class DirectOutput extends Writable {
@@ -17,21 +17,21 @@ export class DirectOutput extends Writable {
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
     try {
-      for (let at = 0; at < chunk.length;) at += this.some(chunk, at);
+      for (let offset = 0; offset < chunk.length;) offset += this.writePartial(chunk, offset);
       done();
     } catch (error) {
       done(error as Error);
     }
   }
 
-  private some(chunk: Buffer, at: number): number {
+  private writePartial(chunk: Buffer, offset: number): number {
     try {
-      const written = writeSync(this.fd, chunk, at);
+      const written = writeSync(this.fd, chunk, offset);
       this.bytes += written;
       return written;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(nobody, 0, 0, RETRY_MS); // a full pipe that somebody has made non-blocking
+      Atomics.wait(sleepCell, 0, 0, RETRY_MS); // a full pipe that somebody has made non-blocking
       return 0;
     }
   }

@@ -2,38 +2,40 @@
 // it. It signs checkpoints while the task computes in another thread, and ends when the channel closes.
 import { fstatSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { Execution } from './execution';
-import { withoutLargePages } from './large-pages';
+import { TaskExecution } from './execution';
+import { removeHugePageTunable } from './large-pages';
 import {
   encodeMessage,
   MessageReader,
-  withShortTexts,
+  truncateTexts,
   type FromRunner,
   type Message,
   type ToRunner,
 } from './messages';
 
-const CHANNEL = 3;
+const CHANNEL_FD = 3;
 
 function main(): void {
-  withoutLargePages(process.env);
-  const channel = new Socket({ fd: CHANNEL, readable: true, writable: true });
+  removeHugePageTunable(process.env);
+  const channel = new Socket({ fd: CHANNEL_FD, readable: true, writable: true });
   const reader = new MessageReader<ToRunner>();
-  const execution = new Execution({
-    say: (message: Message<FromRunner>, said) => {
-      const pieces = encodeMessage(withShortTexts(message));
-      pieces.forEach((piece, index) => channel.write(piece, index === pieces.length - 1 ? said : undefined));
+  const execution = new TaskExecution({
+    send: (message: Message<FromRunner>, onSent) => {
+      const chunks = encodeMessage(truncateTexts(message));
+      chunks.forEach((chunk, index) =>
+        channel.write(chunk, index === chunks.length - 1 ? onSent : undefined),
+      );
     },
   });
-  channel.on('data', (chunk) => reader.push(chunk).forEach((message) => execution.hear(message)));
+  channel.on('data', (chunk) => reader.push(chunk).forEach((message) => execution.handleMessage(message)));
   channel.on('error', () => process.exit(1)); // whoever listened is gone
   channel.on('close', () => process.exit(1));
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
-    process.on(signal, () => execution.hear({ type: 'abort', signal }));
+    process.on(signal, () => execution.handleMessage({ type: 'abort', signal }));
 }
 
 try {
-  if (!fstatSync(CHANNEL).isSocket()) throw new Error('no socket');
+  if (!fstatSync(CHANNEL_FD).isSocket()) throw new Error('no socket');
 } catch {
   process.stderr.write(
     'krg: this program runs tasks for krgd and expects its messages on descriptor 3; use krgrun to start a task\n',

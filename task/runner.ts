@@ -4,12 +4,12 @@ import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process'
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { withLargePages } from './large-pages';
+import { withHugePages } from './large-pages';
 import {
   encodeMessage,
-  isFromRunner,
+  isValidRunnerMessage,
   MessageReader,
-  MOST_SAID_BYTES,
+  MAX_RUNNER_JSON_BYTES,
   type FromRunner,
   type Message,
   type ToRunner,
@@ -19,7 +19,7 @@ export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
   /** Another Node.js than ours. */
   readonly node?: string;
   /** A command that becomes the one behind it, as env(1) does. */
-  readonly become?: readonly string[];
+  readonly commandPrefix?: readonly string[];
   /** stdin, stdout and stderr of the task: as for spawn(). Ours, if not given. */
   readonly stdio?: readonly [
     'pipe' | 'ignore' | 'inherit' | number,
@@ -27,38 +27,40 @@ export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
     'pipe' | 'ignore' | 'inherit' | number,
   ];
   /** How many bytes more may be taken from the process, asked for each checkpoint. Default 4 GiB. */
-  readonly room?: () => number;
+  readonly freeBytes?: () => number;
 }
 
-type Events = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
+type RunnerEvents = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
   /** The process has ended and all it said was told; once, always. */
   exit: [code: number | null, signal: NodeJS.Signals | null];
 };
 
 /** One process with one task. Emits what messages.ts lists in FromRunner, and `exit`. */
-export class TaskRunner extends EventEmitter<Events> {
+export class TaskRunner extends EventEmitter<RunnerEvents> {
   readonly process: ChildProcess;
   private readonly channel: Socket;
   private readonly reader: MessageReader<FromRunner>;
 
   constructor({
     node = process.execPath,
-    become = [],
+    commandPrefix = [],
     stdio = ['inherit', 'inherit', 'inherit'],
-    room,
+    freeBytes,
     env = process.env,
     ...options
   }: RunnerOptions = {}) {
     super();
-    const [program = node, ...args] = [...become, node, join(__dirname, 'runner-main.js')];
+    const [program = node, ...args] = [...commandPrefix, node, join(__dirname, 'runner-main.js')];
     this.process = spawn(program, args, {
       ...options,
-      env: withLargePages(env),
+      env: withHugePages(env),
       stdio: [...stdio, 'pipe'],
     });
     this.channel = this.process.stdio[3] as Socket;
-    this.reader = new MessageReader<FromRunner>(room, MOST_SAID_BYTES);
-    this.channel.on('data', (chunk) => this.heard(chunk).forEach((message) => this.tell(message)));
+    this.reader = new MessageReader<FromRunner>(freeBytes, MAX_RUNNER_JSON_BYTES);
+    this.channel.on('data', (chunk) =>
+      this.parseMessages(chunk).forEach((message) => this.emitMessage(message)),
+    );
     this.channel.on('error', () => undefined); // the process has ended, and `exit` says so
     this.process.on('error', (error) =>
       this.emit('failed', { message: error.message, stack: error.stack ?? '', began: false }),
@@ -71,29 +73,29 @@ export class TaskRunner extends EventEmitter<Events> {
   }
 
   /** Of what is on its way, from the process and to it. */
-  get heldBytes(): number {
-    return this.reader.heldBytes + this.channel.writableLength;
+  get bufferedBytes(): number {
+    return this.reader.bufferedBytes + this.channel.writableLength;
   }
 
   /** Whether what it says is heard now, or waits in its process. */
-  listen(isHeard: boolean): void {
-    if (isHeard) this.channel.resume();
+  setReading(isReading: boolean): void {
+    if (isReading) this.channel.resume();
     else this.channel.pause();
   }
 
   /** Once, and first. */
   load(program: ToRunner['load']): void {
-    this.say({ type: 'load', ...program });
+    this.send({ type: 'load', ...program });
   }
 
   /** Brings most of a state before the task begins. */
-  ahead(sealed: Buffer): void {
-    this.say({ type: 'ahead', sealed });
+  precopy(sealed: Buffer): void {
+    this.send({ type: 'ahead', sealed });
   }
 
   /** From a state, from what has changed since the one that was brought ahead, or from the beginning. */
   begin(sealed?: Buffer): void {
-    this.say({ type: 'begin', ...(sealed === undefined ? {} : { sealed }) });
+    this.send({ type: 'begin', ...(sealed === undefined ? {} : { sealed }) });
   }
 
   /** load() and begin() in one. */
@@ -103,33 +105,33 @@ export class TaskRunner extends EventEmitter<Events> {
   }
 
   /** Asks for a checkpoint; with `stop` the task stands still after it until resume() or leave(). */
-  due(reason: 'soon' | 'move' | 'periodic', stop = reason === 'move'): void {
-    this.say({ type: 'due', reason, stop });
+  requestCheckpoint(reason: 'soon' | 'move' | 'periodic', stop = reason === 'move'): void {
+    this.send({ type: 'due', reason, stop });
   }
 
   /** The task goes on here after all. */
   resume(): void {
-    this.say({ type: 'resume' });
+    this.send({ type: 'resume' });
   }
 
   /** The task goes on elsewhere, and this process ends. */
   leave(): void {
-    this.say({ type: 'leave' });
+    this.send({ type: 'leave' });
   }
 
   abort(signal: NodeJS.Signals, graceMs?: number): void {
-    this.say({ type: 'abort', signal, ...(graceMs === undefined ? {} : { graceMs }) });
+    this.send({ type: 'abort', signal, ...(graceMs === undefined ? {} : { graceMs }) });
   }
 
-  private say(message: Message<ToRunner>): void {
-    for (const piece of encodeMessage(message)) this.channel.write(piece);
+  private send(message: Message<ToRunner>): void {
+    for (const chunk of encodeMessage(message)) this.channel.write(chunk);
   }
 
   // A process that says what no runner says is one whose task took the channel over.
-  private heard(chunk: Buffer): Array<Message<FromRunner>> {
+  private parseMessages(chunk: Buffer): Array<Message<FromRunner>> {
     try {
       const messages = this.reader.push(chunk);
-      if (messages.every(isFromRunner)) return messages;
+      if (messages.every(isValidRunnerMessage)) return messages;
     } catch {
       // ended below
     }
@@ -137,7 +139,7 @@ export class TaskRunner extends EventEmitter<Events> {
     return [];
   }
 
-  private tell({ type, ...message }: Message<FromRunner>): void {
+  private emitMessage({ type, ...message }: Message<FromRunner>): void {
     (this.emit as (type: string, message: object) => boolean).call(this, type, message);
   }
 }

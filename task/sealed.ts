@@ -10,12 +10,12 @@ import { StateFormat } from './state';
 const MAGIC = Buffer.from('krgtask\n');
 const FORMAT = 1;
 const SALT_BYTES = 16;
-const MOST_AT_ONCE = 2 ** 30; // which OpenSSL takes
-const AT = {
+const MAX_AAD_CHUNK_BYTES = 2 ** 30; // which OpenSSL takes
+const OFFSET = {
   magic: 0,
   format: 8,
   length: 16,
-  incarnation: 24,
+  generation: 24,
   salt: 32,
   tag: 48,
   bundle: 64,
@@ -26,18 +26,18 @@ const AT = {
 const TEXT_BYTES = { node: 32, v8: 64 } as const;
 
 /** Bytes in front of the state. */
-export const HEAD_BYTES = 256;
+export const HEADER_BYTES = 256;
 
 /** What a checkpoint says of itself. */
-export interface Seal {
+export interface CheckpointHeader {
   /** SHA-256 of the program, in hex. */
   readonly bundleHash: string;
   /** How often the task had moved when it was written. */
-  readonly incarnation: number;
+  readonly generation: number;
 }
 
 /** A checkpoint found to be genuine; `payload` is a view of its bytes. */
-export interface Opened extends Seal {
+export interface VerifiedCheckpoint extends CheckpointHeader {
   readonly payload: Buffer;
   readonly writer: EngineVersions;
 }
@@ -47,7 +47,7 @@ export interface EngineVersions {
   readonly v8: string;
 }
 
-const here: EngineVersions = { node: versions.node, v8: versions.v8 };
+const localVersions: EngineVersions = { node: versions.node, v8: versions.v8 };
 
 /**
  * A key for the tasks of one owner (or one task), made from the cluster's, which then need not be given to
@@ -60,85 +60,85 @@ export function deriveKey(clusterKey: Buffer, owner: string): Buffer {
 /**
  * Writes the head into the first HEAD_BYTES of `image`, which were left free for it, and returns the image.
  */
-export function sign(
+export function signCheckpoint(
   image: Buffer,
   {
     key,
     bundleHash,
-    incarnation,
-    writer = here,
-  }: Seal & { readonly key: Buffer; readonly writer?: EngineVersions },
+    generation,
+    writer = localVersions,
+  }: CheckpointHeader & { readonly key: Buffer; readonly writer?: EngineVersions },
 ): Buffer {
-  image.fill(0, 0, HEAD_BYTES);
-  MAGIC.copy(image, AT.magic);
-  image.writeUInt32LE(FORMAT, AT.format);
-  image.writeBigUInt64LE(BigInt(image.length - HEAD_BYTES), AT.length);
-  image.writeBigUInt64LE(BigInt(incarnation), AT.incarnation);
-  randomBytes(SALT_BYTES).copy(image, AT.salt);
-  tagOf(image, key).copy(image, AT.tag);
-  image.write(bundleHash, AT.bundle, 32, 'hex');
-  image.write(writer.node, AT.node, TEXT_BYTES.node - 1);
-  image.write(writer.v8, AT.v8, TEXT_BYTES.v8 - 1);
-  hmacOf(image, key).copy(image, AT.hmac);
+  image.fill(0, 0, HEADER_BYTES);
+  MAGIC.copy(image, OFFSET.magic);
+  image.writeUInt32LE(FORMAT, OFFSET.format);
+  image.writeBigUInt64LE(BigInt(image.length - HEADER_BYTES), OFFSET.length);
+  image.writeBigUInt64LE(BigInt(generation), OFFSET.generation);
+  randomBytes(SALT_BYTES).copy(image, OFFSET.salt);
+  computeGmac(image, key).copy(image, OFFSET.tag);
+  image.write(bundleHash, OFFSET.bundle, 32, 'hex');
+  image.write(writer.node, OFFSET.node, TEXT_BYTES.node - 1);
+  image.write(writer.v8, OFFSET.v8, TEXT_BYTES.v8 - 1);
+  computeHeaderHmac(image, key).copy(image, OFFSET.hmac);
   return image;
 }
 
 /** Looks whether somebody with the key wrote this, whole, for a Node.js like ours. Deserialises nothing. */
-export function open(
+export function verifyCheckpoint(
   bytes: Buffer,
-  { key, reader = here }: { readonly key: Buffer; readonly reader?: EngineVersions },
-): Result<Opened> {
-  if (bytes.length < HEAD_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
+  { key, reader = localVersions }: { readonly key: Buffer; readonly reader?: EngineVersions },
+): Result<VerifiedCheckpoint> {
+  if (bytes.length < HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
     return legacyRefuse('bad-input', 'this is no checkpoint of a task');
-  const format = bytes.readUInt32LE(AT.format);
+  const format = bytes.readUInt32LE(OFFSET.format);
   if (format > FORMAT)
     return legacyRefuse(
       'failed',
       `the checkpoint has format ${format}, and this krg reads formats up to ${FORMAT}: upgrade it`,
     );
-  if (!timingSafeEqual(hmacOf(bytes, key), bytes.subarray(AT.hmac, HEAD_BYTES))) {
+  if (!timingSafeEqual(computeHeaderHmac(bytes, key), bytes.subarray(OFFSET.hmac, HEADER_BYTES))) {
     return legacyRefuse(
       'not-permitted',
       'the checkpoint was not written by this cluster, or was changed since',
     );
   }
-  const length = Number(bytes.readBigUInt64LE(AT.length));
+  const length = Number(bytes.readBigUInt64LE(OFFSET.length));
   if (
-    length !== bytes.length - HEAD_BYTES ||
-    !timingSafeEqual(tagOf(bytes, key), bytes.subarray(AT.tag, AT.bundle))
+    length !== bytes.length - HEADER_BYTES ||
+    !timingSafeEqual(computeGmac(bytes, key), bytes.subarray(OFFSET.tag, OFFSET.bundle))
   ) {
     return legacyRefuse(
       'failed',
-      `the checkpoint is damaged: it should have ${length} bytes of state, and has ${bytes.length - HEAD_BYTES}${length === bytes.length - HEAD_BYTES ? ' others' : ''}`,
+      `the checkpoint is damaged: it should have ${length} bytes of state, and has ${bytes.length - HEADER_BYTES}${length === bytes.length - HEADER_BYTES ? ' others' : ''}`,
     );
   }
-  const writer = { node: textAt(bytes, 'node'), v8: textAt(bytes, 'v8') };
-  const payload = bytes.subarray(HEAD_BYTES);
+  const writer = { node: readTextField(bytes, 'node'), v8: readTextField(bytes, 'v8') };
+  const payload = bytes.subarray(HEADER_BYTES);
   return payload[1] !== undefined && payload[1] > wireVersion()
-    ? tooNew(writer, reader)
+    ? versionRefusal(writer, reader)
     : ok({
         payload,
         writer,
-        incarnation: Number(bytes.readBigUInt64LE(AT.incarnation)),
-        bundleHash: bytes.toString('hex', AT.bundle, AT.bundle + 32),
+        generation: Number(bytes.readBigUInt64LE(OFFSET.generation)),
+        bundleHash: bytes.toString('hex', OFFSET.bundle, OFFSET.bundle + 32),
       });
 }
 
 /** The state of a checkpoint that was opened. A refusal names both versions of Node.js where they differ. */
 export function readState(
-  { payload, writer }: Pick<Opened, 'payload' | 'writer'>,
+  { payload, writer }: Pick<VerifiedCheckpoint, 'payload' | 'writer'>,
   format: StateFormat,
-  reader = here,
+  reader = localVersions,
 ): Result<unknown> {
   try {
     return ok(format.read(payload));
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const errorMessage = error instanceof Error ? error.message : String(error);
     return legacyRefuse(
       'failed',
       writer.node === reader.node
-        ? why
-        : `${why} (written by Node.js ${writer.node}, read by ${reader.node})`,
+        ? errorMessage
+        : `${errorMessage} (written by Node.js ${writer.node}, read by ${reader.node})`,
     );
   }
 }
@@ -146,43 +146,46 @@ export function readState(
 /** A state as a checkpoint. Throws a StateError with the path of what cannot travel. */
 export function seal(
   state: unknown,
-  { codecs, ...signing }: Seal & { readonly key: Buffer; readonly codecs?: readonly AnyCodec[] },
+  { codecs, ...signing }: CheckpointHeader & { readonly key: Buffer; readonly codecs?: readonly AnyCodec[] },
 ): Buffer {
-  return sign(new StateFormat(codecs).write(state, HEAD_BYTES), signing);
+  return signCheckpoint(new StateFormat(codecs).write(state, HEADER_BYTES), signing);
 }
 
 /** The state of a checkpoint and what it says of itself, or why it is not to be trusted or cannot be read. */
 export function unseal(
   bytes: Buffer,
   { key, codecs }: { readonly key: Buffer; readonly codecs?: readonly AnyCodec[] },
-): Result<Seal & { readonly state: unknown; readonly writer: EngineVersions }> {
-  const opened = open(bytes, { key });
+): Result<CheckpointHeader & { readonly state: unknown; readonly writer: EngineVersions }> {
+  const opened = verifyCheckpoint(bytes, { key });
   if (!opened.ok) return opened;
   const state = readState(opened.value, new StateFormat(codecs));
-  const { bundleHash, incarnation, writer } = opened.value;
-  return state.ok ? ok({ state: state.value, bundleHash, incarnation, writer }) : state;
+  const { bundleHash, generation, writer } = opened.value;
+  return state.ok ? ok({ state: state.value, bundleHash, generation, writer }) : state;
 }
 
 // GMAC, for a task stands still while its state is signed or checked, and a hash takes five times as long. It
 // must not meet one nonce twice under one key: the salt gives each checkpoint a key of its own.
-function tagOf(image: Buffer, key: Buffer): Buffer {
-  const own = createHmac('sha256', key).update('state').update(image.subarray(AT.salt, AT.tag)).digest();
-  const cipher = createCipheriv('aes-256-gcm', own, Buffer.alloc(12));
-  for (let at = HEAD_BYTES; at < image.length; at += MOST_AT_ONCE)
-    cipher.setAAD(image.subarray(at, at + MOST_AT_ONCE));
+function computeGmac(image: Buffer, key: Buffer): Buffer {
+  const derivedKey = createHmac('sha256', key)
+    .update('state')
+    .update(image.subarray(OFFSET.salt, OFFSET.tag))
+    .digest();
+  const cipher = createCipheriv('aes-256-gcm', derivedKey, Buffer.alloc(12));
+  for (let offset = HEADER_BYTES; offset < image.length; offset += MAX_AAD_CHUNK_BYTES)
+    cipher.setAAD(image.subarray(offset, offset + MAX_AAD_CHUNK_BYTES));
   cipher.final();
   return cipher.getAuthTag();
 }
 
-const hmacOf = (image: Buffer, key: Buffer): Buffer =>
-  createHmac('sha256', key).update(image.subarray(0, AT.hmac)).digest();
-const textAt = (bytes: Buffer, field: 'node' | 'v8'): string =>
-  bytes.toString('latin1', AT[field], AT[field] + TEXT_BYTES[field]).replace(/\0.*$/s, '');
+const computeHeaderHmac = (image: Buffer, key: Buffer): Buffer =>
+  createHmac('sha256', key).update(image.subarray(0, OFFSET.hmac)).digest();
+const readTextField = (bytes: Buffer, field: 'node' | 'v8'): string =>
+  bytes.toString('latin1', OFFSET[field], OFFSET[field] + TEXT_BYTES[field]).replace(/\0.*$/s, '');
 
 // The second byte of everything v8 serialises: it reads what has its own number or a lower one.
 const wireVersion = (): number => serialize(null)[1] ?? 0;
 
-const tooNew = (writer: EngineVersions, reader: EngineVersions): Refused =>
+const versionRefusal = (writer: EngineVersions, reader: EngineVersions): Refused =>
   legacyRefuse(
     'failed',
     `the checkpoint was written by Node.js ${writer.node} (V8 ${writer.v8}), and Node.js ${reader.node} (V8 ${reader.v8}) here is too old to read it: go on where there is one as new`,

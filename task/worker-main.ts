@@ -5,18 +5,18 @@ import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Task } from './define';
 import { DirectOutput, replaceStream } from './output';
-import { argument, printed } from './printed';
+import { parseArgument, formatResult } from './printed';
 import { readState } from './sealed';
-import { Shared } from './shared';
+import { SharedControl } from './shared';
 import { StateFormat } from './state';
-import { Context } from './context';
+import { WorkerTaskContext } from './context';
 import type { WorkerTask, WorkerState, ToWorker, FromWorker } from './worker-messages';
 
 type Port = NonNullable<typeof parentPort>;
 
 type AnyTask = Task<unknown, readonly unknown[], unknown>;
 
-function load({ code, name }: WorkerTask): AnyTask {
+function loadTask({ code, name }: WorkerTask): AnyTask {
   const path = join(process.cwd(), name);
   const module = new Module(path) as Module & { _compile: (code: string, path: string) => void };
   module._compile(Buffer.from(code).toString(), path); // as require() does, source map included
@@ -27,7 +27,7 @@ function load({ code, name }: WorkerTask): AnyTask {
 }
 
 /** The state to go on from, or none, as soon as it is known. */
-function begun(port: Port): Promise<WorkerState | undefined> {
+function waitForStart(port: Port): Promise<WorkerState | undefined> {
   return new Promise((resolve) =>
     port.on('message', (message: ToWorker) =>
       typeof message === 'object' ? resolve(message.begin) : undefined,
@@ -39,37 +39,38 @@ function begun(port: Port): Promise<WorkerState | undefined> {
 const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
   Buffer.from(buffer, byteOffset, length);
 
-async function main(given: WorkerTask, port: Port): Promise<void> {
+async function main(workerTask: WorkerTask, port: Port): Promise<void> {
   const output = new DirectOutput(1);
   replaceStream('stdout', output);
   replaceStream('stderr', new DirectOutput(2));
   process.setSourceMapsEnabled(true);
-  const say = (message: FromWorker, moved: readonly ArrayBuffer[] = []): void =>
-    port.postMessage(message, moved);
+  const post = (message: FromWorker, transferList: readonly ArrayBuffer[] = []): void =>
+    port.postMessage(message, transferList);
   let began = false;
   try {
     output.cork(); // what the program says while it is evaluated: perhaps it will not run here
-    const beginning = begun(port);
-    const task = load(given);
+    const started = waitForStart(port);
+    const task = loadTask(workerTask);
     const format = new StateFormat(task.codecs);
-    const context = new Context(port, new Shared(given.shared), format, output);
+    const context = new WorkerTaskContext(port, new SharedControl(workerTask.shared), format, output);
     port.ref(); // until it begins this thread waits for that alone
-    say({ type: 'ready' });
-    const opened = await beginning;
+    post({ type: 'ready' });
+    const opened = await started;
     port.unref();
     output.uncork();
-    const before =
+    const restored =
       opened === undefined ? undefined : readState({ ...opened, payload: asBuffer(opened.payload) }, format);
-    if (before?.ok === false) throw new Error(before.error.sentence);
+    if (restored?.ok === false) throw new Error(restored.error.message);
     began = true;
-    say({ type: 'began' });
-    const state = before === undefined ? await task.init(...given.args.map(argument)) : before.value;
-    const result = printed(await task.run(state, context));
+    post({ type: 'began' });
+    const state =
+      restored === undefined ? await task.init(...workerTask.args.map(parseArgument)) : restored.value;
+    const result = formatResult(await task.run(state, context));
     if (result !== '') output.write(result.endsWith('\n') ? result : `${result}\n`);
-    say({ type: 'done', result, outputBytes: output.bytes });
+    post({ type: 'done', result, outputBytes: output.bytes });
   } catch (error) {
     const { message, stack = message } = error instanceof Error ? error : new Error(String(error));
-    say({
+    post({
       type: 'failed',
       message,
       stack: stack

@@ -1,6 +1,6 @@
 // What a runner and the thread in which its task runs say to each other.
 
-import type { Opened } from './sealed';
+import type { VerifiedCheckpoint } from './sealed';
 
 /** What the main thread hands over. */
 export interface WorkerTask {
@@ -11,7 +11,7 @@ export interface WorkerTask {
 }
 
 /** What the task goes on from. */
-export type WorkerState = Pick<Opened, 'payload' | 'writer'>;
+export type WorkerState = Pick<VerifiedCheckpoint, 'payload' | 'writer'>;
 
 /** What the thread says; `image` has room for the head of a checkpoint in front. */
 export type FromWorker =

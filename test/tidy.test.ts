@@ -14,12 +14,12 @@ interface SourceFile {
 type Rule = (files: readonly SourceFile[]) => string[];
 
 const root = join(__dirname, '..');
-const made = new Set(['.git', 'node_modules', 'dist', 'coverage', 'native/build', 'bench/results']);
+const ignoredPaths = new Set(['.git', 'node_modules', 'dist', 'coverage', 'native/build', 'bench/results']);
 
 const readTree = (folder = ''): SourceFile[] =>
   readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
-    if (made.has(path)) return [];
+    if (ignoredPaths.has(path)) return [];
     if (entry.isDirectory()) return readTree(path);
     // what it names is judged where it stands
     if (entry.isSymbolicLink()) return [{ path, text: '', executable: true }];
@@ -34,8 +34,8 @@ const isCode = (file: SourceFile): boolean =>
   !isGenerated(file.path) && (/\.(tsx?|c|h|sh|cjs|mjs|proto)$/.test(file.path) || file.text.startsWith('#!'));
 const isTypeScript = (file: SourceFile): boolean => file.path.endsWith('.ts') && !isGenerated(file.path);
 
-const pathsWhere = (files: readonly SourceFile[], broken: (file: SourceFile) => boolean): string[] =>
-  files.filter(broken).map((file) => file.path);
+const pathsWhere = (files: readonly SourceFile[], isViolation: (file: SourceFile) => boolean): string[] =>
+  files.filter(isViolation).map((file) => file.path);
 
 const notKebabCase: Rule = (files) =>
   pathsWhere(
@@ -46,7 +46,7 @@ const notKebabCase: Rule = (files) =>
       !/^[a-z0-9]+(-[a-z0-9]+)*(\.(test|config|d))?(\.[a-z]+)?$/.test(basename(file.path)),
   );
 
-const namelessDrawers: Rule = (files) =>
+const catchAllFileNames: Rule = (files) =>
   pathsWhere(
     files,
     ({ path }) =>
@@ -85,7 +85,7 @@ const changelogMissing: Rule = (files) => {
   return changelog && /^##? .*(Unreleased|\d+\.\d+\.\d+)/m.test(changelog.text) ? [] : ['CHANGELOG.md'];
 };
 
-const switchedOffTests: Rule = (files) =>
+const disabledTests: Rule = (files) =>
   pathsWhere(
     files,
     (file) =>
@@ -153,11 +153,11 @@ const configuredHosts = (): string[] => {
 
 const rules: Readonly<Record<string, Rule>> = {
   'file names are kebab-case': notKebabCase,
-  'no file is a drawer for everything': namelessDrawers,
+  'no file is a drawer for everything': catchAllFileNames,
   'nothing is exported by default': defaultExports,
   'what is meant to be run is executable': notExecutable,
   'CHANGELOG.md has a heading for what is unreleased or for a version': changelogMissing,
-  'no test is switched off or singled out': switchedOffTests,
+  'no test is switched off or singled out': disabledTests,
   'every command has a manual page': commandsWithoutManual,
   'every source file opens with a comment saying what it is for': withoutOpeningComment,
 };
@@ -182,11 +182,11 @@ const file = (path: string, text = '// For a test.\n', executable = false): Sour
 // in two parts, or this file would break the rule itself
 const skipped = 'test.'.concat("skip('later', () => {});");
 
-const broken: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
+const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   ['notKebabCase', notKebabCase, file('agent/pageServer.ts'), file('agent/page-server.test.ts')],
   ['notKebabCase', notKebabCase, file('scripts/Build', '#!/bin/sh\n'), file('scripts/lib/build.sh')],
-  ['namelessDrawers', namelessDrawers, file('agent/utils.ts'), file('proto/index.ts')],
-  ['namelessDrawers', namelessDrawers, file('agent/index.ts'), file('agent/reindex.ts')],
+  ['namelessDrawers', catchAllFileNames, file('agent/utils.ts'), file('proto/index.ts')],
+  ['namelessDrawers', catchAllFileNames, file('agent/index.ts'), file('agent/reindex.ts')],
   [
     'defaultExports',
     defaultExports,
@@ -208,7 +208,7 @@ const broken: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   ],
   [
     'switchedOffTests',
-    switchedOffTests,
+    disabledTests,
     file('test/a.test.ts', skipped),
     file('test/a.test.ts', "test('a', f);"),
   ],
@@ -228,11 +228,14 @@ const broken: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
 ];
 
 describe('the rules themselves', () => {
-  test.each(broken)('%s objects to what breaks it and to nothing else', (_name, rule, wrong, right) => {
-    const blamed = rule === changelogMissing ? 'CHANGELOG.md' : wrong.path;
-    expect(rule([wrong])).toEqual([blamed]);
-    expect(rule([right])).toEqual([]);
-  });
+  test.each(ruleCases)(
+    '%s objects to what breaks it and to nothing else',
+    (_name, rule, violating, conforming) => {
+      const expectedPath = rule === changelogMissing ? 'CHANGELOG.md' : violating.path;
+      expect(rule([violating])).toEqual([expectedPath]);
+      expect(rule([conforming])).toEqual([]);
+    },
+  );
 
   test('accepts a command whose manual page is in section 1 or 8', () => {
     expect(commandsWithoutManual([file('bin/krgps'), file('docs/man/krgps.1')])).toEqual([]);

@@ -2,7 +2,7 @@
 import type { Checkpoint__Output as Checkpoint } from '../proto';
 import { formatBytes, printable } from './printable';
 import { layoutTable, type TableColumn } from './table';
-import { formatMoment } from './time';
+import { formatTimestamp } from './time';
 
 const COLUMNS: readonly TableColumn[] = [
   { header: 'ID', align: 'right' },
@@ -29,4 +29,4 @@ export function checkpointLines(checkpoints: readonly Checkpoint[], maxWidth?: n
   return layoutTable(COLUMNS, rows, maxWidth === undefined ? {} : { maxWidth });
 }
 
-const dateOf = (timeMs: number): string => formatMoment(timeMs).slice(0, 19);
+const dateOf = (timeMs: number): string => formatTimestamp(timeMs).slice(0, 19);

@@ -1,7 +1,7 @@
 // The `-o` and `--sort` of krgps, in ps's grammar: which columns, and in which order the processes.
 import type { Process__Output as Process } from '../proto';
 import { ok, legacyRefuse, type Refused, type Result } from '../proto/errors';
-import type { NameBook } from './name-book';
+import type { NameResolver } from './name-book';
 import { findColumn, PROCESS_COLUMNS, type ProcessColumn } from './process-columns';
 import { psColumn } from './ps-columns';
 
@@ -43,7 +43,7 @@ export function parseSortKeys(text: string): Result<readonly SortKey[]> {
 export function sortProcesses(
   processes: readonly Process[],
   keys: readonly SortKey[],
-  names: NameBook,
+  names: NameResolver,
 ): Process[] {
   return [...processes].sort((left, right) => {
     for (const { column, descending } of keys) {
@@ -59,10 +59,10 @@ function compare(left: number | string, right: number | string): number {
   return left < right ? -1 : 1;
 }
 
-function unknownKey(what: string, key: string): Refused {
-  const known = PROCESS_COLUMNS.map((column) => column.key).join(', ');
+function unknownKey(kind: string, key: string): Refused {
+  const validKeys = PROCESS_COLUMNS.map((column) => column.key).join(', ');
   return legacyRefuse(
     'bad-input',
-    `${key === '' ? `a ${what} is missing` : `there is no ${what} ${JSON.stringify(key)}`}; use ${known}, or a name that ps L prints`,
+    `${key === '' ? `a ${kind} is missing` : `there is no ${kind} ${JSON.stringify(key)}`}; use ${validKeys}, or a name that ps L prints`,
   );
 }

@@ -11,11 +11,11 @@ export function inventoryLines(
   nodeName: (id: number) => string,
 ): string[] {
   const rows = [...inventories]
-    .sort((one, other) => one.node - other.node)
+    .sort((a, b) => a.node - b.node)
     .flatMap((inventory) =>
       partsOf(inventory)
-        .filter(([, what]) => what !== '')
-        .map(([part, what]) => [nodeName(inventory.node), part, what]),
+        .filter(([, description]) => description !== '')
+        .map(([part, description]) => [nodeName(inventory.node), part, description]),
     );
   return rows.length === 0 ? [] : layoutTable(COLUMNS, rows);
 }
@@ -28,7 +28,7 @@ function partsOf(inventory: Inventory): [string, string][] {
     ['memory', memoryBytes > 0 ? formatBytes(memoryBytes) : ''],
     [
       'system',
-      [distribution, kernel === '' ? '' : `Linux ${kernel}`].filter((word) => word !== '').join(', '),
+      [distribution, kernel === '' ? '' : `Linux ${kernel}`].filter((field) => field !== '').join(', '),
     ],
     ...disks.map(({ name, kind, sizeBytes }): [string, string] => [
       'disk',
@@ -43,21 +43,21 @@ function partsOf(inventory: Inventory): [string, string][] {
 }
 
 /** A line for each number that is another user on some of the nodes: programs of that user do not move between them. */
-export function differingUsers(
+export function userMismatchWarnings(
   inventories: readonly Inventory[],
   nodeName: (id: number) => string,
 ): string[] {
   const nodesOf = new Map<number, Map<string, string[]>>();
-  for (const { node, users } of [...inventories].sort((one, other) => one.node - other.node))
+  for (const { node, users } of [...inventories].sort((a, b) => a.node - b.node))
     for (const { uid, name } of users) {
       const names = nodesOf.get(uid) ?? new Map<string, string[]>();
       nodesOf.set(uid, names.set(name, [...(names.get(name) ?? []), nodeName(node)]));
     }
   return [...nodesOf]
     .filter(([, names]) => names.size > 1)
-    .sort(([one], [other]) => one - other)
+    .sort(([a], [b]) => a - b)
     .map(([uid, names]) => {
-      const who = [...names].map(([name, nodes]) => `${name} on ${nodes.join(', ')}`);
-      return `user ${uid} is ${who.join(' and ')}: no program of theirs moves between these`;
+      const descriptions = [...names].map(([name, nodes]) => `${name} on ${nodes.join(', ')}`);
+      return `user ${uid} is ${descriptions.join(' and ')}: no program of theirs moves between these`;
     });
 }

@@ -1,7 +1,7 @@
 // What `krgadm jobs` says of programs that are saved while they run.
 import type { Job__Output as Job } from '../proto';
-import type { NameBook } from './name-book';
-import { cut, formatBytes } from './printable';
+import type { NameResolver } from './name-book';
+import { truncate, formatBytes } from './printable';
 import { layoutTable, type TableColumn } from './table';
 import { formatAge } from './time';
 
@@ -20,17 +20,17 @@ const COLUMNS: readonly TableColumn[] = [
 const COMMAND_WIDTH = 32; // what follows says more
 
 /** One line a job, in order of PID, cut at `maxWidth` columns if there is one. */
-export function jobLines(jobs: readonly Job[], names: NameBook, maxWidth?: number): string[] {
+export function jobLines(jobs: readonly Job[], names: NameResolver, maxWidth?: number): string[] {
   const rows = [...jobs]
-    .sort((one, other) => one.pid - other.pid)
-    .map(({ pid, uid, command, node, savedMs, sizeBytes, nextMs, state, reason }) => [
+    .sort((a, b) => a.pid - b.pid)
+    .map(({ pid, uid, command, node, checkpointAgeMs, sizeBytes, nextCheckpointMs, state, reason }) => [
       String(pid),
       names.userName(uid),
       node === 0 ? '-' : names.nodeName(node),
-      savedMs === 0 ? '-' : formatAge(savedMs),
+      checkpointAgeMs === 0 ? '-' : formatAge(checkpointAgeMs),
       sizeBytes === 0 ? '-' : formatBytes(sizeBytes),
-      formatAge(nextMs),
-      cut(command, COMMAND_WIDTH),
+      formatAge(nextCheckpointMs),
+      truncate(command, COMMAND_WIDTH),
       state,
       reason,
     ]);

@@ -1,7 +1,7 @@
 // The journals of all nodes as one log, a line an entry.
 import type { LogEntry__Output as LogEntry } from '../proto';
-import { formatMoment } from './time';
-import type { NameBook } from './name-book';
+import { formatTimestamp } from './time';
+import type { NameResolver } from './name-book';
 import { printable } from './printable';
 
 /** All entries in order of time. Entries of one node keep their order even if its clock was set back. */
@@ -14,24 +14,24 @@ export function mergeEntries(entries: readonly LogEntry[]): LogEntry[] {
     latestMs.set(entry.node, orderMs);
     return { entry, orderMs };
   });
-  return timed.sort((one, other) => one.orderMs - other.orderMs).map(({ entry }) => entry);
+  return timed.sort((a, b) => a.orderMs - b.orderMs).map(({ entry }) => entry);
 }
 
 /** One line: when, where, what kind, what happened, and in which attempt to move something. */
-export function formatEntry(entry: LogEntry, names: NameBook): string {
+export function formatEntry(entry: LogEntry, names: NameResolver): string {
   const id = entry.id === '' ? '' : ` [${printable(entry.id)}]`;
-  return `${formatMoment(entry.timeMs)} ${names.nodeName(entry.node)} ${entry.kind} ${printable(entry.text)}${id}`;
+  return `${formatTimestamp(entry.timeMs)} ${names.nodeName(entry.node)} ${entry.kind} ${printable(entry.text)}${id}`;
 }
 
 /**
  * Whether an entry is about a process, named by its PID, or about one attempt to move something, named by its
  * id.
  */
-export function isAbout(subject: string, { pid, id, move, text }: LogEntry): boolean {
+export function isAbout(subject: string, { pid, id, migration, text }: LogEntry): boolean {
   if (!/^\d+$/.test(subject)) return id === subject;
   return (
     String(pid) === subject ||
-    String(move?.pid ?? 0) === subject ||
+    String(migration?.pid ?? 0) === subject ||
     new RegExp(`(?<![\\d.])${subject}(?![\\d.]*\\d)`).test(text)
   );
 }
@@ -49,7 +49,7 @@ export class LogFollower {
    * The entries of this answer that were not in the one before. A node that is missing keeps what it said
    * last.
    */
-  fresh(entries: readonly LogEntry[]): LogEntry[] {
+  takeNew(entries: readonly LogEntry[]): LogEntry[] {
     const counts = new Map<number, Map<string, number>>();
     const found = entries.filter((entry) => {
       const ofNode = counts.get(entry.node) ?? new Map<string, number>();

@@ -1,16 +1,16 @@
 // Names behind the numbers in messages. What has no name keeps its number, as in ps.
 import type { NodeStatus__Output as NodeStatus } from '../proto';
 
-export interface NameBook {
+export interface NameResolver {
   nodeName(id: number): string;
   userName(uid: number): string;
 }
 
 /** A book of these nodes and of the users by their numbers, who are read when one is looked up. */
-export function nameBookOf(
+export function createNameResolver(
   nodes: readonly NodeStatus[],
   readUsers: () => ReadonlyMap<number, string>,
-): NameBook {
+): NameResolver {
   const nodeNames = new Map(nodes.map((node) => [node.id, node.name]));
   let userNames: ReadonlyMap<number, string> | undefined;
   return {

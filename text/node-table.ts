@@ -43,30 +43,30 @@ export function countOnline(nodes: readonly NodeStatus[]): number {
  * Whether it is no machine but the agent of a user without root: there are no processes to speak of, and it
  * is not the administrator's.
  */
-export function hostsTasksOnly({ admission }: Pick<NodeStatus, 'admission'>): boolean {
+export function isRootlessNode({ admission }: Pick<NodeStatus, 'admission'>): boolean {
   return admission === 'tasks';
 }
 
 /** Whether a node keeps its load from the one that was asked (`krgadm node quiet`); itself it knows it. */
-export function tellsNothing({ admission, load, memFreeBytes, memTotalBytes }: NodeStatus): boolean {
+export function hidesLoad({ admission, load, memFreeBytes, memTotalBytes }: NodeStatus): boolean {
   return admission === 'quiet' && load === 0 && memFreeBytes >= memTotalBytes - 2 ** 20; // told in MiB
 }
 
 function byId(nodes: readonly NodeStatus[]): NodeStatus[] {
-  return [...nodes].sort((one, other) => one.id - other.id);
+  return [...nodes].sort((a, b) => a.id - b.id);
 }
 
 function cells(node: NodeStatus): string[] {
-  const figures = [
+  const metrics = [
     node.load.toFixed(2),
     String(node.cpus),
     node.speed.toFixed(2),
     memory(node),
     String(node.guests),
-    String(node.away),
+    String(node.remoteCount),
   ];
-  if (tellsNothing(node))
-    figures.splice(
+  if (hidesLoad(node))
+    metrics.splice(
       0,
       4,
       '-',
@@ -75,15 +75,15 @@ function cells(node: NodeStatus): string[] {
       `-/${formatBytes(node.memTotalBytes)}`,
     );
   // The last figures of a node that does not answer would pass for its present ones.
-  const shown = node.state === 'online' ? figures : figures.map(() => '-');
+  const shown = node.state === 'online' ? metrics : metrics.map(() => '-');
   return [String(node.id), node.name, node.address, stateText(node), ...shown];
 }
 
 // One that takes nobody in, because it is being emptied for example, is online all the same: what runs there
 // runs.
-function stateText({ state, admission, host }: NodeStatus): string {
+function stateText({ state, admission, untrusted }: NodeStatus): string {
   if (state !== 'online') return state;
-  return admission !== 'open' && admission !== '' ? admission : host ? 'host' : state;
+  return admission !== 'open' && admission !== '' ? admission : untrusted ? 'host' : state;
 }
 
 function memory(node: NodeStatus): string {

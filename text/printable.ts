@@ -15,7 +15,7 @@ export function widthOf(text: string): number {
 }
 
 /** The first columns of a text. */
-export function cut(text: string, columns: number): string {
+export function truncate(text: string, columns: number): string {
   return text.length <= columns ? text : [...text].slice(0, Math.max(0, columns)).join('');
 }
 

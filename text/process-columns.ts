@@ -1,24 +1,24 @@
 // The columns krgps can show: their names, headers, and how each is read from a process.
 import type { Process__Output as Process } from '../proto';
 import { formatAge, formatCpuTime } from './time';
-import type { NameBook } from './name-book';
+import type { NameResolver } from './name-book';
 import type { TableColumn } from './table';
 
 export interface ProcessColumn extends TableColumn {
   readonly key: string;
   /** Other names ps knows it by. */
   readonly aliases: readonly string[];
-  text(process: Process, names: NameBook): string;
+  text(process: Process, names: NameResolver): string;
   /** Texts by PID, of a column that is filled by ps. */
   readonly texts?: Map<number, string>;
   /** What `--sort` compares. */
-  sortValue(process: Process, names: NameBook): number | string;
+  sortValue(process: Process, names: NameResolver): number | string;
 }
 
-type Value = (process: Process, names: NameBook) => number | string;
+type Value = (process: Process, names: NameResolver) => number | string;
 
 interface Details {
-  readonly text?: (process: Process, names: NameBook) => string;
+  readonly text?: (process: Process, names: NameResolver) => string;
   readonly aliases?: readonly string[];
   readonly shrinks?: boolean;
   readonly align?: 'left' | 'right';
@@ -43,13 +43,13 @@ const defunct = (process: Process): string => (process.state.startsWith('Z') ? '
  * zombies).
  */
 export function commandLine(process: Process): string {
-  const words = process.args.join(' ').trimEnd();
-  return words === '' ? `[${process.comm}]${defunct(process)}` : words;
+  const joined = process.args.join(' ').trimEnd();
+  return joined === '' ? `[${process.comm}]${defunct(process)}` : joined;
 }
 
 /** Why it cannot move, or does not by itself; empty: it does. */
-export function whyStays({ cantmove, unasked }: Pick<Process, 'cantmove' | 'unasked'>): string {
-  return cantmove || (unasked === '' ? '' : `not by itself: ${unasked}`);
+export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' | 'noAutoReason'>): string {
+  return cantmove || (noAutoReason === '' ? '' : `not by itself: ${noAutoReason}`);
 }
 
 export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
@@ -63,7 +63,10 @@ export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
     text: (process, names) => names.nodeName(process.home),
   }),
   column('nmigs', 'NMIGS', (process) => process.nmigs, number()),
-  column('cantmove', 'CANTMOVE', whyStays, { text: (process) => whyStays(process) || '-', shrinks: true }),
+  column('cantmove', 'CANTMOVE', stayReason, {
+    text: (process) => stayReason(process) || '-',
+    shrinks: true,
+  }),
   column('stat', 'STAT', (process) => process.state),
   column(
     'time',
@@ -92,8 +95,8 @@ export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
   column('deny', 'DENY', (process) => process.deny.join(','), {
     text: (process, names) => nodeNames(process.deny, names) ?? 'none',
   }),
-  column('saved', 'SAVED', (process) => process.savedMs || Infinity, {
-    ...number({ text: ({ savedMs }) => (savedMs === 0 ? '-' : formatAge(savedMs)) }),
+  column('saved', 'SAVED', (process) => process.checkpointAgeMs || Infinity, {
+    ...number({ text: ({ checkpointAgeMs }) => (checkpointAgeMs === 0 ? '-' : formatAge(checkpointAgeMs)) }),
   }),
   column('load', 'LOAD', (process) => process.load, number({ text: (process) => process.load.toFixed(2) })),
   column(
@@ -115,12 +118,12 @@ export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
   column(
     'unit',
     'UNIT',
-    (process) => process.unitRoot,
-    number({ text: (process) => String(process.unitRoot || '-') }),
+    (process) => process.treeRoot,
+    number({ text: (process) => String(process.treeRoot || '-') }),
   ),
 ];
 
-function nodeNames(nodes: readonly number[], names: NameBook): string | undefined {
+function nodeNames(nodes: readonly number[], names: NameResolver): string | undefined {
   return nodes.length === 0 ? undefined : nodes.map((node) => names.nodeName(node)).join(',');
 }
 

@@ -18,7 +18,7 @@ export function stepTable(
   totalMs: number,
   nodeName: (id: number) => string,
 ): string[] {
-  const counted = steps.reduce((sum, step) => sum + step.ms - step.besideMs, 0);
+  const counted = steps.reduce((sum, step) => sum + step.ms - step.overlapMs, 0);
   const line = (name: string, node: string, ms: number, besideMs = 0): string[] => [
     name,
     node,
@@ -26,7 +26,7 @@ export function stepTable(
     share(ms - besideMs, totalMs),
   ];
   return layoutTable(COLUMNS, [
-    ...steps.map((step) => line(step.name, nodeName(step.node), step.ms, step.besideMs)),
+    ...steps.map((step) => line(step.name, nodeName(step.node), step.ms, step.overlapMs)),
     line('between', '-', Math.max(0, totalMs - counted)),
     line('total', '-', totalMs),
   ]);

@@ -1,5 +1,5 @@
 // Lays out a table: columns as wide as what is in them, the last one as long as its text.
-import { cut, printable, widthOf } from './printable';
+import { truncate, printable, widthOf } from './printable';
 
 export interface TableColumn {
   readonly header: string;
@@ -28,12 +28,15 @@ export function layoutTable(
   const cells = rows.map((row) => row.map(printable));
   const headers = columns.map((column) => column.header);
   const showHeaders = options.headers !== false && headers.some((header) => header !== '');
-  const wanted = columns.map((_, index) => widest([...(showHeaders ? [headers] : []), ...cells], index));
-  const widths = options.maxWidth === undefined ? wanted : shrink(columns, wanted, options.maxWidth);
+  const naturalWidths = columns.map((_, index) =>
+    widest([...(showHeaders ? [headers] : []), ...cells], index),
+  );
+  const widths =
+    options.maxWidth === undefined ? naturalWidths : shrink(columns, naturalWidths, options.maxWidth);
   const lines = [...(showHeaders ? [headers] : []), ...cells].map((row) => layoutLine(columns, widths, row));
   return options.maxWidth === undefined
     ? lines
-    : lines.map((line) => cut(line, options.maxWidth ?? Infinity));
+    : lines.map((line) => truncate(line, options.maxWidth ?? Infinity));
 }
 
 function widest(rows: ReadonlyArray<readonly string[]>, index: number): number {
@@ -48,7 +51,7 @@ function layoutLine(
   const cells = columns.map((column, index) => {
     const width = widths[index] ?? 0;
     const isLast = index === columns.length - 1;
-    const text = isLast ? (row[index] ?? '') : cut(row[index] ?? '', width);
+    const text = isLast ? (row[index] ?? '') : truncate(row[index] ?? '', width);
     const padding = ' '.repeat(Math.max(0, width - widthOf(text)));
     if (column.align === 'right') return padding + text;
     return isLast ? text : text + padding;
@@ -57,17 +60,21 @@ function layoutLine(
 }
 
 // A reason why a process cannot move is a sentence, and would push its command off the screen.
-function shrink(columns: readonly TableColumn[], wanted: readonly number[], maxWidth: number): number[] {
-  const widths = [...wanted];
+function shrink(
+  columns: readonly TableColumn[],
+  naturalWidths: readonly number[],
+  maxWidth: number,
+): number[] {
+  const widths = [...naturalWidths];
   const last = Math.min(widths[widths.length - 1] ?? 0, LAST_COLUMN_WIDTH);
-  const others = widths.slice(0, -1).reduce((sum, width) => sum + width + 1, 0);
-  let missing = others + last - maxWidth;
+  const otherWidths = widths.slice(0, -1).reduce((sum, width) => sum + width + 1, 0);
+  let excess = otherWidths + last - maxWidth;
   columns.slice(0, -1).forEach((column, index) => {
     const width = widths[index] ?? 0;
-    const least = Math.max(SHRUNK_WIDTH, widthOf(column.header));
-    if (column.shrinks !== true || missing <= 0 || width <= least) return;
-    widths[index] = Math.max(least, width - missing);
-    missing -= width - (widths[index] ?? 0);
+    const minWidth = Math.max(SHRUNK_WIDTH, widthOf(column.header));
+    if (column.shrinks !== true || excess <= 0 || width <= minWidth) return;
+    widths[index] = Math.max(minWidth, width - excess);
+    excess -= width - (widths[index] ?? 0);
   });
   return widths;
 }

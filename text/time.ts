@@ -5,8 +5,8 @@ const SECONDS_PER_DAY = 86_400;
 const pad = (value: number, digits = 2): string => String(value).padStart(digits, '0');
 
 /** CPU time as ps prints it: `[D-]HH:MM:SS`, whole seconds, rounded down. */
-export function formatCpuTime(spanMs: number): string {
-  const seconds = Math.max(0, Math.floor(spanMs / 1000));
+export function formatCpuTime(durationMs: number): string {
+  const seconds = Math.max(0, Math.floor(durationMs / 1000));
   const days = Math.floor(seconds / SECONDS_PER_DAY);
   const clock = [Math.floor(seconds / 3600) % 24, Math.floor(seconds / 60) % 60, seconds % 60].map((part) =>
     pad(part),
@@ -15,7 +15,7 @@ export function formatCpuTime(spanMs: number): string {
 }
 
 /** Unix time in milliseconds as `2026-11-21 09:08:07.006`, in the time zone of the reader. */
-export function formatMoment(timeMs: number): string {
+export function formatTimestamp(timeMs: number): string {
   const at = new Date(timeMs);
   const date = [pad(at.getFullYear(), 4), pad(at.getMonth() + 1), pad(at.getDate())].join('-');
   const clock = [at.getHours(), at.getMinutes(), at.getSeconds()].map((part) => pad(part)).join(':');
@@ -32,14 +32,14 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 };
 
 /** Milliseconds of a text such as 10 (seconds), 500ms, 10s, 30min, 1.5h or 2d; undefined: it is none. */
-export function parseSpan(text: string): number | undefined {
-  const [, figure, unit = 's'] = /^(\d+(?:\.\d+)?)(ms|min|[smhd])?$/.exec(text) ?? [];
-  return figure === undefined ? undefined : Number(figure) * (UNIT_MS[unit] ?? 0);
+export function parseDuration(text: string): number | undefined {
+  const [, amount, unit = 's'] = /^(\d+(?:\.\d+)?)(ms|min|[smhd])?$/.exec(text) ?? [];
+  return amount === undefined ? undefined : Number(amount) * (UNIT_MS[unit] ?? 0);
 }
 
 /** Such as `45s`, `12min`, `3.5h`, `2d`: how long ago, or how soon, in a narrow column. */
-export function formatAge(spanMs: number): string {
-  const seconds = Math.max(0, Math.round(spanMs / 1000));
+export function formatAge(durationMs: number): string {
+  const seconds = Math.max(0, Math.round(durationMs / 1000));
   if (seconds < 90) return `${seconds}s`;
   if (seconds < 5400) return `${Math.round(seconds / 60)}min`;
   const hours = seconds / 3600;

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 
 /** As long as an address is good for. */
-const KEPT_MS = 60_000;
+const REDIRECT_LIFETIME_MS = 60_000;
 
 /** Whether somebody sits in front of a screen here who can have a browser: root's would run with root's rights. */
-export function hasScreen({ DISPLAY = '', WAYLAND_DISPLAY = '' }: NodeJS.ProcessEnv, uid: number): boolean {
+export function hasDisplay({ DISPLAY = '', WAYLAND_DISPLAY = '' }: NodeJS.ProcessEnv, uid: number): boolean {
   return uid !== 0 && DISPLAY + WAYLAND_DISPLAY !== '';
 }
 
@@ -20,20 +20,20 @@ export function openBrowser(address: string, environment: NodeJS.ProcessEnv): ()
   const folder = makeFolder([environment['XDG_RUNTIME_DIR'] ?? '', tmpdir()]);
   if (folder === undefined) return () => undefined;
   const file = join(folder, 'krg.html');
-  writeFileSync(file, leadingTo(address), { mode: 0o600, flag: 'wx' });
+  writeFileSync(file, redirectPage(address), { mode: 0o600, flag: 'wx' });
   const browser = spawn('xdg-open', [file], { env: environment, stdio: 'ignore', detached: true });
   browser.on('error', () => undefined); // the address is printed, too
   browser.unref();
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
-  setTimeout(remove, KEPT_MS).unref();
+  setTimeout(remove, REDIRECT_LIFETIME_MS).unref();
   return remove;
 }
 
 // After `su` the first is still that of somebody else.
-function makeFolder(places: readonly string[]): string | undefined {
-  for (const place of places.filter(isAbsolute)) {
+function makeFolder(candidates: readonly string[]): string | undefined {
+  for (const parent of candidates.filter(isAbsolute)) {
     try {
-      return mkdtempSync(join(place, 'krgview-'));
+      return mkdtempSync(join(parent, 'krgview-'));
     } catch {
       continue;
     }
@@ -41,6 +41,6 @@ function makeFolder(places: readonly string[]): string | undefined {
   return undefined;
 }
 
-export function leadingTo(address: string): string {
+export function redirectPage(address: string): string {
   return `<!doctype html><meta charset="utf-8"><title>krg</title><meta http-equiv="refresh" content="0; url=${address}">\n`;
 }

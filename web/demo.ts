@@ -12,17 +12,17 @@ const NODES = 3;
 const PROGRAMS = "krgcapset -d +CAN_MIGRATE; for i in 1 2 3 4; do setsid awk 'BEGIN { for (;;) i++ }' & done";
 
 /** Runs `act` with the socket of such a cluster, which is gone afterwards. Nothing there moves by itself at first. */
-export async function withDemo<T>(signal: AbortSignal, act: (socket: string) => Promise<T>): Promise<T> {
+export async function withDemo<T>(signal: AbortSignal, callback: (socket: string) => Promise<T>): Promise<T> {
   requireRoot();
   const name = `view${process.pid}`;
-  stopAfterwards(name);
+  stopLabOnExit(name);
   const lab = await startLab(
     name,
     {
       nodes: NODES,
       cpus: undefined,
       balance: false,
-      lostAfterS: undefined,
+      deadAfterS: undefined,
       mode: undefined,
       agent: true,
       bare: false,
@@ -36,26 +36,26 @@ export async function withDemo<T>(signal: AbortSignal, act: (socket: string) => 
   );
   try {
     startPrograms(lab);
-    return await act(socketOf(lab));
+    return await callback(socketOf(lab));
   } finally {
     await stopLab(name); // and all that runs there
   }
 }
 
 // Whatever ends this process, SIGKILL too: its end of the pipe is closed then.
-function stopAfterwards(name: string): void {
+function stopLabOnExit(name: string): void {
   const script = 'cat; [ ! -d "$1" ] || exec "$2" --name "$3" stop';
-  const words = ['sh', labFolder(name), treeFile('bin/krglab'), name];
-  const waiting = spawn('sh', ['-c', script, ...words], {
+  const args = ['sh', labFolder(name), treeFile('bin/krglab'), name];
+  const watchdog = spawn('sh', ['-c', script, ...args], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   });
-  waiting.unref();
-  (waiting.stdin as Socket).unref();
+  watchdog.unref();
+  (watchdog.stdin as Socket).unref();
 }
 
 function startPrograms(lab: Lab): void {
-  const entering = enterArguments(lab, lab.nodes[0]?.name ?? '', ['sh', '-c', PROGRAMS], '/');
+  const args = enterArguments(lab, lab.nodes[0]?.name ?? '', ['sh', '-c', PROGRAMS], '/');
   const stdio = ['ignore', 'ignore', 'inherit'] as const;
-  spawn(treeFile('native/build/krg-enter'), entering, { stdio: [...stdio], detached: true }).unref();
+  spawn(treeFile('native/build/krg-enter'), args, { stdio: [...stdio], detached: true }).unref();
 }

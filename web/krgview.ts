@@ -4,10 +4,10 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { socketPath } from '../cli/connection';
 import { newCommand, parseArguments } from '../commands/command-line';
-import { report, type Terminal } from '../commands/command';
+import { reportRefusal, type Terminal } from '../commands/command';
 import { Interrupted, interruptible } from '../lab/interruption';
 import { LabRefusal } from '../lab/refusal';
-import { hasScreen, openBrowser } from './browser';
+import { hasDisplay, openBrowser } from './browser';
 import { withDemo } from './demo';
 import { ViewServer } from './server/view-server';
 import type { ViewAgent } from './view-agent';
@@ -30,7 +30,7 @@ export async function krgview(argv: readonly string[], terminal: Terminal): Prom
   if (done !== undefined) return done;
   const { demo = false, port, browser } = command.opts<Options>();
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
-    terminal.complain(`${JSON.stringify(port)} is not a port; write a number up to 65535`);
+    terminal.printError(`${JSON.stringify(port)} is not a port; write a number up to 65535`);
     return 2;
   }
   const view = (signal: AbortSignal): Promise<number> =>
@@ -38,7 +38,7 @@ export async function krgview(argv: readonly string[], terminal: Terminal): Prom
   try {
     return await interruptible((signal) => (demo ? viewDemo(view, terminal, signal) : view(signal)));
   } catch (error) {
-    if (error instanceof LabRefusal) return report(error.refusal, terminal);
+    if (error instanceof LabRefusal) return reportRefusal(error.refusal, terminal);
     const reason = error instanceof Error ? (error.cause ?? error) : error;
     if (reason instanceof Interrupted) return reason.exitStatus;
     throw error;
@@ -51,7 +51,7 @@ function viewDemo(
   signal: AbortSignal,
 ): Promise<number> {
   if (ownUid() !== 0) {
-    terminal.complain('--demo starts nodes of its own, which takes root: sudo krgview --demo');
+    terminal.printError('--demo starts nodes of its own, which takes root: sudo krgview --demo');
     return Promise.resolve(1);
   }
   terminal.print('Starting three nodes on this machine ...\n');
@@ -69,23 +69,23 @@ async function serve(
   signal: AbortSignal,
 ): Promise<number> {
   const proc = join(dirname(socketPath()), 'proc');
-  const server = new ViewServer(agent, { files: PAGE, proc, uids: viewers(process.env), port });
+  const server = new ViewServer(agent, { files: PAGE, proc, uids: allowedUids(process.env), port });
   try {
     await server.listen();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    const why = code === 'EADDRINUSE' ? 'another program has it' : String(error);
-    terminal.complain(`cannot listen on port ${port}: ${why}`);
+    const reason = code === 'EADDRINUSE' ? 'another program has it' : String(error);
+    terminal.printError(`cannot listen on port ${port}: ${reason}`);
     return 1;
   }
-  await stay(agent, terminal.pid);
+  await lockToNode(agent, terminal.pid);
   const uid = ownUid();
-  const isHere = browser && hasScreen(process.env, uid);
+  const opensBrowser = browser && hasDisplay(process.env, uid);
   const address = server.invite();
   terminal.print(`${address}\n`);
-  const remove = isHere ? openBrowser(address, process.env) : (): void => undefined;
+  const remove = opensBrowser ? openBrowser(address, process.env) : (): void => undefined;
   const tunnel = `ssh -L ${server.port}:127.0.0.1:${server.port} ${terminal.readUsers().get(uid) ?? uid}@${hostname()}`;
-  if (!isHere) terminal.print(`From another machine: ${tunnel}\n`);
+  if (!opensBrowser) terminal.print(`From another machine: ${tunnel}\n`);
   terminal.print('This address opens once, within a minute. Enter prints a new one, Ctrl-C ends krgview.\n');
   const lines = createInterface({ input: process.stdin });
   lines.on('line', () => terminal.print(`${server.invite()}\n`));
@@ -98,14 +98,14 @@ async function serve(
 }
 
 // On another node the kernel could not say whose a connection is.
-async function stay(agent: ViewAgent, pid: number): Promise<void> {
+async function lockToNode(agent: ViewAgent, pid: number): Promise<void> {
   // An agent that was named may be another machine's, where this number is somebody else.
-  const isOurs = (process.env['KRG_SOCKET'] ?? '') === '';
-  if (isOurs) await agent.capabilities({ pid, changes: [{ set: 'lock', spec: 'on' }] });
+  const isLocalAgent = (process.env['KRG_SOCKET'] ?? '') === '';
+  if (isLocalAgent) await agent.capabilities({ pid, changes: [{ set: 'lock', spec: 'on' }] });
 }
 
 /** Whose browsers may come in: our own user's, and whoever became root by sudo sits before one of his own. */
-export function viewers({ SUDO_UID = '' }: NodeJS.ProcessEnv, uid = ownUid()): number[] {
+export function allowedUids({ SUDO_UID = '' }: NodeJS.ProcessEnv, uid = ownUid()): number[] {
   return uid === 0 && /^\d+$/.test(SUDO_UID) ? [uid, Number(SUDO_UID)] : [uid];
 }
 

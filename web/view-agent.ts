@@ -3,15 +3,15 @@ import type { LocalAgent } from '../commands/agent-client';
 
 export type ViewAgent = Pick<
   LocalAgent,
-  | 'act'
+  | 'control'
   | 'balance'
   | 'capabilities'
   | 'destinations'
-  | 'expel'
+  | 'drain'
   | 'listProcesses'
   | 'log'
   | 'migrate'
-  | 'past'
+  | 'history'
   | 'watch'
   | 'why'
 >;

@@ -29,12 +29,12 @@ export interface ProcessRow {
   readonly node: number;
   readonly home: number;
   /** CPUs that it would use if it had them. */
-  readonly wants: number;
+  readonly demand: number;
   readonly rssMib: number;
   readonly nmigs: number;
   readonly comm: string;
   readonly isLocked: boolean;
-  readonly isMoving: boolean;
+  readonly isMigrating: boolean;
 }
 
 export interface EntryRow {
@@ -44,14 +44,14 @@ export interface EntryRow {
   readonly text: string;
   /** 0: about no process. */
   readonly pid: number;
-  readonly move?: MoveRow;
+  readonly migration?: MigrationRow;
 }
 
-export interface MoveRow {
+export interface MigrationRow {
   readonly comm: string;
   readonly source: number;
   readonly target: number;
-  readonly frozenMs: number;
+  readonly downtimeMs: number;
   readonly reason: string;
 }
 
@@ -59,14 +59,14 @@ export interface MoveRow {
 export interface FeedMessage {
   readonly version: number;
   /** What was told before is void. */
-  readonly isWhole: boolean;
+  readonly isSnapshot: boolean;
   readonly nowMs: number;
   /** Why the agent tells nothing; empty: it does. */
-  readonly trouble: string;
+  readonly agentError: string;
   readonly nodes: readonly NodeRow[];
-  readonly nodesGone: readonly number[];
+  readonly removedNodes: readonly number[];
   readonly processes: readonly ProcessRow[];
-  readonly gone: readonly number[];
+  readonly removedPids: readonly number[];
   readonly entries: readonly EntryRow[];
   /** Who looks. */
   readonly viewer?: ViewerRow;
@@ -81,16 +81,16 @@ export interface ViewerRow {
 }
 
 /** An answer, or why there is none, in a sentence of the agent's. */
-export type Answer<T> = ({ readonly ok: true } & T) | { readonly ok: false; readonly sentence: string };
+export type Reply<T> = ({ readonly ok: true } & T) | { readonly ok: false; readonly message: string };
 
 /** Why a process cannot go to a node; a node that is not named can have it. */
-export interface DestinationsAnswer {
+export interface DestinationsResponse {
   /** Why it can go nowhere; empty: see `reasons`. */
   readonly cantmove: string;
   readonly reasons: Readonly<Record<number, string>>;
 }
 
-export interface ProcessAnswer {
+export interface ProcessResponse {
   readonly process: ProcessRow & {
     readonly args: readonly string[];
     readonly ageMs: number;
@@ -102,28 +102,28 @@ export interface ProcessAnswer {
   readonly spans: readonly SpanRow[];
 }
 
-export interface ProcessesAnswer {
+export interface ProcessesResponse {
   readonly processes: readonly ProcessRow[];
 }
 
 /** The load of each node, sample by sample. */
-export interface LoadsAnswer {
+export interface LoadsResponse {
   readonly loads: readonly NodeLoads[];
 }
 
 /** What the journals say of the last hour. */
-export interface JournalAnswer {
+export interface JournalResponse {
   readonly entries: readonly EntryRow[];
 }
 
 export interface NodeLoads {
   readonly node: number;
-  readonly beginMs: number;
-  readonly everyMs: number;
+  readonly startMs: number;
+  readonly intervalMs: number;
   readonly load: readonly number[];
 }
 
-export interface SpansAnswer {
+export interface SpansResponse {
   readonly spans: readonly SpanRow[];
 }
 
@@ -133,22 +133,22 @@ export interface SpanRow {
   readonly node: number;
   readonly home: number;
   readonly comm: string;
-  readonly beginMs: number;
+  readonly startMs: number;
   /** 0: it still does. */
   readonly endMs: number;
-  readonly wants: number;
+  readonly demand: number;
   readonly rssMib: number;
 }
 
-export interface MoveAnswer {
+export interface MigrateResponse {
   readonly node: number;
-  readonly frozenMs: number;
+  readonly downtimeMs: number;
   readonly note: string;
 }
 
 /** What becomes of a node that is emptied, one for each event. */
-export interface EmptyingEvent {
-  readonly units: number;
+export interface DrainProgress {
+  readonly treeCount: number;
   /** 0: nothing new about a process. */
   readonly pid: number;
   readonly comm: string;

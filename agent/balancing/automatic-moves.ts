@@ -2,45 +2,45 @@
 // (scheduler/rules/automatic-moves.ts) must know of one, when it has computed enough to be worth it.
 import { accountOf, AUTOMATIC, type AutomaticMode, type AutomaticModes } from '../../proto/automatic-modes';
 import {
-  judgeProgram,
-  LEAST_CPU_MS,
-  type PersonalFacts,
-  type ProgramFacts,
+  classifyProgram,
+  MIN_CPU_MS,
+  type InteractiveTraits,
+  type ProgramTraits,
 } from '../../scheduler/rules/automatic-moves';
 import type { NodeProcess, ProcessTable } from '../linux/process-table';
 import {
-  isGuarded,
+  isNonDumpable,
   readCgroupPath,
-  readFileRights,
+  readFileCredentials,
   readLoginUser,
   readUptimeMs,
   TICK_MS,
 } from '../linux/proc/proc';
 import { readRunTimes } from '../linux/proc/threads';
-import { accountNumber } from '../linux/user-names';
-import type { MoveRule, UnaskedMoves } from '../units/capability-store';
+import { lookUpAccountId } from '../linux/user-names';
+import type { MigrationRule, AutoMigrationPolicy } from '../units/capability-store';
 
-const KEPT_MS = 5000; // who computes goes on with it for a while
-const ACCOUNT_KEPT_MS = 10 * 60_000;
-const RETRY_MS = 10_000;
+const VERDICT_TTL_MS = 5000; // who computes goes on with it for a while
+const ACCOUNT_TTL_MS = 10 * 60_000;
+const ACCOUNT_RETRY_MS = 10_000;
 
-interface Known {
+interface CachedVerdict {
   readonly startTicks: number;
   readonly modes: AutomaticModes;
-  readonly untilMs: number;
-  readonly mayMove: boolean;
+  readonly expiresAtMs: number;
+  readonly mayMigrate: boolean;
 }
 
-interface Account {
+interface CachedAccount {
   /** Undefined: nobody here, or not known yet. */
   readonly id: number | undefined;
-  readonly isKnown: boolean;
-  readonly untilMs: number;
+  readonly isResolved: boolean;
+  readonly expiresAtMs: number;
 }
 
-export class AutomaticMoves implements UnaskedMoves {
-  private readonly known = new Map<number, Known>();
-  private readonly accounts = new Map<string, Account>();
+export class AutoMigration implements AutoMigrationPolicy {
+  private readonly verdictCache = new Map<number, CachedVerdict>();
+  private readonly accountCache = new Map<string, CachedAccount>();
 
   /**
    * `modes`: the settings in force; `table`: the processes here; `isMoving`: whether one is frozen, and was judged
@@ -48,93 +48,93 @@ export class AutomaticMoves implements UnaskedMoves {
    */
   constructor(
     private readonly modes: () => AutomaticModes,
-    private readonly table: () => Pick<ProcessTable, 'byHostPid' | 'unitOf'>,
-    private readonly isMoving: (process: NodeProcess) => boolean,
+    private readonly table: () => Pick<ProcessTable, 'byOuterPid' | 'treeOf'>,
+    private readonly isMigrating: (process: NodeProcess) => boolean,
   ) {}
 
   /** Whether a process may be moved by itself; nothing is read of those that have hardly computed. */
-  mayMove(process: NodeProcess): boolean {
-    const { hostPid, place, stat } = process;
+  mayMigrate(process: NodeProcess): boolean {
+    const { outerPid, kind, stat } = process;
     const modes = this.modes();
     const isOff = Object.values(modes).every((mode) => mode === 'asked');
-    if (isOff || place !== 'native' || stat.cpuTicks * TICK_MS < LEAST_CPU_MS) return false;
-    const last = this.known.get(hostPid);
-    const isSame = last?.startTicks === stat.startTicks && last.modes === modes;
+    if (isOff || kind !== 'native' || stat.cpuTicks * TICK_MS < MIN_CPU_MS) return false;
+    const cached = this.verdictCache.get(outerPid);
+    const isSameProcess = cached?.startTicks === stat.startTicks && cached.modes === modes;
     const nowMs = performance.now();
-    if (isSame && (last.untilMs > nowMs || this.isMoving(process))) return last.mayMove;
-    if (last === undefined) this.forgetEnded();
-    const { mayMove } = this.verdict(process);
-    this.known.set(hostPid, {
+    if (isSameProcess && (cached.expiresAtMs > nowMs || this.isMigrating(process))) return cached.mayMigrate;
+    if (cached === undefined) this.pruneExited();
+    const { mayMigrate } = this.evaluate(process);
+    this.verdictCache.set(outerPid, {
       startTicks: stat.startTicks,
       modes,
-      untilMs: nowMs + KEPT_MS,
-      mayMove,
+      expiresAtMs: nowMs + VERDICT_TTL_MS,
+      mayMigrate,
     });
-    return mayMove;
+    return mayMigrate;
   }
 
   /** The same with the rule, as it is now. */
-  verdict(process: NodeProcess): MoveRule {
-    const mode = process.place === 'native' ? this.modeFor(process) : 'asked';
+  evaluate(process: NodeProcess): MigrationRule {
+    const mode = process.kind === 'native' ? this.modeFor(process) : 'asked';
     return mode === undefined
-      ? { mayMove: false, why: 'it is being found out whom krgadm scheduler automatic means' }
-      : judgeProgram(factsOf(process, this.table().unitOf(process)), mode);
+      ? { mayMigrate: false, reason: 'it is being found out whom krgadm scheduler automatic means' }
+      : classifyProgram(readProgramTraits(process, this.table().treeOf(process)), mode);
   }
 
   // What was said of a user counts before what was said of his groups.
-  private modeFor({ hostPid, uid }: NodeProcess): AutomaticMode | undefined {
-    const { [AUTOMATIC]: forAll = 'asked', ...others } = this.modes();
-    const named = Object.entries(others).flatMap(([name, mode]) => {
-      const whom = accountOf(name);
-      return whom === undefined ? [] : [{ ...whom, mode, account: this.account(name, whom) }];
+  private modeFor({ outerPid, uid }: NodeProcess): AutomaticMode | undefined {
+    const { [AUTOMATIC]: defaultMode = 'asked', ...accountModes } = this.modes();
+    const accountRules = Object.entries(accountModes).flatMap(([name, mode]) => {
+      const principal = accountOf(name);
+      return principal === undefined ? [] : [{ ...principal, mode, account: this.account(name, principal) }];
     });
-    if (named.length === 0) return forAll;
-    if (named.some(({ account }) => !account.isKnown)) return undefined;
-    const { gid, groups } = readFileRights(hostPid);
-    const isOf = ({ kind, account: { id } }: (typeof named)[number]): boolean =>
+    if (accountRules.length === 0) return defaultMode;
+    if (accountRules.some(({ account }) => !account.isResolved)) return undefined;
+    const { gid, groups } = readFileCredentials(outerPid);
+    const appliesToProcess = ({ kind, account: { id } }: (typeof accountRules)[number]): boolean =>
       id !== undefined && (kind === 'user' ? id === uid : id === gid || groups.includes(id));
-    const about = named.filter(isOf);
-    return (about.find(({ kind }) => kind === 'user') ?? about[0])?.mode ?? forAll;
+    const matching = accountRules.filter(appliesToProcess);
+    return (matching.find(({ kind }) => kind === 'user') ?? matching[0])?.mode ?? defaultMode;
   }
 
-  private account(name: string, { kind, account }: NonNullable<ReturnType<typeof accountOf>>): Account {
+  private account(name: string, { kind, account }: NonNullable<ReturnType<typeof accountOf>>): CachedAccount {
     const nowMs = performance.now();
-    const last = this.accounts.get(name) ?? { id: undefined, isKnown: false, untilMs: 0 };
-    if (last.untilMs > nowMs) return last;
-    this.accounts.set(name, { ...last, untilMs: Infinity }); // it is being asked
-    accountNumber(kind, account).then(
-      (id) => this.accounts.set(name, { id, isKnown: true, untilMs: nowMs + ACCOUNT_KEPT_MS }),
-      () => this.accounts.set(name, { ...last, untilMs: nowMs + RETRY_MS }),
+    const cached = this.accountCache.get(name) ?? { id: undefined, isResolved: false, expiresAtMs: 0 };
+    if (cached.expiresAtMs > nowMs) return cached;
+    this.accountCache.set(name, { ...cached, expiresAtMs: Infinity }); // it is being asked
+    lookUpAccountId(kind, account).then(
+      (id) => this.accountCache.set(name, { id, isResolved: true, expiresAtMs: nowMs + ACCOUNT_TTL_MS }),
+      () => this.accountCache.set(name, { ...cached, expiresAtMs: nowMs + ACCOUNT_RETRY_MS }),
     );
-    return last;
+    return cached;
   }
 
-  private forgetEnded(): void {
-    for (const hostPid of this.known.keys())
-      if (this.table().byHostPid(hostPid) === undefined) this.known.delete(hostPid);
+  private pruneExited(): void {
+    for (const outerPid of this.verdictCache.keys())
+      if (this.table().byOuterPid(outerPid) === undefined) this.verdictCache.delete(outerPid);
   }
 }
 
-function personalFactsOf({ hostPid, uid, stat }: NodeProcess): PersonalFacts {
+function readInteractiveTraits({ outerPid, uid, stat }: NodeProcess): InteractiveTraits {
   return {
     comm: stat.comm,
-    leadsTerminal: stat.ttyNr !== 0 && stat.session === hostPid,
-    isGuarded: isGuarded(hostPid, uid),
+    isSessionLeader: stat.ttyNr !== 0 && stat.session === outerPid,
+    isNonDumpable: isNonDumpable(outerPid, uid),
   };
 }
 
-function factsOf(process: NodeProcess, unit: readonly NodeProcess[]): ProgramFacts {
-  const { hostPid, uid, stat } = process;
+function readProgramTraits(process: NodeProcess, tree: readonly NodeProcess[]): ProgramTraits {
+  const { outerPid, uid, stat } = process;
   const threads = readRunTimes(stat);
   const sum = (name: 'cpuNs' | 'waitNs'): number =>
     threads.reduce((total, thread) => total + thread[name], 0) / 1e6;
   const cpuMs = stat.cpuTicks * TICK_MS; // those of threads that have ended as well
   return {
-    ...personalFactsOf(process),
-    started: unit.filter((member) => member !== process).map(personalFactsOf),
+    ...readInteractiveTraits(process),
+    descendants: tree.filter((treeProcess) => treeProcess !== process).map(readInteractiveTraits),
     uid,
-    cgroup: readCgroupPath(hostPid) ?? '',
-    isOfLogin: readLoginUser(hostPid) !== undefined,
+    cgroup: readCgroupPath(outerPid) ?? '',
+    hasLoginUid: readLoginUser(outerPid) !== undefined,
     hasTerminal: stat.ttyNr !== 0,
     cpuMs,
     busyMs: Math.max(cpuMs, sum('cpuNs')) + sum('waitNs'),

@@ -6,61 +6,61 @@ import type { Admission } from '../../scheduler/gossip/news';
 import { DEFAULT_GOSSIP } from '../../scheduler/config/config';
 import type { SchedulerEvent } from '../../scheduler/state/events';
 import type { Decision, MigrateDecision, PlacedDecision } from '../../scheduler/state/decisions';
-import type { BirthSpec } from '../../scheduler/state/requests';
-import { endedUnnoticed } from '../../scheduler/rules/ended-processes';
-import { isQuiet } from '../../scheduler/state/quiet-cluster';
+import type { PlacementSpec } from '../../scheduler/state/requests';
+import { findUnnoticedExits } from '../../scheduler/rules/ended-processes';
+import { isClusterIdle } from '../../scheduler/state/quiet-cluster';
 import { step } from '../../scheduler/scheduler';
-import { admissionTold, createScheduler, type SchedulerState } from '../../scheduler/state/state';
-import { whyHere } from '../../scheduler/why';
-import type { ClusterAgent } from '../membership/cluster-agent';
-import { oneWayNodes } from '../migration/outgoing/relied-features';
+import { advertisedAdmission, createScheduler, type SchedulerState } from '../../scheduler/state/state';
+import { explainPlacement } from '../../scheduler/why';
+import type { ClusterContext } from '../membership/cluster-agent';
+import { findOneWayNodes } from '../migration/outgoing/relied-features';
 import { every } from '../daemon/ticker';
 import { ClusterLoad } from './cluster-load';
 import { UserPresence } from '../linux/user-presence';
 import { readMemory, readMemoryPressure } from '../linux/proc/machine';
-import { Past, type Computing } from './past';
-import { Reservations } from './reservations';
+import { LoadHistory, type ActiveProcess } from './past';
+import { ReservationRpc } from './reservations';
 import type { SchedulerSettings } from './scheduler-settings';
-import { loadsOfItself } from '../cluster/user-agent-filter';
+import { filterLoadReports } from '../cluster/user-agent-filter';
 import type { Workload } from './workload';
 
-const MOST_SAMPLING = 0.05; // of a CPU
+const MAX_SAMPLING_CPU_SHARE = 0.05; // of a CPU
 
-type Mover = (decision: MigrateDecision) => Promise<void>;
+type MigrationExecutor = (decision: MigrateDecision) => Promise<void>;
 
 export class Balancer {
   private state: SchedulerState;
-  private readonly figures: ClusterLoad;
+  private readonly clusterLoad: ClusterLoad;
   /** What peers ask the scheduler, and what it asks them. */
-  readonly reservations: Reservations;
-  readonly past = new Past();
+  readonly reservations: ReservationRpc;
+  readonly history = new LoadHistory();
   private stopSampling: () => void = () => undefined;
   /** Of a node with so many processes that looking at them costs too much, once a second is enough. */
-  private isDear = false;
+  private isSamplingExpensive = false;
   private loads = new Map<number, number>();
   private readonly userPresence: UserPresence;
-  private readonly placing = new Map<number, (placed: PlacedDecision) => void>();
-  private lastPlace = 0;
-  private awaitsNodes: boolean; // before processes move by themselves
+  private readonly pendingPlacements = new Map<number, (resolvePlacement: PlacedDecision) => void>();
+  private lastPlacementId = 0;
+  private isWaitingForMinNodes: boolean; // before processes move by themselves
 
   constructor(
-    private readonly agent: ClusterAgent,
+    private readonly agent: ClusterContext,
     readonly settings: SchedulerSettings,
-    private readonly work: Workload,
-    private readonly move: Mover,
+    private readonly workload: Workload,
+    private readonly executeMigration: MigrationExecutor,
   ) {
-    this.figures = new ClusterLoad(agent);
-    this.reservations = new Reservations(agent, this.figures, (event) => this.step(event));
+    this.clusterLoad = new ClusterLoad(agent);
+    this.reservations = new ReservationRpc(agent, this.clusterLoad, (event) => this.step(event));
     this.userPresence = new UserPresence(agent.config.balance.person);
     const { self } = agent.peers;
     const { policyName, policy, switches } = settings;
     const { enabled, nbmin } = agent.config.balance;
-    this.awaitsNodes = enabled && nbmin > 1;
+    this.isWaitingForMinNodes = enabled && nbmin > 1;
     this.state = createScheduler({
       nodeId: self.id,
       nodeName: self.name,
       bootEpoch: agent.epoch,
-      balance: enabled && !this.awaitsNodes,
+      balance: enabled && !this.isWaitingForMinNodes,
       policyName,
       policy,
       switches,
@@ -70,53 +70,53 @@ export class Balancer {
 
   /** As ClusterLoad has it. */
   featuresOf(id: number): readonly string[] {
-    return this.figures.featuresOf(id);
+    return this.clusterLoad.featuresOf(id);
   }
 
   /** As ClusterLoad has it. */
-  guestsOf(id: number, sinceMs: number): number | undefined {
-    return this.figures.guestsOf(id, sinceMs);
+  guestCountOf(id: number, sinceMs: number): number | undefined {
+    return this.clusterLoad.guestCountOf(id, sinceMs);
   }
 
   /** As ClusterLoad does. */
-  rememberCards(): void {
-    this.figures.rememberCards();
+  persistMacAddresses(): void {
+    this.clusterLoad.persistMacAddresses();
   }
 
   start(): void {
-    const { dropped } = this.settings;
-    if (dropped.length > 0)
+    const { droppedNames } = this.settings;
+    if (droppedNames.length > 0)
       this.agent.journal.add(
         'note',
-        `of what krgadm scheduler set, this does not hold any more: ${dropped.join(', ')}`,
+        `of what krgadm scheduler set, this does not hold any more: ${droppedNames.join(', ')}`,
       );
     const { gossip, peers } = this.agent;
-    const members = (): void =>
+    const syncMembers = (): void =>
       void this.step({
         kind: 'members',
-        members: peers.others.map(({ id }) => ({
+        syncMembers: peers.otherNodes.map(({ id }) => ({
           nodeId: id,
           status: gossip.failureDetector.statusOf(id) ?? 'alive',
         })),
       });
-    members();
-    gossip.failureDetector.on('changed', members);
-    peers.on('changed', members);
+    syncMembers();
+    gossip.failureDetector.on('changed', syncMembers);
+    peers.on('changed', syncMembers);
     gossip.failureDetector.on('degraded', (degraded) => void this.step({ kind: 'degraded', degraded }));
-    this.work.onEnded((pid) => void this.step({ kind: 'ended', pid }));
+    this.workload.onExit((pid) => void this.step({ kind: 'ended', pid }));
     gossip.on('peers', (nodeIds) =>
-      this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isMachine(id)) }),
+      this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isRootNode(id)) }),
     ); // nothing goes by itself to who hosts tasks only
-    gossip.on('loads', (from, message) => this.hear(from, message));
+    gossip.on('loads', (from, message) => this.receiveLoadGossip(from, message));
     gossip.on('due', (peer) =>
       this.step({ kind: 'gossip-due', to: peer === undefined ? undefined : [peer] }),
     );
-    const quiet = (): boolean => isQuiet(this.state, performance.now());
+    const quiet = (): boolean => isClusterIdle(this.state, performance.now());
     this.stopSampling = every(
       this.agent.config.balance.interval_ms,
       this.agent.log,
       () => this.sample(),
-      () => !quiet() && !this.isDear,
+      () => !quiet() && !this.isSamplingExpensive,
     );
     this.sample();
     gossip.start(quiet);
@@ -129,11 +129,12 @@ export class Balancer {
   private sample(): void {
     const nowMs = performance.now();
     const usedBefore = process.cpuUsage();
-    const { load, processes } = this.work.sample(nowMs);
+    const { load, processes } = this.workload.sample(nowMs);
     const { user, system } = process.cpuUsage(usedBefore);
-    this.isDear = (user + system) / 1000 > MOST_SAMPLING * this.agent.config.balance.interval_ms;
+    this.isSamplingExpensive =
+      (user + system) / 1000 > MAX_SAMPLING_CPU_SHARE * this.agent.config.balance.interval_ms;
     this.loads = new Map(processes.map((process) => [process.pid, process.load]));
-    this.past.note(load.runnable, () => this.work.computing(), Date.now());
+    this.history.record(load.runnable, () => this.workload.activeProcesses(), Date.now());
     const memory = readMemory();
     const node = {
       runnable: load.runnable,
@@ -142,46 +143,47 @@ export class Balancer {
       freeMemoryBytes: memory.availableBytes,
       totalMemoryBytes: memory.totalBytes,
       memoryPressure: readMemoryPressure(),
-      personPresent: this.userPresence.isPresent(nowMs),
-      guests: this.work.guests,
+      hasInteractiveUser: this.userPresence.isPresent(nowMs),
+      guests: this.workload.guests,
       maxGuests: this.agent.config.balance.max_guests,
     };
-    this.settleArrivals();
-    this.settleEnds();
-    this.figures.keepOwn(
+    this.reconcileArrivals();
+    this.reconcileExits();
+    this.clusterLoad.updateSelf(
       node,
       {
         usedCpus: load.usedCpus,
         guestLoad: load.guestRunnable,
         unusedBytes: memory.unusedBytes,
         balance: this.state.balance,
-        away: this.work.away,
+        remoteCount: this.workload.remoteCount,
       },
       nowMs,
     );
     this.step({ kind: 'sample', node, processes });
-    if (this.awaitsNodes && this.online().length >= this.agent.config.balance.nbmin) this.setBalance(true);
-    this.agent.gossip.hurry();
+    if (this.isWaitingForMinNodes && this.onlineNodeNames().length >= this.agent.config.balance.nbmin)
+      this.setBalance(true);
+    this.agent.gossip.reschedule();
   }
 
   // What was arriving and is expected no longer runs here, or was given up: else it would count as load for a
   // minute.
-  private settleArrivals(): void {
-    for (const { pid, phase } of this.state.bookings.all) {
-      if (phase === 'arriving' && !this.work.expects(pid))
-        this.step({ kind: 'arrived', pid, ok: this.work.runs(pid) });
+  private reconcileArrivals(): void {
+    for (const { pid, phase } of this.state.reservations.all) {
+      if (phase === 'arriving' && !this.workload.isIncoming(pid))
+        this.step({ kind: 'arrived', pid, ok: this.workload.runs(pid) });
     }
   }
 
   // Natives end without a word to the agent: their parents wait for them.
-  private settleEnds(): void {
-    for (const pid of endedUnnoticed(this.state, (held) => this.work.has(held)))
+  private reconcileExits(): void {
+    for (const pid of findUnnoticedExits(this.state, (trackedPid) => this.workload.has(trackedPid)))
       this.step({ kind: 'ended', pid });
   }
 
   /** What computes here, and how many CPUs it wants. */
-  computing(): Computing[] {
-    return this.work.computing();
+  activeProcesses(): ActiveProcess[] {
+    return this.workload.activeProcesses();
   }
 
   loadOf(pid: number): number {
@@ -192,74 +194,76 @@ export class Balancer {
   // question.
   private step(event: SchedulerEvent): readonly Decision[] {
     if (event.kind === 'ended' || (event.kind === 'migration-finished' && event.ok))
-      this.reservations.declines.forget(event.pid);
+      this.reservations.rejections.forget(event.pid);
     const { state, decisions } = step(this.state, event, performance.now(), Math.random);
     this.state = state;
-    for (const decision of decisions) this.carryOut(decision);
+    for (const decision of decisions) this.executeDecision(decision);
     return decisions;
   }
 
-  private carryOut(decision: Decision): void {
-    const fails =
-      (what: string) =>
+  private executeDecision(decision: Decision): void {
+    const logFailure =
+      (action: string) =>
       (error: unknown): void =>
-        this.agent.log.error({ error: String(error) }, `${what} failed`);
+        this.agent.log.error({ error: String(error) }, `${action} failed`);
     switch (decision.kind) {
       case 'note':
         return this.agent.journal.add('decision', decision.reason);
       case 'gossip':
         return decision.to.forEach((peer) =>
-          this.agent.gossip.tell(peer, decision.wantsReply, (told) =>
-            this.figures.tell(decision.entries, told),
+          this.agent.gossip.sendLoads(peer, decision.wantsReply, (sentVersions) =>
+            this.clusterLoad.encodeUpdates(decision.entries, sentVersions),
           ),
         );
       case 'placed':
-        return this.placed(decision);
+        return this.resolvePlacement(decision);
       case 'reserve':
-        return void this.reservations.reserve(decision).catch(fails('asking for room'));
+        return void this.reservations.reserve(decision).catch(logFailure('asking for room'));
       case 'steal':
-        return void this.reservations.steal(decision).catch(fails('asking for work'));
+        return void this.reservations.steal(decision).catch(logFailure('asking for work'));
       case 'migrate':
         this.agent.journal.add('decision', decision.reason, { pid: decision.pid });
-        return void this.move(decision).catch(fails('a decided move'));
+        return void this.executeMigration(decision).catch(logFailure('a decided move'));
       default:
     }
   }
 
   // Who is not believed is told the news and tells how it is itself; of who hosts tasks only people see that, and
   // nothing is decided by it.
-  private hear(from: number, message: GossipMessage__Output): void {
-    const isMachine = this.isMachine(from);
-    const { facts, window } = this.agent.peers.isBelieved(from) ? message : loadsOfItself(from, message);
+  private receiveLoadGossip(from: number, message: GossipMessage__Output): void {
+    const isRootNode = this.isRootNode(from);
+    const { facts, window } = this.agent.peers.isTrusted(from) ? message : filterLoadReports(from, message);
     if (window === null) return;
-    const entries = this.figures.hear(facts, window, performance.now());
-    this.step({ kind: 'gossip', from, entries: isMachine ? entries : [], wantsReply: window.wantsReply });
-    this.agent.gossip.hurry();
+    const entries = this.clusterLoad.decodeUpdates(facts, window, performance.now());
+    this.step({ kind: 'gossip', from, entries: isRootNode ? entries : [], wantsReply: window.wantsReply });
+    this.agent.gossip.reschedule();
   }
 
   /**
    * Where a program is to be born; the scheduler answers in any case, at home if nobody else does. By the
    * process table as it is.
    */
-  place(spec: BirthSpec): Promise<PlacedDecision> {
-    this.settleEnds(); // programs that were started one after the other never ran at once
-    const id = ++this.lastPlace;
+  place(spec: PlacementSpec): Promise<PlacedDecision> {
+    this.reconcileExits(); // programs that were started one after the other never ran at once
+    const id = ++this.lastPlacementId;
     return new Promise((resolve) => {
-      this.placing.set(id, resolve);
+      this.pendingPlacements.set(id, resolve);
       this.step({ kind: 'place', id, spec });
     });
   }
 
   /** The same for what relies on the CPU where it begins: it could come home from there. */
-  placeProgram(spec: BirthSpec): Promise<PlacedDecision> {
+  placeProgram(spec: PlacementSpec): Promise<PlacedDecision> {
     const { nodes, self } = this.agent.peers;
-    const oneWay = oneWayNodes(self.id, nodes, self.id, (id) => this.featuresOf(id));
-    return this.place(oneWay.length === 0 ? spec : { ...spec, deny: [...(spec.deny ?? []), ...oneWay] });
+    const incompatibleNodes = findOneWayNodes(self.id, nodes, self.id, (id) => this.featuresOf(id));
+    return this.place(
+      incompatibleNodes.length === 0 ? spec : { ...spec, deny: [...(spec.deny ?? []), ...incompatibleNodes] },
+    );
   }
 
-  private placed(decision: PlacedDecision): void {
-    this.placing.get(decision.id)?.(decision);
-    this.placing.delete(decision.id);
+  private resolvePlacement(decision: PlacedDecision): void {
+    this.pendingPlacements.get(decision.id)?.(decision);
+    this.pendingPlacements.delete(decision.id);
   }
 
   /**
@@ -267,19 +271,19 @@ export class Balancer {
    * age.
    */
   nodes(): NodeStatus[] {
-    return this.figures.statuses(performance.now()).map((status) => ({
+    return this.clusterLoad.statuses(performance.now()).map((status) => ({
       ...status,
-      admission: this.isMachine(status.id ?? 0) ? this.admissionOf(status.id ?? 0) : 'tasks',
+      admission: this.isRootNode(status.id ?? 0) ? this.admissionOf(status.id ?? 0) : 'tasks',
     }));
   }
 
   /** The names of those that are online, ourselves included. */
-  online(): string[] {
-    return this.figures.online();
+  onlineNodeNames(): string[] {
+    return this.clusterLoad.onlineNodeNames();
   }
 
   setBalance(on: boolean): void {
-    this.awaitsNodes = false; // somebody has decided, or they are there
+    this.isWaitingForMinNodes = false; // somebody has decided, or they are there
     this.step({ kind: 'balance', on });
     this.agent.journal.add('note', `automatic migration is ${on ? 'on' : 'off'}`);
   }
@@ -291,8 +295,8 @@ export class Balancer {
   }
 
   /** Why a process is here, in sentences without an end. */
-  why(pid: number): string[] {
-    return whyHere(this.state, pid, performance.now());
+  explain(pid: number): string[] {
+    return explainPlacement(this.state, pid, performance.now());
   }
 
   /** Whether processes are taken in; others hear it with the next gossip. */
@@ -301,60 +305,60 @@ export class Balancer {
   }
 
   /** Whether a node takes processes in, as far as is known. */
-  admits(id: number): boolean {
-    return (id === this.agent.peers.self.id || this.isMachine(id)) && this.admissionOf(id) === 'open';
+  acceptsProcesses(id: number): boolean {
+    return (id === this.agent.peers.self.id || this.isRootNode(id)) && this.admissionOf(id) === 'open';
   }
 
-  private isMachine(id: number): boolean {
+  private isRootNode(id: number): boolean {
     return this.agent.peers.nodes.some((node) => node.id === id);
   }
 
   private admissionOf(id: number): Admission {
     return id === this.agent.peers.self.id
-      ? admissionTold(this.state)
-      : (this.state.board.get(id)?.admission ?? 'open');
+      ? advertisedAdmission(this.state)
+      : (this.state.loadTable.get(id)?.admission ?? 'open');
   }
 
-  moveStarted(pid: number, target: number): void {
+  onMigrationStarted(pid: number, target: number): void {
     this.step({ kind: 'migration-started', pid, target });
   }
 
-  moveFinished(event: Extract<SchedulerEvent, { kind: 'migration-finished' }>): void {
+  onMigrationFinished(event: Extract<SchedulerEvent, { kind: 'migration-finished' }>): void {
     this.step(event);
   }
 
   /** Takes in a task that is offered, which is expected from then on, or says why not. */
-  admit({
+  admitTask({
     pid,
     limitRunnable,
     from,
   }: Pick<TaskStart__Output, 'pid' | 'limitRunnable' | 'from'>): Refusal | undefined {
     const limit = limitRunnable > 0 ? limitRunnable : undefined;
-    const welcome = acceptArrival(this.state, limit, pid, from);
-    if (!welcome.ok) return welcome.error;
-    this.arriving(pid, limit === undefined ? undefined : from);
+    const accepted = acceptArrival(this.state, limit, pid, from);
+    if (!accepted.ok) return accepted.error;
+    this.onArrivalStarted(pid, limit === undefined ? undefined : from);
     return undefined;
   }
 
   /**
    * A process begins to come; `from`: the node that decided it by its load. What was held for it is used up.
    */
-  arriving(pid: number, from: number | undefined): void {
+  onArrivalStarted(pid: number, from: number | undefined): void {
     // ids begin at 1: its PID tells which
     this.step({ kind: 'arriving', pid, reservation: from === undefined ? undefined : { from, id: 0 } });
   }
 
   /** A process that was arriving runs here now, or will not come. */
-  arrived(pid: number, isHere: boolean): void {
+  onArrivalFinished(pid: number, isHere: boolean): void {
     this.step({ kind: 'arrived', pid, ok: isHere });
   }
 
   /** A process of this node has ended, before the next sample can tell. */
-  ended(pid: number): void {
+  onProcessExited(pid: number): void {
     this.step({ kind: 'ended', pid });
   }
 
-  get view(): SchedulerState {
+  get schedulerState(): SchedulerState {
     return this.state;
   }
 }
@@ -366,14 +370,14 @@ export class Balancer {
  * Id of the online node that takes processes and has the least load per CPU and speed, of those that are fit;
  * undefined when there is none.
  */
-export function leastBurdened(
-  balancer: Pick<Balancer, 'nodes' | 'admits'>,
-  isFit: (id: number) => boolean,
+export function findLeastLoadedNode(
+  balancer: Pick<Balancer, 'nodes' | 'acceptsProcesses'>,
+  isEligible: (id: number) => boolean,
 ): number | undefined {
-  const fit = balancer
+  const eligible = balancer
     .nodes()
-    .filter(({ id = 0, state }) => state === 'online' && balancer.admits(id) && isFit(id));
-  const burden = ({ load, cpus, speed }: (typeof fit)[number]): number =>
+    .filter(({ id = 0, state }) => state === 'online' && balancer.acceptsProcesses(id) && isEligible(id));
+  const relativeLoad = ({ load, cpus, speed }: (typeof eligible)[number]): number =>
     Number(load ?? 0) / (Number(cpus ?? 1) * Number(speed ?? 1));
-  return fit.sort((left, right) => burden(left) - burden(right))[0]?.id;
+  return eligible.sort((left, right) => relativeLoad(left) - relativeLoad(right))[0]?.id;
 }

@@ -9,7 +9,7 @@ import type { Speed } from './scheduler-settings';
  * What the standard node needs for one round of `compute`, in ms of CPU time: a core of an AMD EPYC server of
  * 2026, measured. Speed 1 by definition.
  */
-export const YARDSTICK_MS = 12;
+export const REFERENCE_ROUND_MS = 12;
 /** The best of so many rounds counts: whatever else ran only ever makes one slower. 15 take about 200 ms. */
 const ROUNDS = 15;
 const STEPS = 12_000_000;
@@ -17,7 +17,7 @@ const { imul } = Math; // looked up once: in a sandbox such as a test's each loo
 const PRECISION = 100; // two digits: what differs by less is noise
 
 /** What was measured, and on what. */
-interface Measured {
+interface SpeedRecord {
   readonly model: string;
   readonly speed: number;
 }
@@ -26,28 +26,28 @@ interface Measured {
 export function calibrate(
   stateDirectory: string,
   model = cpuModel(),
-  measure: () => number = roundMs,
+  measure: () => number = measureRoundMs,
 ): Speed {
-  const recordStore = new RecordStore<Measured>(join(stateDirectory, 'speed'), 'agent');
-  const kept = recordStore.readAll()[0];
+  const recordStore = new RecordStore<SpeedRecord>(join(stateDirectory, 'speed'), 'agent');
+  const stored = recordStore.readAll()[0];
   const reason = `measured on ${model}`;
-  if (kept?.model === model && kept.speed > 0) return { speed: kept.speed, reason };
-  const ms = typicalMs(Array.from({ length: ROUNDS }, measure));
+  if (stored?.model === model && stored.speed > 0) return { speed: stored.speed, reason };
+  const ms = representativeRoundMs(Array.from({ length: ROUNDS }, measure));
   if (ms === 0) return { speed: 1, reason: `${model} could not be measured` };
-  const speed = speedOf(ms);
+  const speed = speedFromRoundMs(ms);
   recordStore.write(1, { model, speed });
   return { speed, reason };
 }
 
 // A kernel that counts CPU time by its ticks gives some rounds none and others too much: then all of them count.
-function typicalMs(times: readonly number[]): number {
-  const least = Math.min(...times);
-  return least > 0 ? least : times.reduce((sum, ms) => sum + ms, 0) / times.length;
+function representativeRoundMs(times: readonly number[]): number {
+  const fastest = Math.min(...times);
+  return fastest > 0 ? fastest : times.reduce((sum, ms) => sum + ms, 0) / times.length;
 }
 
 /** The speed of a CPU that needs `ms` of its time for a round. */
-export function speedOf(ms: number): number {
-  return Math.max(1, Math.round((PRECISION * YARDSTICK_MS) / ms)) / PRECISION;
+export function speedFromRoundMs(ms: number): number {
+  return Math.max(1, Math.round((PRECISION * REFERENCE_ROUND_MS) / ms)) / PRECISION;
 }
 
 function cpuModel(): string {
@@ -56,10 +56,10 @@ function cpuModel(): string {
 
 // Of this process's CPU time, not of the clock's: a busy machine is not a slow one. It goes on from the last
 // result, so that no compiler leaves it out.
-let value = 1;
-function roundMs(): number {
+let lastResult = 1;
+function measureRoundMs(): number {
   const before = process.cpuUsage();
-  value = compute(value);
+  lastResult = compute(lastResult);
   const { user, system } = process.cpuUsage(before);
   return (user + system) / 1000;
 }

@@ -3,22 +3,22 @@
 import { homeOf, type MigrateReply, type MigrateRequest__Output, type Refusal } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
 import type { MigrateDecision } from '../../scheduler/state/decisions';
-import type { ClusterAgent } from '../membership/cluster-agent';
+import type { ClusterContext } from '../membership/cluster-agent';
 import type { Balancer } from './balancer';
 import { SYSTEM_ACTOR } from '../native/may-signal';
 import { refusalIn } from '../cluster/peer-client';
 
 /** Who moves things, and who learns by it. */
-export interface DecidedMoves {
-  readonly member: ClusterAgent;
-  readonly balancer: Pick<Balancer, 'moveFinished' | 'reservations'>;
+export interface MigrationExecutorDeps {
+  readonly context: ClusterContext;
+  readonly balancer: Pick<Balancer, 'onMigrationFinished' | 'reservations'>;
   readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
   /** Told how long one stood still, in ms. */
-  readonly noteMove: (frozenMs: number) => void;
+  readonly recordDowntime: (downtimeMs: number) => void;
 }
 
-export async function moveDecided(
-  { member, balancer, requests, noteMove }: DecidedMoves,
+export async function executeMigrationDecision(
+  { context, balancer, requests, recordDowntime }: MigrationExecutorDeps,
   { pid, target, limitRunnable, forFiles = false }: MigrateDecision,
 ): Promise<void> {
   const reply = await requests.migrate({
@@ -28,15 +28,15 @@ export async function moveDecided(
     automatic: true,
     limitRunnable,
     mode: '',
-    waitMemory: false,
+    awaitMemory: false,
     nodeFiles: false,
     nodeNetwork: false,
-    waitsForFiles: forFiles,
+    ioBound: forFiles,
     actor: SYSTEM_ACTOR,
   });
   const refusal = refusalIn(reply);
-  if (refusal === undefined) noteMove(Number(reply.frozenMs ?? 0));
-  balancer.moveFinished({
+  if (refusal === undefined) recordDowntime(Number(reply.downtimeMs ?? 0));
+  balancer.onMigrationFinished({
     kind: 'migration-finished',
     pid,
     target,
@@ -45,13 +45,13 @@ export async function moveDecided(
     targetRunnable: runnableOf(refusal),
   });
   if (refusal === undefined) return;
-  balancer.reservations.declines.keep(pid, {
-    node: member.peers.name(target),
+  balancer.reservations.rejections.store(pid, {
+    node: context.peers.name(target),
     reason: formatRefusal(refusal),
     timeMs: Date.now(),
-    isAttempt: true,
+    wasAttempted: true,
   });
-  member.log.warn({ pid, home: homeOf(pid), sentence: refusal.sentence }, 'a decided move was refused');
+  context.log.warn({ pid, home: homeOf(pid), sentence: refusal.message }, 'a decided move was refused');
 }
 
 function runnableOf(refusal: Refusal | undefined): number | undefined {

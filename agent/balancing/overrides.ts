@@ -3,20 +3,23 @@
 import type { Balancer } from './balancer';
 import type { Config } from '../config/config';
 
-type Overrides = ReadonlyMap<string, { readonly value: unknown; readonly by: string }>;
+type Overrides = ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 
-export function setByHand({ balance }: Config, { settings, view }: Balancer): Overrides {
-  const found = new Map<string, { value: unknown; by: string }>();
+export function runtimeOverrides({ balance }: Config, { settings, schedulerState }: Balancer): Overrides {
+  const overrides = new Map<string, { value: unknown; setBy: string }>();
   const { speed, reason } = settings.speed;
-  if (view.balance !== balance.enabled)
-    found.set('balance.enabled', {
-      value: view.balance,
-      by: view.balance ? 'krgadm cluster start' : 'krgadm cluster stop',
+  if (schedulerState.balance !== balance.enabled)
+    overrides.set('balance.enabled', {
+      value: schedulerState.balance,
+      setBy: schedulerState.balance ? 'krgadm cluster start' : 'krgadm cluster stop',
     });
   if (settings.policyName !== balance.policy)
-    found.set('balance.policy', { value: settings.policyName, by: 'krgadm scheduler set' });
-  if (settings.policy.personFactor !== balance.person_factor)
-    found.set('balance.person_factor', { value: settings.policy.personFactor, by: 'krgadm scheduler set' });
-  if (speed !== balance.speed) found.set('balance.speed', { value: speed, by: reason });
-  return found;
+    overrides.set('balance.policy', { value: settings.policyName, setBy: 'krgadm scheduler set' });
+  if (settings.policy.interactiveFactor !== balance.person_factor)
+    overrides.set('balance.person_factor', {
+      value: settings.policy.interactiveFactor,
+      setBy: 'krgadm scheduler set',
+    });
+  if (speed !== balance.speed) overrides.set('balance.speed', { value: speed, setBy: reason });
+  return overrides;
 }

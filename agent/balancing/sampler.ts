@@ -7,7 +7,7 @@ import type { SleepTimes } from '../linux/sleep-times';
 import type { Usage } from '../../scheduler/load/samples';
 
 const NS_PER_MS = 1e6;
-const MAX_WAIT_PART = 64; // a thread that first gets a CPU after minutes reports all its waiting at once
+const MAX_WAITING_THREADS = 64; // a thread that first gets a CPU after minutes reports all its waiting at once
 
 export interface LoadSample {
   readonly runnable: number;
@@ -20,7 +20,7 @@ export interface LoadSample {
   readonly usage: ReadonlyMap<number, Usage>;
 }
 
-interface Counted {
+interface CpuCounters {
   readonly process: NodeProcess;
   readonly threads: readonly ThreadTimes[];
   readonly cpuNs: number;
@@ -30,7 +30,7 @@ interface Counted {
 const IDLE: Usage = { cpus: 0, runnable: 0 };
 
 export class Sampler {
-  private readonly last = new Map<number, Counted>();
+  private readonly lastCounters = new Map<number, CpuCounters>();
   private readonly usage = new Map<number, Usage>();
   private lastMs: number | undefined;
 
@@ -44,70 +44,70 @@ export class Sampler {
    * monotonic.
    */
   sample(nowMs: number): LoadSample {
-    this.table.refreshRan();
+    this.table.refreshChanged();
     const periodNs = this.lastMs === undefined ? 0 : (nowMs - this.lastMs) * NS_PER_MS;
     const load = { runnable: 0, guestRunnable: 0, usedCpus: 0 };
     let seen = 0;
     for (const process of this.table.all()) {
-      const counted = isMeasured(process) ? this.count(process, periodNs) : undefined;
-      if (counted === undefined) continue;
+      const counters = isMeasured(process) ? this.updateCounters(process, periodNs) : undefined;
+      if (counters === undefined) continue;
       seen++;
-      this.sleepTimes.note(counted.threads, nowMs);
-      const used = this.usage.get(process.hostPid);
+      this.sleepTimes.record(counters.threads, nowMs);
+      const used = this.usage.get(process.outerPid);
       if (used === undefined) continue;
       load.runnable += used.runnable;
       load.usedCpus += used.cpus;
-      if (process.place === 'guest') load.guestRunnable += used.runnable;
+      if (process.kind === 'guest') load.guestRunnable += used.runnable;
     }
     this.sleepTimes.endRound();
-    if (seen < this.last.size) this.forgetEnded();
+    if (seen < this.lastCounters.size) this.pruneExited();
     this.lastMs = nowMs;
     return { ...load, cpus: availableParallelism(), usage: this.usage };
   }
 
   // Most have not run, and cost a look at the table alone.
-  private count(process: NodeProcess, periodNs: number): Counted | undefined {
-    const { hostPid } = process;
-    const before = this.last.get(hostPid);
+  private updateCounters(process: NodeProcess, periodNs: number): CpuCounters | undefined {
+    const { outerPid } = process;
+    const before = this.lastCounters.get(outerPid);
     if (before?.process === process) {
-      if (this.usage.has(hostPid)) this.usage.set(hostPid, IDLE);
+      if (this.usage.has(outerPid)) this.usage.set(outerPid, IDLE);
       return before;
     }
-    const now = timesOf(process);
-    const isKnown = before?.process.stat.startTicks === process.stat.startTicks && periodNs > 0;
-    if (now === undefined) this.last.delete(hostPid);
-    else this.last.set(hostPid, now);
-    if (now === undefined || before === undefined || !isKnown) this.usage.delete(hostPid);
-    else this.usage.set(hostPid, usageBetween(before, now, periodNs));
+    const now = readCpuCounters(process);
+    const hasBaseline = before?.process.stat.startTicks === process.stat.startTicks && periodNs > 0;
+    if (now === undefined) this.lastCounters.delete(outerPid);
+    else this.lastCounters.set(outerPid, now);
+    if (now === undefined || before === undefined || !hasBaseline) this.usage.delete(outerPid);
+    else this.usage.set(outerPid, usageBetween(before, now, periodNs));
     return now;
   }
 
-  private forgetEnded(): void {
-    for (const hostPid of this.last.keys()) {
-      const process = this.table.byHostPid(hostPid);
+  private pruneExited(): void {
+    for (const outerPid of this.lastCounters.keys()) {
+      const process = this.table.byOuterPid(outerPid);
       if (process !== undefined && isMeasured(process)) continue;
-      this.last.delete(hostPid);
-      this.usage.delete(hostPid);
+      this.lastCounters.delete(outerPid);
+      this.usage.delete(outerPid);
     }
   }
 }
 
-function isMeasured({ hostPid, place }: NodeProcess): boolean {
-  return hostPid !== process.pid && place !== 'krg' && place !== 'deputy';
+function isMeasured({ outerPid, kind }: NodeProcess): boolean {
+  return outerPid !== process.pid && kind !== 'krg' && kind !== 'deputy';
 }
 
-function timesOf(process: NodeProcess): Counted | undefined {
-  const { stat, counted } = process;
+function readCpuCounters(process: NodeProcess): CpuCounters | undefined {
+  const { stat, schedstat: counters } = process;
   const threads =
-    stat.threads === 1 && counted !== '' ? [parseThreadTimes(stat.pid, counted)] : readRunTimes(stat);
+    stat.threads === 1 && counters !== '' ? [parseThreadTimes(stat.pid, counters)] : readRunTimes(stat);
   return threads.length === 0
     ? undefined
     : { process, threads, cpuNs: sum(threads, 'cpuNs'), waitNs: sum(threads, 'waitNs') };
 }
 
-function usageBetween(before: Counted, now: Counted, periodNs: number): Usage {
+function usageBetween(before: CpuCounters, now: CpuCounters, periodNs: number): Usage {
   const cpus = Math.max(0, now.cpuNs - before.cpuNs) / periodNs;
-  const waiting = Math.min(Math.max(0, now.waitNs - before.waitNs) / periodNs, MAX_WAIT_PART);
+  const waiting = Math.min(Math.max(0, now.waitNs - before.waitNs) / periodNs, MAX_WAITING_THREADS);
   return { cpus, runnable: cpus + waiting };
 }
 

@@ -5,10 +5,10 @@ import { ok, type NodeScheduler, type Result, type SchedulerSetting__Output } fr
 import type { AutomaticModes } from '../../proto/automatic-modes';
 import { DEFAULT_POLICY, type PolicyConfig, type PolicyName } from '../../scheduler/config/config';
 import {
-  shownAutomatic,
-  shownKnobs,
-  shownSwitches,
-  stillValid,
+  autoModeRows,
+  tunableRows,
+  switchRows,
+  dropInvalidSettings,
   withSetting,
   type Settings,
 } from '../../scheduler/config/knobs';
@@ -16,8 +16,8 @@ import { ALL_OFF, type NodeSwitches } from '../../scheduler/config/node-switches
 import type { Config } from '../config/config';
 import { RecordStore } from '../daemon/record-store';
 
-const KEY = 1; // there is one record
-const NOTHING_SAID: AutomaticModes = {};
+const RECORD_KEY = 1; // there is one record
+const NO_AUTO_MODES: AutomaticModes = {};
 
 /** A speed and where it comes from. */
 export interface Speed {
@@ -30,7 +30,7 @@ export class SchedulerSettings {
   private settings: Settings;
   private measured: Speed | undefined;
   /** What was kept and does not hold any more, because this version does not know it. */
-  readonly dropped: readonly string[];
+  readonly droppedNames: readonly string[];
 
   /**
    * `measure` is asked for the speed when nobody has said it, once. `fixed`: what cannot be set on this node.
@@ -38,20 +38,20 @@ export class SchedulerSettings {
   constructor(
     private readonly config: Config,
     private readonly measure: (stateDirectory: string) => Speed,
-    private readonly fixed: Partial<PolicyConfig> = {},
+    private readonly pinnedOptions: Partial<PolicyConfig> = {},
   ) {
     this.recordStore = new RecordStore(join(config.paths.lib, 'scheduler'), 'power');
-    const { settings, dropped } = this.readKept();
+    const { settings, droppedNames } = this.loadStored();
     this.settings = settings;
-    this.dropped = dropped;
+    this.droppedNames = droppedNames;
   }
 
   // No file may keep an agent from starting: without it processes of this node cannot be looked after.
-  private readKept(): { settings: Settings; dropped: readonly string[] } {
+  private loadStored(): { settings: Settings; droppedNames: readonly string[] } {
     try {
-      return stillValid(this.recordStore.readAll()[0] ?? { options: {} });
+      return dropInvalidSettings(this.recordStore.readAll()[0] ?? { options: {} });
     } catch (error) {
-      return { settings: { options: {} }, dropped: [`everything (${String(error)})`] };
+      return { settings: { options: {} }, droppedNames: [`everything (${String(error)})`] };
     }
   }
 
@@ -62,9 +62,9 @@ export class SchedulerSettings {
   get policy(): PolicyConfig {
     return {
       ...DEFAULT_POLICY,
-      personFactor: this.config.balance.person_factor,
+      interactiveFactor: this.config.balance.person_factor,
       ...this.settings.options,
-      ...this.fixed,
+      ...this.pinnedOptions,
     };
   }
 
@@ -74,7 +74,7 @@ export class SchedulerSettings {
 
   /** What moves by itself though nobody gave it CAN_MIGRATE. */
   get automatic(): AutomaticModes {
-    return this.settings.automatic ?? NOTHING_SAID;
+    return this.settings.automatic ?? NO_AUTO_MODES;
   }
 
   get speed(): Speed {
@@ -85,20 +85,20 @@ export class SchedulerSettings {
   }
 
   /** All of the changes, or none with the sentence why. */
-  check(changes: readonly SchedulerSetting__Output[]): Result<Settings> {
+  validate(changes: readonly SchedulerSetting__Output[]): Result<Settings> {
     return changes.reduce<Result<Settings>>(
-      (done, { name, value }) => (done.ok ? withSetting(done.value, name, value) : done),
+      (result, { name, value }) => (result.ok ? withSetting(result.value, name, value) : result),
       ok(this.settings),
     );
   }
 
   /** From now on, and after the agent or the machine is started anew. Throws when the disk refuses. */
-  keep(settings: Settings): void {
-    this.recordStore.write(KEY, settings);
+  save(settings: Settings): void {
+    this.recordStore.write(RECORD_KEY, settings);
     this.settings = settings;
   }
 
-  shown(balance: boolean): NodeScheduler {
+  describe(balance: boolean): NodeScheduler {
     const { id, name } = this.config.node;
     const { speed, reason } = this.speed;
     return {
@@ -108,7 +108,7 @@ export class SchedulerSettings {
       balance,
       speed,
       speedReason: reason,
-      knobs: [...shownAutomatic(this.automatic), ...shownSwitches(this.switches), ...shownKnobs(this.policy)],
+      knobs: [...autoModeRows(this.automatic), ...switchRows(this.switches), ...tunableRows(this.policy)],
     };
   }
 }

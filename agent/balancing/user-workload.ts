@@ -1,47 +1,47 @@
 // What runs on a machine where nobody is root, as the scheduler sees it: tasks, beside programs of which only
 // the load is known.
 import { cpus } from 'node:os';
-import { machineRunnable } from '../../scheduler/load/machine-load';
-import { START_BYTES_PER_S } from '../../scheduler/load/move-cost';
+import { estimateMachineRunnable } from '../../scheduler/load/machine-load';
+import { DEFAULT_BYTES_PER_S } from '../../scheduler/load/move-cost';
 import type { HomeTasks } from '../tasks/home-tasks';
-import type { HostedFacts } from '../tasks/hosted-task';
+import type { RunningTask } from '../tasks/hosted-task';
 import { attempt } from '../linux/proc/proc';
-import { readOwnCpus, readRunnable } from '../linux/proc/machine';
+import { readAllowedCpus, readRunnable } from '../linux/proc/machine';
 import type { Usage } from '../../scheduler/load/samples';
 import type { TaskHost } from '../tasks/task-host';
-import type { Computing } from './past';
-import { computingTask, type WorkSample, type Workload } from './workload';
+import type { ActiveProcess } from './past';
+import { taskToActiveProcess, type WorkloadSample, type Workload } from './workload';
 
-interface Counted {
+interface CpuTimes {
   readonly busyMs: number;
   readonly totalMs: number;
 }
 
-export class UserWorkload implements Workload {
-  private last = countCpus();
+export class RootlessWorkload implements Workload {
+  private last = readCpuTimes();
 
   constructor(
     private readonly self: number,
-    private readonly host: TaskHost,
+    private readonly taskRunner: TaskHost,
     private readonly tasks: HomeTasks,
   ) {}
 
-  sample(nowMs: number): WorkSample {
-    const count = ownCpus().length;
-    const running = this.host.running();
+  sample(nowMs: number): WorkloadSample {
+    const count = allowedCpus().length;
+    const running = this.taskRunner.runningTasks();
     const usedCpus = this.usedCpus(count);
-    const runnable = machineRunnable({
+    const runnable = estimateMachineRunnable({
       cpus: count,
       usedCpus,
       runnableNow: attempt(readRunnable),
-      tasks: running.map(({ used }) => used.cpus),
+      tasks: running.map(({ usage }) => usage.cpus),
     });
-    const isFull = runnable > usedCpus;
-    const usageOf = ({ used }: HostedFacts): Usage => ({
-      cpus: used.cpus,
-      runnable: isFull && used.cpus > 0 ? Math.max(1, used.cpus) : used.cpus,
+    const isSaturated = runnable > usedCpus;
+    const usageOf = ({ usage }: RunningTask): Usage => ({
+      cpus: usage.cpus,
+      runnable: isSaturated && usage.cpus > 0 ? Math.max(1, usage.cpus) : usage.cpus,
     });
-    const processes = this.host.samples(usageOf, START_BYTES_PER_S, nowMs);
+    const processes = this.taskRunner.samples(usageOf, DEFAULT_BYTES_PER_S, nowMs);
     const guestRunnable = processes
       .filter(({ pid }) => this.tasks.nodeOf(pid) === undefined)
       .reduce((sum, process) => sum + (process.runnable ?? 0), 0);
@@ -49,7 +49,7 @@ export class UserWorkload implements Workload {
   }
 
   private usedCpus(count: number): number {
-    const now = countCpus();
+    const now = readCpuTimes();
     const { last } = this;
     this.last = now;
     return now.totalMs > last.totalMs
@@ -58,42 +58,46 @@ export class UserWorkload implements Workload {
   }
 
   get guests(): number {
-    return this.host.guestsOf(this.self);
+    return this.taskRunner.countGuests(this.self);
   }
 
-  get away(): number {
-    return this.tasks.away.length;
+  get remoteCount(): number {
+    return this.tasks.remoteTasks.length;
   }
 
   runs(pid: number): boolean {
-    return this.host.runs(pid);
+    return this.taskRunner.isRunning(pid);
   }
 
-  expects(pid: number): boolean {
-    return this.host.expects(pid);
+  isIncoming(pid: number): boolean {
+    return this.taskRunner.isExpecting(pid);
   }
 
   has(pid: number): boolean {
-    return this.host.runs(pid);
+    return this.taskRunner.isRunning(pid);
   }
 
-  computing(): Computing[] {
-    return this.host.running().map((task) => computingTask(task, this.self, Math.max(1, task.used.cpus)));
+  activeProcesses(): ActiveProcess[] {
+    return this.taskRunner
+      .runningTasks()
+      .map((task) => taskToActiveProcess(task, this.self, Math.max(1, task.usage.cpus)));
   }
 
-  onEnded(hear: (pid: number) => void): void {
-    this.host.on('ended', hear);
+  onExit(listener: (pid: number) => void): void {
+    this.taskRunner.on('ended', listener);
   }
 }
 
 // Its tasks have no others: what the rest of the machine does is nothing to them.
-function ownCpus(): ReturnType<typeof cpus> {
-  const own = attempt(readOwnCpus);
-  return cpus().filter((_cpu, number) => own === undefined || ((own >> BigInt(number)) & 1n) === 1n);
+function allowedCpus(): ReturnType<typeof cpus> {
+  const affinityMask = attempt(readAllowedCpus);
+  return cpus().filter(
+    (_cpu, number) => affinityMask === undefined || ((affinityMask >> BigInt(number)) & 1n) === 1n,
+  );
 }
 
-function countCpus(): Counted {
-  const times = ownCpus().map((cpu) => cpu.times);
+function readCpuTimes(): CpuTimes {
+  const times = allowedCpus().map((cpu) => cpu.times);
   const totalMs = times.reduce(
     (sum, { user, nice, sys, idle, irq }) => sum + user + nice + sys + idle + irq,
     0,

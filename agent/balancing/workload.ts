@@ -2,19 +2,19 @@
 // (user-workload.ts).
 import { homeNode, homeOf } from '../../proto';
 import type { ProcessSample } from '../../scheduler/load/samples';
-import { withoutHosts } from '../cluster/hosts';
+import { applyUntrustedRestrictions } from '../cluster/hosts';
 import { isHidden } from '../linux/process-table';
-import type { Agent } from '../tasks/agent';
-import type { HostedFacts } from '../tasks/hosted-task';
-import { shownPid } from '../units/process-relations';
+import type { RootAgentContext } from '../tasks/agent';
+import type { RunningTask } from '../tasks/hosted-task';
+import { clusterVisiblePid } from '../units/process-relations';
 import type { SmoothedUsage } from './smoothed-usage';
-import type { MovableProcesses } from './movable';
-import type { Computing } from './past';
+import type { MigratableProcesses } from './movable';
+import type { ActiveProcess } from './past';
 import type { LoadSample, Sampler } from './sampler';
 import type { IncomingMigrations } from '../migration/incoming/incoming-migrations';
 
 /** The last second. */
-export interface WorkSample {
+export interface WorkloadSample {
   readonly load: Omit<LoadSample, 'usage'>;
   /** What may move by itself. */
   readonly processes: readonly ProcessSample[];
@@ -22,114 +22,126 @@ export interface WorkSample {
 
 export interface Workload {
   /** Measures since the last call; `nowMs` is monotonic. */
-  sample(nowMs: number): WorkSample;
+  sample(nowMs: number): WorkloadSample;
   /** Programs of other homes that run here. */
   readonly guests: number;
   /** Programs of this home that run elsewhere. */
-  readonly away: number;
+  readonly remoteCount: number;
   /** It came from elsewhere, or was born here for another home, and runs here. */
   runs(pid: number): boolean;
   /** It was promised a place here and does not run yet. */
-  expects(pid: number): boolean;
+  isIncoming(pid: number): boolean;
   /** Whether anything here bears this PID. */
   has(pid: number): boolean;
   /** What computes here. */
-  computing(): Computing[];
+  activeProcesses(): ActiveProcess[];
   /** Tells of what came here and has ended. */
-  onEnded(hear: (pid: number) => void): void;
+  onExit(listener: (pid: number) => void): void;
 }
 
 /** A task that runs on node `self`, and how many CPUs it wants. */
-export function computingTask({ start, used }: HostedFacts, self: number, wants: number): Computing {
+export function taskToActiveProcess(
+  { start, usage }: RunningTask,
+  self: number,
+  demand: number,
+): ActiveProcess {
   const { pid, file, uid } = start;
-  return { pid, comm: file, home: homeOf(pid) ?? self, uid, rssBytes: used.rssBytes, wants, used: used.cpus };
+  return {
+    pid,
+    comm: file,
+    home: homeOf(pid) ?? self,
+    uid,
+    rssBytes: usage.rssBytes,
+    demand,
+    used: usage.cpus,
+  };
 }
 
 /** That of an agent with root. */
-export class NodeWorkload implements Workload {
+export class RootWorkload implements Workload {
   constructor(
-    private readonly agent: Agent,
+    private readonly agent: RootAgentContext,
     private readonly sampler: Sampler,
-    private readonly movable: MovableProcesses,
+    private readonly migratable: MigratableProcesses,
     private readonly incomingMigrations: Pick<IncomingMigrations, 'expected'>,
     private readonly usage: SmoothedUsage,
   ) {}
 
-  sample(nowMs: number): WorkSample {
+  sample(nowMs: number): WorkloadSample {
     const load = this.sampler.sample(nowMs);
-    this.usage.note(load.usage, nowMs);
+    this.usage.record(load.usage, nowMs);
     const { taskHost, peers } = this.agent;
-    const tasks = taskHost.running();
-    const runnableOf = (hostPid: number): number => load.usage.get(hostPid)?.runnable ?? 0;
+    const tasks = taskHost.runningTasks();
+    const runnableOf = (outerPid: number): number => load.usage.get(outerPid)?.runnable ?? 0;
     const guestTasks = tasks
       .filter(({ start }) => homeOf(start.pid) !== peers.self.id)
-      .reduce((sum, { hostPid }) => sum + runnableOf(hostPid), 0);
+      .reduce((sum, { outerPid }) => sum + runnableOf(outerPid), 0);
     const samples = taskHost
       .samples(
-        (task) => load.usage.get(task.hostPid) ?? { cpus: 0, runnable: 0 },
+        (task) => load.usage.get(task.outerPid) ?? { cpus: 0, runnable: 0 },
         this.agent.bandwidth.average,
         nowMs,
       )
-      .map((sample, at) => {
-        const { pid, uid } = tasks[at]?.start ?? { pid: 0, uid: 0 };
-        return { ...sample, ...withoutHosts({}, peers, { pid, isRoots: uid === 0 }) };
+      .map((sample, index) => {
+        const { pid, uid } = tasks[index]?.start ?? { pid: 0, uid: 0 };
+        return { ...sample, ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }) };
       });
     return {
       load: { ...load, guestRunnable: load.guestRunnable + guestTasks },
-      processes: [...this.movable.samples(load, nowMs), ...samples],
+      processes: [...this.migratable.samples(load, nowMs), ...samples],
     };
   }
 
   get guests(): number {
-    const { bodies, peers, taskHost } = this.agent;
-    const programs = bodies.around().filter(({ record }) => record.home !== peers.self.id);
-    return programs.length + taskHost.guestsOf(peers.self.id);
+    const { guests, peers, taskHost } = this.agent;
+    const programs = guests.allWithLeftBehind().filter(({ record }) => record.home !== peers.self.id);
+    return programs.length + taskHost.countGuests(peers.self.id);
   }
 
-  get away(): number {
-    const { awayUnits, peers, tasks } = this.agent;
-    const programs = awayUnits.all().filter(({ record }) => record.node !== peers.self.id);
-    return programs.length + tasks.away.length;
+  get remoteCount(): number {
+    const { remoteTrees, peers, tasks } = this.agent;
+    const programs = remoteTrees.all().filter(({ record }) => record.node !== peers.self.id);
+    return programs.length + tasks.remoteTasks.length;
   }
 
   runs(pid: number): boolean {
-    return this.agent.bodies.get(pid) !== undefined || this.agent.taskHost.runs(pid);
+    return this.agent.guests.get(pid) !== undefined || this.agent.taskHost.isRunning(pid);
   }
 
-  expects(pid: number): boolean {
-    return this.incomingMigrations.expected(pid) !== undefined || this.agent.taskHost.expects(pid);
+  isIncoming(pid: number): boolean {
+    return this.incomingMigrations.expected(pid) !== undefined || this.agent.taskHost.isExpecting(pid);
   }
 
   has(pid: number): boolean {
-    return this.agent.table.byPid(pid) !== undefined || this.agent.taskHost.runs(pid);
+    return this.agent.table.byPid(pid) !== undefined || this.agent.taskHost.isRunning(pid);
   }
 
-  computing(): Computing[] {
+  activeProcesses(): ActiveProcess[] {
     const { table, peers, taskHost } = this.agent;
-    const tasks = new Map(taskHost.running().map((task) => [task.hostPid, task]));
-    return this.usage.busy().flatMap(([hostPid, { cpus: used, runnable: wants }]) => {
-      const task = tasks.get(hostPid);
-      if (task !== undefined) return [computingTask(task, peers.self.id, wants)];
-      const process = table.byHostPid(hostPid);
+    const tasks = new Map(taskHost.runningTasks().map((task) => [task.outerPid, task]));
+    return this.usage.busy().flatMap(([outerPid, { cpus: used, runnable: demand }]) => {
+      const task = tasks.get(outerPid);
+      if (task !== undefined) return [taskToActiveProcess(task, peers.self.id, demand)];
+      const process = table.byOuterPid(outerPid);
       if (process === undefined || isHidden(process)) return [];
       const { uid, stat } = process;
       const home = homeNode(process.pid) ?? peers.self.id;
       return [
         {
-          pid: shownPid(this.agent, process),
+          pid: clusterVisiblePid(this.agent, process),
           comm: stat.comm,
           home,
           uid,
           rssBytes: stat.rssBytes,
-          wants,
+          demand,
           used,
         },
       ];
     });
   }
 
-  onEnded(hear: (pid: number) => void): void {
-    this.agent.bodies.on('ended', (pid) => hear(pid));
-    this.agent.taskHost.on('ended', hear);
+  onExit(listener: (pid: number) => void): void {
+    this.agent.guests.on('ended', (pid) => listener(pid));
+    this.agent.taskHost.on('ended', listener);
   }
 }

@@ -8,212 +8,237 @@ import {
   type CheckpointRequest__Output,
   type Refusal,
   type Result,
-  type UnitDescription__Output,
-  type UserRights__Output,
+  type TreeDescription__Output,
+  type UserCredentials__Output,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { legacyRefusal, RefusalError } from '../../proto/errors';
 import { decodeSets, effectiveSetsFor } from '../../proto/capability-cgroup';
-import { outcomeOf } from '../cluster/peer-client';
-import type { SavedRecord, ServedSince } from '../daemon/record-store';
+import { refusalOfResult } from '../cluster/peer-client';
+import type { CheckpointRecord, FileServerSavepoint } from '../daemon/record-store';
 import { NO_CLOCKS } from '../linux/proc/clocks';
-import { toldName } from '../linux/user-names';
-import { closedTo, findClosed } from '../preflight/file-identity';
-import { rankLines } from '../criu/user-images';
+import { reportedUserName } from '../linux/user-names';
+import { restrictedFileMessage, findRestrictedFile } from '../preflight/file-identity';
+import { schedulingAttributeLines } from '../criu/user-images';
 import { connectSender } from '../migration/data-link';
 import { listenForData } from '../migration/incoming/receive-images';
-import { writtenByOthers } from '../migration/home/appended-files';
-import { judgeWriting, keepOpenFiles, keepServedFiles } from '../migration/home/open-files';
-import { fromHost } from '../migration/host-word';
-import { readStreams, readUnitFiles, writeUnitFiles } from '../migration/unit-manifest';
+import { findWrittenByOthers } from '../migration/home/appended-files';
+import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-files';
+import { sanitizeDescription } from '../migration/host-word';
+import { readStreams, readManifest, writeManifest } from '../migration/unit-manifest';
 import type { ChannelKind, Direction } from '../native/channel';
 import { FRAME } from '../native/frames';
 import { pagesId } from '../native/native-link';
-import { readPlaces } from '../native/stream-places';
-import type { AwayUnit } from '../units/away-unit';
-import type { Machine } from '../units/machine';
-import type { Room } from './disk-room';
-import { buildOn, linkEarlier, type Earlier } from './earlier-save';
-import { FileCopies, isOfJob, type JobFileNames } from './rewritten-files';
+import { readStreamPositions } from '../native/stream-places';
+import type { RemoteTree } from '../units/away-unit';
+import type { AgentContext } from '../units/machine';
+import type { DiskCapacity } from './disk-room';
+import { setBaseRound, linkBaseCheckpoint, type BaseCheckpoint } from './earlier-save';
+import { JobFileSnapshotter, isJobCheckpoint, type JobFileNames } from './rewritten-files';
 import {
   completeImages,
-  FORMAT,
-  keep,
-  refuseAdded,
-  tidy,
-  toCheckpoint,
+  MANIFEST_FORMAT,
+  commitCheckpoint,
+  assertOnlyCriuImages,
+  removeUnfinished,
+  toCheckpointMessage,
   type Manifest,
-  type Place,
+  type CheckpointPaths,
 } from './store';
-import { moreRights } from './user-rights';
+import { findExtraPrivilege } from './user-rights';
 
-const LIMIT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
-const ARRIVED_LIMIT_MS = 5000; // its host has heard that all is here
-const MARK_LIMIT_MS = 5000; // the program stands still meanwhile
-const COPY_LIMIT_MS = 15_000; // the same, where its home copies files: longer than krg-files may take
-const SENT_LIMIT_MS = 500_000;
-const NOT_MARKED =
+const CHECKPOINT_TIMEOUT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
+const ARRIVAL_TIMEOUT_MS = 5000; // its host has heard that all is here
+const SAVEPOINT_TIMEOUT_MS = 5000; // the program stands still meanwhile
+const FILE_COPY_TIMEOUT_MS = 15_000; // the same, where its home copies files: longer than krg-files may take
+const SEND_TIMEOUT_MS = 500_000;
+const NO_SAVEPOINT_MESSAGE =
   'its host has not said when it stood still, and so not which changes of its files came later';
 
 /** At its home: has `node` save the program, and resolves when that would survive a loss of power here. */
-export async function fetchSave(
-  agent: Machine,
+export async function fetchRemoteCheckpoint(
+  agent: AgentContext,
   node: number,
   request: CheckpointRequest__Output,
-  place: Place,
-  room: Room,
+  paths: CheckpointPaths,
+  capacity: DiskCapacity,
 ): Promise<Result<CheckpointReply>> {
-  const { pid, incarnation } = request;
-  const { awayUnits } = agent;
-  let saved: SavedRecord | undefined;
-  let isHostThere = true;
-  awayUnits.beginSaving(pid);
-  const away = awayUnits.get(pid);
-  const atHome = lookAtHome(away); // by now: with `kill` it may have ended when its save comes
-  let served: ServedSince[] = [];
-  const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
-  const takeMark = async (names: JobFileNames): Promise<void> => {
-    await agent.failpoints.pass('home-marking');
-    if (isOfJob(request)) await copyRewritten(agent, copies, node, atHome, names);
-    served = await agent.fileServers.mark(atHome?.fileServer, pid);
+  const { pid, generation } = request;
+  const { remoteTrees } = agent;
+  let checkpointRecord: CheckpointRecord | undefined;
+  let isRemoteReachable = true;
+  remoteTrees.beginCheckpoint(pid);
+  const remoteTree = remoteTrees.get(pid);
+  const homeFacts = readHomeFacts(remoteTree); // by now: with `kill` it may have ended when its save comes
+  let fileSavepoints: FileServerSavepoint[] = [];
+  const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
+    findWrittenByOthers(agent, [pid], paths),
+  );
+  const takeSavepoint = async (names: JobFileNames): Promise<void> => {
+    await agent.failpoints.trigger('home-marking');
+    if (isJobCheckpoint(request)) await copyReadWriteFiles(agent, copies, node, homeFacts, names);
+    fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
   };
   try {
-    const unit = { pid, incarnation, move: 0 };
-    const { pages, port, token } = await listenForData(agent, unit, node, place.images, room.mostBytes);
-    awayUnits.marks.set(token, takeMark);
+    const tree = { pid, generation, migrationId: 0 };
+    const { pages, port, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
+    remoteTrees.savepointCallbacks.set(token, takeSavepoint);
     try {
-      const earlier = await linkEarlier(place, agent.peers.name(node));
-      const wish = { ...request, port, token, earlier: earlier.cameBy };
-      const answer = await agent.peers.ask(node, 'Save', wish, LIMIT_MS);
-      const refusal = outcomeOf(answer);
-      isHostThere = refusal?.kind !== 'unreachable';
-      if (refusal !== undefined) return { ok: false, error: whyNotSaved(refusal, pages.failure, room) };
-      const late = `${agent.peers.name(node)} has not sent all of it`;
-      await pages.until(() => pages.hasArrived, ARRIVED_LIMIT_MS, late);
-      await agent.failpoints.pass('save-arrived');
-      if (atHome?.fileServer !== undefined && served.length === 0) return legacyRefuse('failed', NOT_MARKED);
-      const taken = await takeIn(agent, request, atHome, node, place, { ...earlier, cameBy: token }, copies);
-      if (!taken.ok) return taken;
-      const { description, manifest } = taken.value;
-      const { directory, version } = place;
-      const streams = readPlaces(readStreams(directory) ?? Buffer.alloc(0));
-      const survives = isToSurvive(description);
-      saved = { directory, version, survives, streams, served: survives ? served : [] };
-      const checkpoint = await toCheckpoint({ manifest, directory });
-      const { frozenMs = 0, heldWhy = '' } = answer.ok ? answer.value : {};
-      return ok({ checkpoint, frozenMs, heldWhy });
+      const baseCheckpoint = await linkBaseCheckpoint(paths, agent.peers.name(node));
+      const remoteRequest = { ...request, port, token, previousToken: baseCheckpoint.transferToken };
+      const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
+      const refusal = refusalOfResult(reply);
+      isRemoteReachable = refusal?.kind !== 'unreachable';
+      if (refusal !== undefined)
+        return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
+      const timeoutMessage = `${agent.peers.name(node)} has not sent all of it`;
+      await pages.until(() => pages.hasArrived, ARRIVAL_TIMEOUT_MS, timeoutMessage);
+      await agent.failpoints.trigger('save-arrived');
+      if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
+        return legacyRefuse('failed', NO_SAVEPOINT_MESSAGE);
+      const accepted = await acceptCheckpoint(
+        agent,
+        request,
+        homeFacts,
+        node,
+        paths,
+        { ...baseCheckpoint, transferToken: token },
+        copies,
+      );
+      if (!accepted.ok) return accepted;
+      const { description, manifest } = accepted.value;
+      const { directory, version } = paths;
+      const streams = readStreamPositions(readStreams(directory) ?? Buffer.alloc(0));
+      const survives = hasSurviveCapability(description);
+      checkpointRecord = {
+        directory,
+        version,
+        survives,
+        streams,
+        savepoints: survives ? fileSavepoints : [],
+      };
+      const checkpoint = await toCheckpointMessage({ manifest, directory });
+      const { downtimeMs = 0, noPrecopyReason = '' } = reply.ok ? reply.value : {};
+      return ok({ checkpoint, downtimeMs, noPrecopyReason });
     } finally {
-      awayUnits.marks.delete(token);
+      remoteTrees.savepointCallbacks.delete(token);
       pages.end();
     }
   } finally {
-    awayUnits.endSaving(pid, saved, isHostThere);
+    remoteTrees.endCheckpoint(pid, checkpointRecord, isRemoteReachable);
     await copies.close();
-    await tidy(place);
+    await removeUnfinished(paths);
   }
 }
 
 /** What its home knows itself of a program that is away. */
-interface AtHome extends Pick<UnitDescription__Output, 'limits' | 'ppid'> {
+interface HomeFacts extends Pick<TreeDescription__Output, 'limits' | 'ppid'> {
   /** Whose rights its deputies have; null: root's. */
-  readonly user: UserRights__Output | null;
+  readonly user: UserCredentials__Output | null;
   readonly fileServer: number | undefined;
 }
 
-function lookAtHome(away: AwayUnit | undefined): AtHome | undefined {
-  const user = away?.user;
-  if (away === undefined || user === undefined) return undefined;
-  const { fileServer, ppid } = away.record;
-  return { user, fileServer, ppid, limits: (away.record.limits ?? null) as AtHome['limits'] };
+function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefined {
+  const user = remoteTree?.user;
+  if (remoteTree === undefined || user === undefined) return undefined;
+  const { fileServer, ppid } = remoteTree.record;
+  return { user, fileServer, ppid, limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'] };
 }
 
 // On another node it has this one's files only if they are served to it, and its host could name any.
-async function copyRewritten(
-  agent: Machine,
-  copies: FileCopies,
+async function copyReadWriteFiles(
+  agent: AgentContext,
+  copies: JobFileSnapshotter,
   node: number,
-  atHome: AtHome | undefined,
+  homeFacts: HomeFacts | undefined,
   names: JobFileNames,
 ): Promise<void> {
-  const { user = null, fileServer } = atHome ?? {};
-  const namesNone = names.rewritten.length + names.variables.length === 0;
-  if (namesNone || node === agent.peers.self.id) return copies.take(user, names);
-  if (fileServer !== undefined) await copies.take(user, names, await judgeWriting(agent, user, fileServer));
+  const { user = null, fileServer } = homeFacts ?? {};
+  const hasNoNames = names.rewritten.length + names.variables.length === 0;
+  if (hasNoNames || node === agent.peers.self.id) return copies.takeSnapshot(user, names);
+  if (fileServer !== undefined)
+    await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
 }
 
 /** What has come from `node` counts from now on; refused when it is not what its home knows. */
-export async function takeIn(
-  agent: Machine,
+export async function acceptCheckpoint(
+  agent: AgentContext,
   { pid, kill }: CheckpointRequest__Output,
-  atHome: AtHome | undefined,
+  homeFacts: HomeFacts | undefined,
   node: number,
-  place: Place,
-  { round, cameBy }: Earlier,
-  copies?: Pick<FileCopies, 'add'>,
-): Promise<Result<{ readonly description: UnitDescription__Output; readonly manifest: Manifest }>> {
-  if (atHome === undefined) return legacyRefuse('not-found', `${pid} has ended`);
-  const { description: told, ahead } = readUnitFiles(place.images);
-  const isBelieved = agent.peers.isBelieved(node);
-  const foreign =
-    whyNotBelieved(pid, atHome.user, told) ??
-    (isBelieved ? undefined : await whyMoreThanUsers(agent, place.images, told));
-  if (foreign !== undefined) return legacyRefuse('not-permitted', foreign);
-  const description = isBelieved ? told : correct(place.images, atHome);
-  const manifest = { ...manifestOf(description, place.version, agent.peers.name(node)), cameBy };
-  await refuseAdded(place.images);
-  await completeImages(place, manifest);
-  buildOn(place.complete, ahead > 0 ? round : 0);
-  await copies?.add();
-  const gone = await (node === agent.peers.self.id
-    ? keepOpenFiles(agent, place.complete, description.user)
-    : keepServedFiles(agent, place.complete, description.user, atHome.fileServer));
-  if (gone !== undefined && !kill) return legacyRefuse('busy', gone); // one that has ended has no other
-  await keep(place);
+  paths: CheckpointPaths,
+  { round, transferToken }: BaseCheckpoint,
+  copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
+): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
+  if (homeFacts === undefined) return legacyRefuse('not-found', `${pid} has ended`);
+  const { description: reported, precopyRounds } = readManifest(paths.images);
+  const isTrusted = agent.peers.isTrusted(node);
+  const rejectionReason =
+    findIdentityMismatch(pid, homeFacts.user, reported) ??
+    (isTrusted ? undefined : await findPrivilegeEscalation(agent, paths.images, reported));
+  if (rejectionReason !== undefined) return legacyRefuse('not-permitted', rejectionReason);
+  const description = isTrusted ? reported : sanitizeImages(paths.images, homeFacts);
+  const manifest = { ...buildManifest(description, paths.version, agent.peers.name(node)), transferToken };
+  await assertOnlyCriuImages(paths.images);
+  await completeImages(paths, manifest);
+  setBaseRound(paths.complete, precopyRounds > 0 ? round : 0);
+  await copies?.addToCheckpoint();
+  const missingFileReason = await (node === agent.peers.self.id
+    ? backUpOpenFiles(agent, paths.complete, description.user)
+    : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
+  if (missingFileReason !== undefined && !kill) return legacyRefuse('busy', missingFileReason); // one that has ended has no other
+  await commitCheckpoint(paths);
   return ok({ description, manifest });
 }
 
 // The host only hears that the connection broke.
-function whyNotSaved(refusal: Refusal, failure: string | undefined, { why }: Room): Refusal {
-  return failure?.includes('room') === true ? legacyRefusal('no-room', `${failure}: ${why}`) : refusal;
+function explainCheckpointFailure(
+  refusal: Refusal,
+  failure: string | undefined,
+  { limitReason }: DiskCapacity,
+): Refusal {
+  return failure?.includes('room') === true
+    ? legacyRefusal('no-room', `${failure}: ${limitReason}`)
+    : refusal;
 }
 
 /**
  * On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones,
  * and has copied those of a job.
  */
-export async function markFiles(
-  { peers }: Pick<Machine, 'peers'>,
+export async function requestFileSavepoint(
+  { peers }: Pick<AgentContext, 'peers'>,
   { pid, port, token }: CheckpointRequest__Output,
   names?: JobFileNames,
 ): Promise<void> {
-  const [rewritten, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
-  const limitMs = rewritten.length === 0 ? MARK_LIMIT_MS : COPY_LIMIT_MS;
-  const answer = await peers.ask(
+  const [readWriteFiles, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
+  const timeoutMs = readWriteFiles.length === 0 ? SAVEPOINT_TIMEOUT_MS : FILE_COPY_TIMEOUT_MS;
+  const reply = await peers.call(
     homeNode(pid) ?? 0,
-    'MarkFiles',
-    { port, token, rewritten, variables },
-    limitMs,
+    'CreateSavepoint',
+    { port, token, readWriteFiles, variables },
+    timeoutMs,
   );
-  const refusal = outcomeOf(answer);
+  const refusal = refusalOfResult(reply);
   if (refusal === undefined) return;
-  const sentence = `${pid} was not saved: its home has not noted how its files are: ${refusal.sentence}`;
-  throw new RefusalError(legacyRefusal('busy', sentence));
+  const message = `${pid} was not saved: its home has not noted how its files are: ${refusal.message}`;
+  throw new RefusalError(legacyRefusal('busy', message));
 }
 
 /** On the node where it runs: resolves when its home has these images whole. */
-export async function sendSave(
-  agent: Machine,
-  { pid, incarnation, port, token }: CheckpointRequest__Output,
+export async function sendCheckpoint(
+  agent: AgentContext,
+  { pid, generation, port, token }: CheckpointRequest__Output,
   directory: string,
 ): Promise<void> {
   const target = homeNode(pid) ?? 0;
-  const id = pagesId({ pid, incarnation, move: 0 });
+  const id = pagesId({ pid, generation, migrationId: 0 });
   const pages = await connectSender(agent, { id, target, port, token });
   try {
     pages.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
     await pages.until(
       () => pages.completion !== undefined || !pages.isLinked,
-      SENT_LIMIT_MS,
+      SEND_TIMEOUT_MS,
       'its home has not taken it',
     );
     if (pages.completion === undefined) throw new Error('its home took no more of it');
@@ -223,63 +248,67 @@ export async function sendSave(
 }
 
 // Its rights are those that it has here, or fewer: the host may say anything.
-function whyNotBelieved(
+function findIdentityMismatch(
   pid: number,
-  own: UserRights__Output | null,
-  { unit, members, user }: UnitDescription__Output,
+  homeCredentials: UserCredentials__Output | null,
+  { tree, processes, user }: TreeDescription__Output,
 ): string | undefined {
-  const isOwn = own === null || hasNoMore({ members, user }, own);
-  const areNamed = members.every(
+  const hasValidCredentials =
+    homeCredentials === null || hasNoExtraPrivileges({ processes, user }, homeCredentials);
+  const hasValidCapabilities = processes.every(
     ({ capabilities }) => capabilities === '' || decodeSets(capabilities) !== undefined,
   );
-  return unit?.pid === pid && isOwn && areNamed
+  return tree?.pid === pid && hasValidCredentials && hasValidCapabilities
     ? undefined
     : `what came is not ${pid} with the rights that it has at home`;
 }
 
 // Whoever begins it again believes the images, which are its home's then.
-function correct(images: string, home: AtHome): UnitDescription__Output {
-  const { description: told, ...plan } = readUnitFiles(images);
+function sanitizeImages(images: string, home: HomeFacts): TreeDescription__Output {
+  const { description: reported, ...plan } = readManifest(images);
   // the next host would be lent any file that it names, and any could be cut back
-  const description = { ...fromHost(told, home), ppid: home.ppid, files: [] };
-  writeUnitFiles(images, description, plan, undefined);
+  const description = { ...sanitizeDescription(reported, home), ppid: home.ppid, files: [] };
+  writeManifest(images, description, plan, undefined);
   return description;
 }
 
 // What root has given a program, or opened for it, root would give again when it begins again. A host could name
 // anything.
-async function whyMoreThanUsers(
-  { files }: Pick<Machine, 'files'>,
+async function findPrivilegeEscalation(
+  { files }: Pick<AgentContext, 'files'>,
   images: string,
-  { files: open, user }: UnitDescription__Output,
+  { files: openFiles, user }: TreeDescription__Output,
 ): Promise<string | undefined> {
-  const closed = await findClosed(files, user, open);
-  if (closed !== undefined) return closedTo(closed).sentence;
-  return rankLines(images).length > 0 ? 'it has a priority that only root can give' : undefined;
+  const restrictedFile = await findRestrictedFile(files, user, openFiles);
+  if (restrictedFile !== undefined) return restrictedFileMessage(restrictedFile).message;
+  return schedulingAttributeLines(images).length > 0
+    ? 'it has a priority that only root can give'
+    : undefined;
 }
 
-function hasNoMore(
-  { members, user }: Pick<UnitDescription__Output, 'members' | 'user'>,
-  own: UserRights__Output,
+function hasNoExtraPrivileges(
+  { processes, user }: Pick<TreeDescription__Output, 'processes' | 'user'>,
+  homeCredentials: UserCredentials__Output,
 ): boolean {
-  const isHis = user?.uid === own.uid && members.every(({ uid }) => uid === own.uid);
-  return isHis && moreRights(user, own) === undefined;
+  const hasSameUid =
+    user?.uid === homeCredentials.uid && processes.every(({ uid }) => uid === homeCredentials.uid);
+  return hasSameUid && findExtraPrivilege(user, homeCredentials) === undefined;
 }
 
 // A job may have moved with who started it.
-function isToSurvive({ members }: UnitDescription__Output): boolean {
-  return members.some(({ capabilities, pid }) =>
+function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
+  return processes.some(({ capabilities, pid }) =>
     hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),
   );
 }
 
-function manifestOf(description: UnitDescription__Output, version: number, node: string): Manifest {
-  const { members, channels, sockets, user, terminals, clocks, criuVersion } = description;
-  const [root] = members;
+function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {
+  const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
+  const [root] = processes;
   if (root === undefined) throw new Error('nobody was saved');
   const { pid, uid, comm, args, capabilities } = root;
   return {
-    format: FORMAT,
+    format: MANIFEST_FORMAT,
     pid,
     version,
     comm,
@@ -287,12 +316,12 @@ function manifestOf(description: UnitDescription__Output, version: number, node:
     timeMs: Date.now(),
     node,
     uid,
-    userName: toldName(uid),
+    userName: reportedUserName(uid),
     user,
-    ledTerminal: (terminals?.leaders.length ?? 0) > 0,
+    ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,
     clocks: clocks ?? NO_CLOCKS,
     criuVersion,
-    members: members.map((member) => member.pid),
+    members: processes.map((treeProcess) => treeProcess.pid),
     capabilities,
     lost: sockets
       .filter(({ state }) => state === 'lost')

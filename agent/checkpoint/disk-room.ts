@@ -1,41 +1,44 @@
 // How large a saved program may be: as the disk has room, and a user some left of his part of it.
 import { statfs } from 'node:fs/promises';
-import { bytesText } from '../../scheduler/state/quantities';
+import { formatBytes } from '../../scheduler/state/quantities';
 
 /** What a user's saved programs take already, and which part of the disk they may. */
-export interface Share {
-  readonly savedBytes: number;
+export interface UserQuota {
+  readonly usedBytes: number;
   readonly percent: number;
 }
 
-export interface Room {
-  readonly mostBytes: number;
+export interface DiskCapacity {
+  readonly maxBytes: number;
   /** Why not more. */
-  readonly why: string;
+  readonly limitReason: string;
   /** Of a job: temporary files that were made since then (Unix time) are in its save as well. */
   readonly temporarySinceMs?: number;
 }
 
 /** `share`: of a user whose part is bounded. */
-export async function roomIn(directory: string, share: Share | undefined): Promise<Room> {
+export async function readDiskCapacity(
+  directory: string,
+  quota: UserQuota | undefined,
+): Promise<DiskCapacity> {
   const { bsize, blocks, bavail } = await statfs(directory);
-  return roomOf({ totalBytes: bsize * blocks, freeBytes: bsize * bavail }, share);
+  return computeDiskCapacity({ totalBytes: bsize * blocks, freeBytes: bsize * bavail }, quota);
 }
 
 /** The same by the figures of the disk. Pure. */
-export function roomOf(
+export function computeDiskCapacity(
   { totalBytes, freeBytes }: { readonly totalBytes: number; readonly freeBytes: number },
-  share: Share | undefined,
-): Room {
-  const isFull = { mostBytes: freeBytes, why: `the disk has ${bytesText(freeBytes)} left` };
-  if (share === undefined) return isFull;
-  const { savedBytes, percent } = share;
-  const allBytes = (percent / 100) * totalBytes;
-  const mostBytes = Math.max(0, allBytes - savedBytes);
-  return mostBytes >= freeBytes
-    ? isFull
+  quota: UserQuota | undefined,
+): DiskCapacity {
+  const diskLimit = { maxBytes: freeBytes, limitReason: `the disk has ${formatBytes(freeBytes)} left` };
+  if (quota === undefined) return diskLimit;
+  const { usedBytes, percent } = quota;
+  const quotaBytes = (percent / 100) * totalBytes;
+  const maxBytes = Math.max(0, quotaBytes - usedBytes);
+  return maxBytes >= freeBytes
+    ? diskLimit
     : {
-        mostBytes,
-        why: `what its user has saved takes ${bytesText(savedBytes)} of the ${bytesText(allBytes)} that it may (limits.saved_percent)${savedBytes > 0 ? '; checkpoint --remove makes room' : ''}`,
+        maxBytes,
+        limitReason: `what its user has saved takes ${formatBytes(usedBytes)} of the ${formatBytes(quotaBytes)} that it may (limits.saved_percent)${usedBytes > 0 ? '; checkpoint --remove makes room' : ''}`,
       };
 }

@@ -1,15 +1,15 @@
 // A copy of a checkpoint for one restart: CRIU restores with the rights of the program's user, whose it must be,
 // and names in it are good for one time only.
 import { readdirSync } from 'node:fs';
-import { ok, legacyRefuse, type Result, type UserRights__Output } from '../../proto';
-import { MEMBER } from '../criu/image-families';
+import { ok, legacyRefuse, type Result, type UserCredentials__Output } from '../../proto';
+import { PSTREE_FIELD } from '../criu/image-families';
 import { renameGhosts } from '../criu/image-ghosts';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../criu/image-format';
-import { orRemoveCopy, removeCopy, unpackedCopy } from '../criu/packed-memory';
-import { giveImages } from '../criu/user-images';
+import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../criu/packed-memory';
+import { prepareImagesForUser } from '../criu/user-images';
 
-const FIRST_OUTSIDE = 2; // nobody's who is restored
-const THREAD = /^core-(\d+)\.img$/;
+const FIRST_EXTERNAL_ID = 2; // nobody's who is restored
+const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
 /**
  * Makes it beside the checkpoint, below a directory that only root can enter, and returns its path; krg-restart
@@ -17,14 +17,14 @@ const THREAD = /^core-(\d+)\.img$/;
  */
 export async function copyImages(
   directory: string,
-  user: UserRights__Output | null,
+  user: UserCredentials__Output | null,
 ): Promise<Result<string>> {
-  const images = await unpackedCopy(directory);
-  const refusal = await orRemoveCopy(images, async () => {
-    changeImage(images, 'pstree.img', withoutOutsiders);
-    const why = (await renameGhosts(images, user))?.sentence;
-    if (why === undefined && user !== null) giveImages(images, user);
-    return why;
+  const images = await makeDecompressedCopy(directory);
+  const refusal = await removeCopyOnError(images, async () => {
+    changeImage(images, 'pstree.img', renumberExternalLeaders);
+    const failureReason = (await renameGhosts(images, user))?.message;
+    if (failureReason === undefined && user !== null) prepareImagesForUser(images, user);
+    return failureReason;
   });
   if (refusal === undefined) return ok(images);
   await removeCopy(images);
@@ -33,27 +33,32 @@ export async function copyImages(
 
 /** Of all threads that are in these images. */
 export function highestPid(images: string): number {
-  const pids = readdirSync(images).map((name) => Number(THREAD.exec(name)?.[1] ?? 0));
-  return pids.reduce((most, pid) => Math.max(most, pid), 0);
+  const pids = readdirSync(images).map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? 0));
+  return pids.reduce((highest, pid) => Math.max(highest, pid), 0);
 }
 
 /**
  * The image with small numbers for groups and sessions that are led from outside, which CRIU replaces by its own: it
  * would raise pid_max to what they had in the guest namespace, and a user's cannot.
  */
-export function withoutOutsiders(image: Buffer): Buffer {
-  const members = new Set(entriesOf(image).map(({ message }) => numberIn(message, MEMBER.pid)));
-  const outside = new Map<number, number>();
-  const numberFor = (leader = 0): number => {
-    if (members.has(leader)) return leader;
-    const number = outside.get(leader) ?? FIRST_OUTSIDE + outside.size;
-    outside.set(leader, number);
+export function renumberExternalLeaders(image: Buffer): Buffer {
+  const treePids = new Set(entriesOf(image).map(({ message }) => numberIn(message, PSTREE_FIELD.pid)));
+  const externalIds = new Map<number, number>();
+  const mapLeaderId = (leader = 0): number => {
+    if (treePids.has(leader)) return leader;
+    const number = externalIds.get(leader) ?? FIRST_EXTERNAL_ID + externalIds.size;
+    externalIds.set(leader, number);
     return number;
   };
   return changeEntries(image, (entry) =>
     withFields(
       entry,
-      new Map([MEMBER.session, MEMBER.group].map((field) => [field, numberFor(numberIn(entry, field))])),
+      new Map(
+        [PSTREE_FIELD.session, PSTREE_FIELD.group].map((field) => [
+          field,
+          mapLeaderId(numberIn(entry, field)),
+        ]),
+      ),
     ),
   );
 }

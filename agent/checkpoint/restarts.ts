@@ -4,7 +4,7 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import {
   homeNode,
-  nativeRange,
+  localRange,
   ok,
   legacyRefuse,
   type CheckpointList,
@@ -14,61 +14,66 @@ import {
   type RestartReply,
   type RestartRequest__Output,
   type Result,
-  type UserRights__Output,
+  type UserCredentials__Output,
 } from '../../proto';
 import { legacyRefusal } from '../../proto/errors';
-import type { Machine } from '../units/machine';
-import { damagedText, findDamaged } from '../criu/checksums';
-import { findEntrusted } from './entrusted-files';
-import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
+import type { AgentContext } from '../units/machine';
+import { describeDamage, findDamaged } from '../criu/checksums';
+import { verifyRootOpenedFiles } from './entrusted-files';
+import { removeCopyOnError, removeCopy } from '../criu/packed-memory';
 import { copyImages, highestPid } from './restart-images';
 import {
-  allCheckpoints,
-  checkpointAt,
+  listAllCheckpoints,
+  findCheckpointAt,
   findCheckpoint,
-  discard,
-  findOwnCheckpoints,
-  isOf,
-  toCheckpoint,
-  type Found,
+  deleteCheckpoint,
+  findUserCheckpoints,
+  isVisibleTo,
+  toCheckpointMessage,
+  type StoredCheckpoint,
   type Manifest,
 } from './store';
-import { whyNotFor } from './user-rights';
+import { checkCallerMayRestart } from './user-rights';
 import type { RunClient } from '../remote-exec/run-client';
 import type { Caller } from '../native/peer-credentials';
 import type { NodeProcess } from '../linux/process-table';
 import { spawn } from '../linux/child-process';
-import { ownDirectory } from './checkpoints';
-import { criuVersion, isOlder, restoreRequest } from '../criu/criu';
-import { handFiles, inheritedFiles, openingLines, type HandedFile } from '../criu/image-entrusted';
-import { tracingReason } from '../criu/kernel-settings';
-import { NO_SETTINGS, rankLines, userLines } from '../criu/user-images';
+import { defaultCheckpointDirectory } from './checkpoints';
+import { criuVersion, isOlderVersion, restoreRequest } from '../criu/criu';
+import {
+  prepareInheritedFiles,
+  inheritFdEntries,
+  rootOpenArguments,
+  type InheritedFile,
+} from '../criu/image-entrusted';
+import { ptraceRefusalReason } from '../criu/kernel-settings';
+import { NO_CONFIG_ARGUMENT, schedulingAttributeLines, userPlanLines } from '../criu/user-images';
 import { offsetsFrom } from '../linux/proc/clocks';
-import { hasOwnPidMax } from '../linux/pid-cursor';
+import { hasPerNamespacePidMax } from '../linux/pid-cursor';
 import { readStat } from '../linux/proc/proc';
-import { otherUserReason } from '../linux/user-names';
+import { userMismatchReason } from '../linux/user-names';
 import type { ClusterRequests } from '../processes/cluster-requests';
-import { toMessage } from '../cluster/peer-client';
+import { toRefusalMessage } from '../cluster/peer-client';
 
-const CALLER = 3; // descriptor of the connection to whoever has asked
+const CALLER_FD = 3; // descriptor of the connection to whoever has asked
 const FIRST_DESCRIPTOR = 200; // as the shim has it: out of the way of CRIU's own
-const DOWN = new Set(['dead', 'unreachable', 'left']);
+const DOWN_STATES = new Set(['dead', 'unreachable', 'left']);
 
 /** One restart that only has to be begun. */
-export interface Prepared {
+export interface PreparedRestart {
   /** The copy for it, which krg-restart removes. */
   readonly images: string;
   /** The arguments of krg-restart. */
-  readonly words: readonly string[];
+  readonly args: readonly string[];
 }
 
 export class Restarts {
   /** Users for whom a copy is there: each has one at a time, since he can stop the CRIU that reads it. */
-  private readonly starting = new Set<number>();
+  private readonly restartingUids = new Set<number>();
 
   constructor(
     private readonly agent: Pick<
-      Machine,
+      AgentContext,
       'config' | 'peers' | 'cgroups' | 'failpoints' | 'files' | 'nativeDirectory'
     >,
     private readonly processes: Pick<ClusterRequests, 'clusterProcesses' | 'nodes'>,
@@ -78,8 +83,10 @@ export class Restarts {
     { directory }: CheckpointListRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
   ): Promise<CheckpointList> {
-    const found = await allCheckpoints(directory === '' ? ownDirectory(this.agent) : directory);
-    return { checkpoints: await Promise.all(found.filter(isOf(uid)).map(toCheckpoint)) };
+    const found = await listAllCheckpoints(
+      directory === '' ? defaultCheckpointDirectory(this.agent) : directory,
+    );
+    return { checkpoints: await Promise.all(found.filter(isVisibleTo(uid)).map(toCheckpointMessage)) };
   }
 
   /** Removes what `checkpoint` has saved of a program: one version, or all for 0. */
@@ -87,11 +94,11 @@ export class Restarts {
     { pid, version, directory }: RestartRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
   ): Promise<CheckpointList> {
-    const base = directory === '' ? ownDirectory(this.agent) : directory;
-    const found = await findOwnCheckpoints(base, String(pid), version, uid);
-    if (!found.ok) return { refusal: toMessage(found.error) };
-    const checkpoints = await Promise.all(found.value.map(toCheckpoint));
-    for (const { directory: saved } of found.value) await discard(saved);
+    const base = directory === '' ? defaultCheckpointDirectory(this.agent) : directory;
+    const found = await findUserCheckpoints(base, String(pid), version, uid);
+    if (!found.ok) return { refusal: toRefusalMessage(found.error) };
+    const checkpoints = await Promise.all(found.value.map(toCheckpointMessage));
+    for (const { directory: checkpointDirectory } of found.value) await deleteCheckpoint(checkpointDirectory);
     return { checkpoints };
   }
 
@@ -101,46 +108,50 @@ export class Restarts {
    */
   async plan(request: RestartRequest__Output, { uid }: Pick<Caller, 'uid'>): Promise<RestartReply> {
     const found = await this.find(request, uid);
-    if (!found.ok) return { refusal: toMessage(found.error) };
+    if (!found.ok) return { refusal: toRefusalMessage(found.error) };
     const { pid, version } = found.value.manifest;
     if (uid !== 0) return { arguments: ['ask', String(pid), String(version)] };
     const prepared = await this.prepare(found.value);
-    return prepared.ok ? { arguments: [...prepared.value.words] } : { refusal: toMessage(prepared.error) };
+    return prepared.ok
+      ? { arguments: [...prepared.value.args] }
+      : { refusal: toRefusalMessage(prepared.error) };
   }
 
   /** Answers the krg-restart of a user: by one of root's that has the connection from then on. */
   async serve(
     client: RunClient,
-    { hostPid }: NodeProcess,
+    { outerPid }: NodeProcess,
     caller: Caller,
     request: Pick<RestartRequest__Output, 'pid' | 'version'>,
   ): Promise<Refusal | undefined> {
     const { uid } = caller;
-    if (this.starting.has(uid))
+    if (this.restartingUids.has(uid))
       return legacyRefusal('busy', 'another program of yours is just being started again');
-    this.starting.add(uid);
+    this.restartingUids.add(uid);
     try {
       const found = await this.find({ ...request, directory: '' }, uid);
       if (!found.ok) return found.error;
-      const sentence = whyNotFor(found.value.manifest, hostPid);
-      if (sentence !== undefined) return legacyRefusal('not-permitted', sentence);
-      const from = this.agent.cgroups.tellablePathOf(hostPid);
-      const prepared = await this.prepare(found.value, hostPid);
+      const message = checkCallerMayRestart(found.value.manifest, outerPid);
+      if (message !== undefined) return legacyRefusal('not-permitted', message);
+      const callerCgroup = this.agent.cgroups.plainPathOf(outerPid);
+      const prepared = await this.prepare(found.value, outerPid);
       if (!prepared.ok) return prepared.error;
-      const { images, words } = prepared.value;
-      await this.begin(client, [`from=${from ?? ''}`, ...words]).finally(() => removeCopy(images));
+      const { images, args } = prepared.value;
+      await this.spawnRestart(client, [`from=${callerCgroup ?? ''}`, ...args]).finally(() =>
+        removeCopy(images),
+      );
       return undefined;
     } finally {
-      this.starting.delete(uid);
+      this.restartingUids.delete(uid);
     }
   }
 
   // Resolves when krg-restart has removed the images, or was killed, as a user can who has the cgroup. Rejects when
   // there is none.
-  private async begin(client: RunClient, words: readonly string[]): Promise<void> {
+  private async spawnRestart(client: RunClient, args: readonly string[]): Promise<void> {
     const program = join(this.agent.nativeDirectory, 'krg-restart');
-    const caller = client.leave();
-    const child = spawn(program, [`caller=${CALLER}`, ...words], {
+    const caller = client.detachSocket();
+    const child = spawn(program, [`caller=${CALLER_FD}`, ...args], {
       stdio: ['ignore', 'pipe', 'ignore', caller],
       detached: true,
     });
@@ -155,61 +166,74 @@ export class Restarts {
   private async find(
     { pid, version, directory }: RestartRequest__Output,
     uid: number,
-  ): Promise<Result<Found>> {
-    const base = directory === '' ? ownDirectory(this.agent) : directory;
+  ): Promise<Result<StoredCheckpoint>> {
+    const base = directory === '' ? defaultCheckpointDirectory(this.agent) : directory;
     if (uid !== 0) {
-      const own = await findOwnCheckpoints(base, String(pid), version, uid);
-      return own.ok ? ok(own.value.at(-1) as Found) : own;
+      const userCheckpoints = await findUserCheckpoints(base, String(pid), version, uid);
+      return userCheckpoints.ok ? ok(userCheckpoints.value.at(-1) as StoredCheckpoint) : userCheckpoints;
     }
-    return pid === 0 ? checkpointAt(directory, version) : findCheckpoint(base, String(pid), version);
+    return pid === 0 ? findCheckpointAt(directory, version) : findCheckpoint(base, String(pid), version);
   }
 
   /** `asker`: below whose cgroup it is to be; undefined: it is root's, or nobody has asked. */
-  async prepare({ manifest, directory }: Found, asker?: number): Promise<Result<Prepared>> {
-    const obstacle = this.whyNotHere(manifest) ?? (await this.whoIsThere(manifest));
+  async prepare(
+    { manifest, directory }: StoredCheckpoint,
+    callerPid?: number,
+  ): Promise<Result<PreparedRestart>> {
+    const obstacle = this.checkNodeCanRestart(manifest) ?? (await this.checkPidConflicts(manifest));
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);
-    if (damaged !== undefined) return legacyRefuse('failed', damagedText(directory, damaged));
-    const entrusted = await findEntrusted(this.agent.files, manifest.entrusted ?? []);
-    if (!entrusted.ok) return entrusted;
+    if (damaged !== undefined) return legacyRefuse('failed', describeDamage(directory, damaged));
+    const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
+    if (!rootOpened.ok) return rootOpened;
     const copy = await copyImages(directory, manifest.user);
     if (!copy.ok) return copy;
     const images = copy.value;
-    const words = await orRemoveCopy(images, () =>
-      this.argumentsFor(manifest, images, handFiles(images, entrusted.value), asker),
+    const args = await removeCopyOnError(images, () =>
+      this.buildRestartArguments(
+        manifest,
+        images,
+        prepareInheritedFiles(images, rootOpened.value),
+        callerPid,
+      ),
     );
-    return ok({ images, words });
+    return ok({ images, args });
   }
 
-  private whyNotHere({ criuVersion: written, uid, userName = '', user }: Manifest): Refusal | undefined {
+  private checkNodeCanRestart({
+    criuVersion: checkpointVersion,
+    uid,
+    userName = '',
+    user,
+  }: Manifest): Refusal | undefined {
     const { config, peers } = this.agent;
-    const own = criuVersion(config.criu.command);
-    if (own === undefined)
+    const installedVersion = criuVersion(config.criu.command);
+    if (installedVersion === undefined)
       return legacyRefusal(
         'failed',
         `CRIU is not installed on ${peers.self.name} or does not run (${config.criu.command})`,
       );
-    const forbidden = tracingReason(user !== null)?.sentence;
-    if (forbidden !== undefined)
-      return legacyRefusal('failed', `${peers.self.name} cannot start it again: ${forbidden}`);
-    const other = otherUserReason(uid, userName)?.sentence;
-    if (other !== undefined) return legacyRefusal('not-permitted', other);
-    return isOlder(own, written)
+    const tracingObstacle = ptraceRefusalReason(user !== null)?.message;
+    if (tracingObstacle !== undefined)
+      return legacyRefusal('failed', `${peers.self.name} cannot start it again: ${tracingObstacle}`);
+    const userMismatch = userMismatchReason(uid, userName)?.message;
+    if (userMismatch !== undefined) return legacyRefusal('not-permitted', userMismatch);
+    return isOlderVersion(installedVersion, checkpointVersion)
       ? legacyRefusal(
           'failed',
-          `it was saved by CRIU ${written}, and ${peers.self.name} has ${own}, which is older`,
+          `it was saved by CRIU ${checkpointVersion}, and ${peers.self.name} has ${installedVersion}, which is older`,
         )
       : undefined;
   }
 
   // A PID belongs to one program in the whole cluster, and its home gives it out again.
-  private async whoIsThere({ pid, comm, members }: Manifest): Promise<Refusal | undefined> {
+  private async checkPidConflicts({ pid, comm, members }: Manifest): Promise<Refusal | undefined> {
     const { peers } = this.agent;
-    const taken = members.find((member) => readStat(member) !== undefined);
-    if (taken !== undefined)
+    const takenPid = members.find((treePid) => readStat(treePid) !== undefined);
+    if (takenPid !== undefined)
       return legacyRefusal(
         'busy',
-        `${pid} (${comm}) cannot have its PIDs back: ${taken} is ${readStat(taken)?.comm ?? 'another process'} now; end that first`,
+        `${pid} (${comm}) cannot have its PIDs back: ${takenPid} is ${readStat(takenPid)?.comm ?? 'another process'} now; end that first`,
       );
     const { processes = [] } = await this.processes.clusterProcesses({
       pids: [...members],
@@ -217,60 +241,69 @@ export class Restarts {
       withRelatives: false,
       node: 0,
     });
-    const [other] = processes;
-    if (other !== undefined)
+    const [conflicting] = processes;
+    if (conflicting !== undefined)
       return legacyRefusal(
         'busy',
-        `${pid} (${comm}) cannot have its PIDs back: ${other.pid} is ${other.comm} on ${peers.name(other.node ?? 0)}; end that first`,
+        `${pid} (${comm}) cannot have its PIDs back: ${conflicting.pid} is ${conflicting.comm} on ${peers.name(conflicting.node ?? 0)}; end that first`,
       );
     const home = this.processes.nodes().nodes?.find(({ id }) => id === homeNode(pid));
-    if (home === undefined || home.id === peers.self.id || DOWN.has(home.state ?? '')) return undefined;
+    if (home === undefined || home.id === peers.self.id || DOWN_STATES.has(home.state ?? ''))
+      return undefined;
     return legacyRefusal(
       'not-permitted',
       `the PIDs of ${pid} (${comm}) are ${home.name}'s to give, and that is ${home.state}: restart it there`,
     );
   }
 
-  private argumentsFor(
+  private buildRestartArguments(
     manifest: Manifest,
     directory: string,
-    handed: readonly HandedFile[],
-    asker?: number,
+    passedFiles: readonly InheritedFile[],
+    callerPid?: number,
   ): string[] {
     const { pid, capabilities, channels, lost = [], user } = manifest;
     const { agent } = this;
-    const open = channels.filter(({ kind, fd }) => kind !== 'file' && fd >= 0);
+    const openChannels = channels.filter(({ kind, fd }) => kind !== 'file' && fd >= 0);
     const inherit = [
-      ...open.map(({ id, kind, restoreKey }) => ({ fd: FIRST_DESCRIPTOR + id, kind, key: restoreKey })),
-      ...inheritedFiles(handed),
+      ...openChannels.map(({ id, kind, restoreKey }) => ({
+        fd: FIRST_DESCRIPTOR + id,
+        kind,
+        key: restoreKey,
+      })),
+      ...inheritFdEntries(passedFiles),
     ];
-    const cgroup = capabilities === '' ? [] : [`cgroup=${agent.cgroups.makeRecord(capabilities, asker)}`];
+    const cgroup =
+      capabilities === '' ? [] : [`cgroup=${agent.cgroups.createRecordCgroup(capabilities, callerPid)}`];
     return [
       `pid=${pid}`,
       `images=${directory}`,
-      ...foreignPids(directory, nativeRange(agent.config.node.id)),
+      ...pidMaxArguments(directory, localRange(agent.config.node.id)),
       ...cgroup,
       `preload=${join(agent.nativeDirectory, 'krg-ctty.so')}`,
-      ...(user === null ? [] : [...userArguments(user, manifest), ...rankLines(directory)]),
-      ...open.map(
+      ...(user === null ? [] : [...userArguments(user, manifest), ...schedulingAttributeLines(directory)]),
+      ...openChannels.map(
         ({ id, kind, direction, fd }) => `stream=${FIRST_DESCRIPTOR + id}:${kind}:${direction}:${fd}`,
       ),
       ...lost.map((socket) => `lost=${socket.pid}:${socket.fd}`),
-      ...openingLines(handed),
-      `request=${restoreRequest({ directory: user === null ? directory : '.', inherit, isLazy: false, isUsers: user !== null }).toString('hex')}`,
+      ...rootOpenArguments(passedFiles),
+      `request=${restoreRequest({ directory: user === null ? directory : '.', inherit, isLazy: false, isUnprivileged: user !== null }).toString('hex')}`,
       '--',
       ...agent.failpoints.command('criu-restore', agent.config.criu.command),
-      ...(user === null ? [] : [NO_SETTINGS]),
+      ...(user === null ? [] : [NO_CONFIG_ARGUMENT]),
     ];
   }
 }
 
-function userArguments(user: UserRights__Output, { clocks, ledTerminal, capabilities }: Manifest): string[] {
-  return [...userLines(user, offsetsFrom(clocks), capabilities), ...(ledTerminal ? ['leader=1'] : [])];
+function userArguments(
+  user: UserCredentials__Output,
+  { clocks, ledTerminal, capabilities }: Manifest,
+): string[] {
+  return [...userPlanLines(user, offsetsFrom(clocks), capabilities), ...(ledTerminal ? ['leader=1'] : [])];
 }
 
 // Those of other nodes lie behind the fence of this one, which is where its own end.
-function foreignPids(images: string, { high }: PidRange): string[] {
+function pidMaxArguments(images: string, { high }: PidRange): string[] {
   const highest = highestPid(images);
-  return highest > high && hasOwnPidMax(release()) ? [`pids=${highest}:${high + 1}`] : [];
+  return highest > high && hasPerNamespacePidMax(release()) ? [`pids=${highest}:${high + 1}`] : [];
 }

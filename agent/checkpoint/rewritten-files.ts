@@ -4,24 +4,28 @@ import { constants } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CheckpointRequest__Output } from '../../proto';
-import { isPlain } from '../../proto/byte-text';
-import { bytesText } from '../../scheduler/state/quantities';
-import { rewrittenFiles } from '../criu/images';
+import { isValidUtf8 } from '../../proto/byte-text';
+import { formatBytes } from '../../scheduler/state/quantities';
+import { readWriteFiles } from '../criu/images';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { NodeProcess } from '../linux/process-table';
-import { isOnDisk, userText } from '../migration/home/open-files';
+import { isOnDisk, formatUserArg } from '../migration/home/open-files';
 import { SYSTEM_ACTOR } from '../native/may-signal';
 import type { FoundFile } from '../native/user-files';
-import type { Machine } from '../units/machine';
-import type { Room } from './disk-room';
-import { copiesPlace, newBytes, REWRITTEN, type Place } from './store';
-import { readTemporaryVariables, TemporaryCopies, temporaryVariables } from './temporary-files';
+import type { AgentContext } from '../units/machine';
+import type { DiskCapacity } from './disk-room';
+import { fileCopiesPath, unsharedBytes, READ_WRITE_DIRECTORY, type CheckpointPaths } from './store';
+import {
+  readTemporaryVariables,
+  TemporaryFileSnapshotter,
+  selectTemporaryVariables,
+} from './temporary-files';
 
-const MOST_FILES = 64; // native/files/keep.c
-const MOST_BYTES = 64 << 20; // of all: the job stands still while they are copied
-const LIST = 'files.json';
-const JOURNALS = ['-journal', '-wal']; // SQLite's, behind the name of a database
-const BESIDE_DATABASE = /-(journal|wal|shm)$/;
+const MAX_FILES = 64; // native/files/keep.c
+const MAX_TOTAL_BYTES = 64 << 20; // of all: the job stands still while they are copied
+const INDEX_FILE = 'files.json';
+const JOURNAL_SUFFIXES = ['-journal', '-wal']; // SQLite's, behind the name of a database
+const SQLITE_SIDECAR_SUFFIX = /-(journal|wal|shm)$/;
 
 /** A file of which there is a copy. */
 export interface CopiedFile {
@@ -33,7 +37,7 @@ export interface CopiedFile {
 }
 
 /** What a save knows of such files. */
-export interface Rewritten {
+export interface ReadWriteSnapshot {
   /** In the order of their copies; those that are open first. */
   readonly copied: readonly CopiedFile[];
   /** Journals that were not there. */
@@ -41,7 +45,7 @@ export interface Rewritten {
   /** Those that somebody else had open for writing. */
   readonly shared: readonly string[];
   /** Why none was copied, for half of them would be worse than nothing; empty: all were. */
-  readonly whyNot: string;
+  readonly skipReason: string;
 }
 
 /** What the node where a job runs says of its files. */
@@ -52,63 +56,65 @@ export interface JobFileNames {
   readonly variables: readonly string[];
 }
 
-const NONE: Rewritten = { copied: [], absent: [], shared: [], whyNot: '' };
+const EMPTY_SNAPSHOT: ReadWriteSnapshot = { copied: [], absent: [], shared: [], skipReason: '' };
 
 /** Whether this is the save of a job, which nobody has asked for. */
-export function isOfJob({ actor }: Pick<CheckpointRequest__Output, 'actor'>): boolean {
+export function isJobCheckpoint({ actor }: Pick<CheckpointRequest__Output, 'actor'>): boolean {
   return actor?.pid === SYSTEM_ACTOR.pid;
 }
 
 /** Of a job that stands still here, by its images. Of those that it has open: one more than can be copied, at most. */
-export async function jobFileNames(
-  agent: Pick<Machine, 'files'>,
+export async function collectJobFileNames(
+  agent: Pick<AgentContext, 'files'>,
   root: NodeProcess,
   images: string,
 ): Promise<JobFileNames> {
-  const rewritten = rewrittenFiles(images)
+  const rewritten = readWriteFiles(images)
     .filter(({ path, mode }) => isRegular(mode) && isOnDisk(path))
     .map(({ path }) => path)
-    .slice(0, MOST_FILES + 1);
+    .slice(0, MAX_FILES + 1);
   return { rewritten, variables: await readTemporaryVariables(agent, root) };
 }
 
 /** The database to which a journal belongs; of any other file its own path. Pure. */
 export function databaseOf(path: string): string {
-  return path.replace(BESIDE_DATABASE, '');
+  return path.replace(SQLITE_SIDECAR_SUFFIX, '');
 }
 
 /**
  * Why a job with these files open is not begun again after its home's death; undefined: it is. SQLite has a lock for as
  * long as it uses a write-ahead log, which the job would be without: the next who closes the database removes the log. Pure.
  */
-export function writeAheadReason(paths: readonly string[]): string | undefined {
-  const base = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
-  return base && `${base} has a write-ahead log, whose locks go with its home`;
+export function findWriteAheadLogObstacle(paths: readonly string[]): string | undefined {
+  const database = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
+  return database && `${database} has a write-ahead log, whose locks go with its home`;
 }
 
 /** What the save in this directory has of them. */
-export async function readRewritten(save: string): Promise<Rewritten> {
-  const text = await readFile(join(save, REWRITTEN, LIST), 'utf8').catch(() => undefined); // it had none
-  return text === undefined ? NONE : (JSON.parse(text) as Rewritten);
+export async function readFileSnapshot(checkpointDirectory: string): Promise<ReadWriteSnapshot> {
+  const text = await readFile(join(checkpointDirectory, READ_WRITE_DIRECTORY, INDEX_FILE), 'utf8').catch(
+    () => undefined,
+  ); // it had none
+  return text === undefined ? EMPTY_SNAPSHOT : (JSON.parse(text) as ReadWriteSnapshot);
 }
 
 /** The copies for one save. They lie beside it until its images are whole; `tidy` removes those that stay there. */
-export class FileCopies {
-  private taken: Rewritten | undefined;
-  private taking: Promise<void> | undefined;
+export class JobFileSnapshotter {
+  private snapshot: ReadWriteSnapshot | undefined;
+  private pendingSnapshot: Promise<void> | undefined;
   private isClosed = false;
   private readonly directory: string;
-  private readonly temporary: TemporaryCopies;
+  private readonly temporary: TemporaryFileSnapshotter;
 
   /** `writtenByOthers`: which of some files somebody else has open for writing. */
   constructor(
-    private readonly agent: Pick<Machine, 'files'>,
-    private readonly place: Place,
-    private readonly room: Room,
+    private readonly agent: Pick<AgentContext, 'files'>,
+    private readonly checkpointPaths: CheckpointPaths,
+    private readonly capacity: DiskCapacity,
     private readonly writtenByOthers: (paths: ReadonlySet<string>) => Promise<Iterable<string>>,
   ) {
-    this.directory = copiesPlace(place);
-    this.temporary = new TemporaryCopies(agent, place, room);
+    this.directory = fileCopiesPath(checkpointPaths);
+    this.temporary = new TemporaryFileSnapshotter(agent, checkpointPaths, capacity);
   }
 
   /**
@@ -116,108 +122,123 @@ export class FileCopies {
    * none (`user` null): it does not begin by itself. `mayWrite`: whether the job could have such a file. Rejects
    * when a file system is silent.
    */
-  async take(
+  async takeSnapshot(
     user: FileUser | null,
     { rewritten: paths, variables }: JobFileNames,
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
-    if (this.isClosed || this.taking !== undefined) throw new Error('its files are not to be copied now');
-    this.taken = undefined;
+    if (this.isClosed || this.pendingSnapshot !== undefined)
+      throw new Error('its files are not to be copied now');
+    this.snapshot = undefined;
     if (user === null) return;
-    this.taking = this.temporary
-      .take(user, temporaryVariables(variables, mayWrite))
+    this.pendingSnapshot = this.temporary
+      .takeSnapshot(user, selectTemporaryVariables(variables, mayWrite))
       .then(
         async () =>
-          void (this.taken = paths.length === 0 ? undefined : await this.copy(user, paths, mayWrite)),
+          void (this.snapshot = paths.length === 0 ? undefined : await this.copy(user, paths, mayWrite)),
       )
-      .finally(() => (this.taking = undefined));
-    await this.taking;
+      .finally(() => (this.pendingSnapshot = undefined));
+    await this.pendingSnapshot;
   }
 
   /** Resolves when nothing is being copied, and nothing will be: a host may ask for it whenever it likes. */
   async close(): Promise<void> {
     this.isClosed = true;
-    await this.taking?.catch(() => undefined); // who has asked for it hears of that
+    await this.pendingSnapshot?.catch(() => undefined); // who has asked for it hears of that
   }
 
   /** Makes them a part of the complete images, if there is room for both. The job may run again by now. */
-  async add(): Promise<void> {
+  async addToCheckpoint(): Promise<void> {
     await this.close();
-    if (this.taken !== undefined) await this.addRewritten(this.taken);
-    await this.temporary.add();
+    if (this.snapshot !== undefined) await this.addReadWriteCopies(this.snapshot);
+    await this.temporary.addToCheckpoint();
   }
 
-  private async addRewritten(taken: Rewritten): Promise<void> {
-    const { room, place } = this;
-    const isFitting = bytesOf(taken.copied) + (await newBytes(place.complete)) <= room.mostBytes;
-    const kept = isFitting || taken.whyNot !== '' ? taken : noRoom(room);
-    const shared = [...(await this.writtenByOthers(new Set(kept.copied.map(({ path }) => path))))];
-    const directory = join(place.complete, REWRITTEN);
-    await (kept.whyNot === '' ? rename(this.directory, directory) : mkdir(directory, { mode: 0o700 }));
-    await writeFile(join(directory, LIST), JSON.stringify({ ...kept, shared }), { mode: 0o600 });
+  private async addReadWriteCopies(snapshot: ReadWriteSnapshot): Promise<void> {
+    const { capacity, checkpointPaths } = this;
+    const fits =
+      totalBytes(snapshot.copied) + (await unsharedBytes(checkpointPaths.complete)) <= capacity.maxBytes;
+    const storedSnapshot = fits || snapshot.skipReason !== '' ? snapshot : noSpaceSnapshot(capacity);
+    const shared = [...(await this.writtenByOthers(new Set(storedSnapshot.copied.map(({ path }) => path))))];
+    const directory = join(checkpointPaths.complete, READ_WRITE_DIRECTORY);
+    await (storedSnapshot.skipReason === ''
+      ? rename(this.directory, directory)
+      : mkdir(directory, { mode: 0o700 }));
+    await writeFile(join(directory, INDEX_FILE), JSON.stringify({ ...storedSnapshot, shared }), {
+      mode: 0o600,
+    });
   }
 
   private async copy(
     user: FileUser,
     paths: readonly string[],
     mayWrite: (path: string) => boolean,
-  ): Promise<Rewritten> {
+  ): Promise<ReadWriteSnapshot> {
     const { files } = this.agent;
-    const open = new Set(paths.slice(0, MOST_FILES + 1));
-    const foreign = [...open].find((path) => !isOnDisk(path) || !mayWrite(path));
-    if (foreign !== undefined) return none(`${foreign} is none that its node could have open`);
-    const odd = [...open].find((path) => !isPlain(path));
-    const whyNot = odd === undefined ? writeAheadReason([...open]) : `the name of ${odd} is no UTF-8`;
-    if (whyNot !== undefined) return none(whyNot);
-    const databases = [...open].filter((path) => databaseOf(path) === path);
-    const journals = databases.flatMap((path) => JOURNALS.map((end) => path + end)).filter(mayWrite);
-    const names = [...new Set([...open, ...journals])];
-    const plan = planCopies(open, names, await files.find(user, '', names), this.room);
-    if (plan.whyNot !== '') return plan;
+    const openPaths = new Set(paths.slice(0, MAX_FILES + 1));
+    const disallowedPath = [...openPaths].find((path) => !isOnDisk(path) || !mayWrite(path));
+    if (disallowedPath !== undefined)
+      return skippedSnapshot(`${disallowedPath} is none that its node could have open`);
+    const nonUtf8Path = [...openPaths].find((path) => !isValidUtf8(path));
+    const skipReason =
+      nonUtf8Path === undefined
+        ? findWriteAheadLogObstacle([...openPaths])
+        : `the name of ${nonUtf8Path} is no UTF-8`;
+    if (skipReason !== undefined) return skippedSnapshot(skipReason);
+    const databases = [...openPaths].filter((path) => databaseOf(path) === path);
+    const journals = databases
+      .flatMap((path) => JOURNAL_SUFFIXES.map((suffix) => path + suffix))
+      .filter(mayWrite);
+    const names = [...new Set([...openPaths, ...journals])];
+    const plan = planCopies(openPaths, names, await files.find(user, '', names), this.capacity);
+    if (plan.skipReason !== '') return plan;
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { mode: 0o700 });
-    const wanted = plan.copied.map(({ path, sizeBytes }) => `${sizeBytes}:${path}`);
+    const copyArgs = plan.copied.map(({ path, sizeBytes }) => `${sizeBytes}:${path}`);
     // A save without them is still better than none.
-    return files.run(['copy', userText(user), this.directory, ...wanted]).then(
+    return files.run(['copy', formatUserArg(user), this.directory, ...copyArgs]).then(
       () => plan,
-      (error: unknown) => none(`copying failed: ${error instanceof Error ? error.message : String(error)}`),
+      (error: unknown) =>
+        skippedSnapshot(`copying failed: ${error instanceof Error ? error.message : String(error)}`),
     );
   }
 }
 
 // By what its user has `found` under these names.
 function planCopies(
-  open: ReadonlySet<string>,
+  openPaths: ReadonlySet<string>,
   names: readonly string[],
   found: readonly (FoundFile | undefined)[],
-  room: Room,
-): Rewritten {
+  capacity: DiskCapacity,
+): ReadWriteSnapshot {
   const copied: CopiedFile[] = [];
   const absent: string[] = [];
   for (const [index, path] of names.entries()) {
     const file = found[index];
-    const isOpen = open.has(path);
+    const isOpen = openPaths.has(path);
     if (file === undefined && !isOpen) absent.push(path);
     else if (file?.path === path && isRegular(file.mode) && file.mayRead && file.mayWrite)
       copied.push({ path, mode: file.mode, sizeBytes: file.sizeBytes, isOpen });
-    else return none(`${path} is no file that its user may read and write`);
+    else return skippedSnapshot(`${path} is no file that its user may read and write`);
   }
-  if (copied.length > MOST_FILES) return none(`there are more than ${MOST_FILES} such files`);
-  const bytes = bytesOf(copied);
-  if (bytes > MOST_BYTES)
-    return none(`such files have ${bytesText(bytes)}, and at most ${bytesText(MOST_BYTES)} are copied`);
-  return bytes > room.mostBytes ? noRoom(room) : { ...NONE, copied, absent };
+  if (copied.length > MAX_FILES) return skippedSnapshot(`there are more than ${MAX_FILES} such files`);
+  const bytes = totalBytes(copied);
+  if (bytes > MAX_TOTAL_BYTES)
+    return skippedSnapshot(
+      `such files have ${formatBytes(bytes)}, and at most ${formatBytes(MAX_TOTAL_BYTES)} are copied`,
+    );
+  return bytes > capacity.maxBytes ? noSpaceSnapshot(capacity) : { ...EMPTY_SNAPSHOT, copied, absent };
 }
 
-function none(whyNot: string): Rewritten {
-  return { ...NONE, whyNot };
+function skippedSnapshot(skipReason: string): ReadWriteSnapshot {
+  return { ...EMPTY_SNAPSHOT, skipReason };
 }
 
-function noRoom({ why }: Room): Rewritten {
-  return none(`there is no room for copies: ${why}`);
+function noSpaceSnapshot({ limitReason }: DiskCapacity): ReadWriteSnapshot {
+  return skippedSnapshot(`there is no room for copies: ${limitReason}`);
 }
 
-function bytesOf(files: readonly CopiedFile[]): number {
+function totalBytes(files: readonly CopiedFile[]): number {
   return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 

@@ -3,25 +3,25 @@ import { lstat, mkdir, realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { ok, legacyRefuse, type Result } from '../../proto';
 
-const OTHERS_WRITE = 0o022;
-const STICKY = 0o1000; // others may make something in it, and change nothing of root's
+const GROUP_OTHER_WRITE_BITS = 0o022;
+const STICKY_BIT = 0o1000; // others may make something in it, and change nothing of root's
 
 /**
  * The real path of a directory that is root's alone; or a refusal that names what is not: every directory up to /
  * must be root's and writable by nobody else, but that those above it may be sticky. Rejects when there is none.
  */
-export async function openRootDirectory(directory: string): Promise<Result<string>> {
+export async function resolveRootOwnedDirectory(directory: string): Promise<Result<string>> {
   const path = await realpath(directory);
-  return (await whyNotRoots(path, false)) ?? ok(path);
+  return (await checkRootOwnership(path, false)) ?? ok(path);
 }
 
 /** The same, made with what is missing above it. */
-export async function makeRootDirectory(directory: string): Promise<Result<string>> {
+export async function makeRootOwnedDirectory(directory: string): Promise<Result<string>> {
   const missing: string[] = [];
   let existing = resolve(directory);
-  for (; !(await isThere(existing)); existing = dirname(existing)) missing.unshift(basename(existing));
+  for (; !(await pathExists(existing)); existing = dirname(existing)) missing.unshift(basename(existing));
   let path = await realpath(existing);
-  const refusal = await whyNotRoots(path, missing.length > 0);
+  const refusal = await checkRootOwnership(path, missing.length > 0);
   if (refusal !== undefined) return refusal;
   // one after the other: somebody else may make the first one, where that is sticky, and then this fails
   for (const name of missing) await mkdir((path = join(path, name)), { mode: 0o700 });
@@ -29,23 +29,23 @@ export async function makeRootDirectory(directory: string): Promise<Result<strin
 }
 
 // From above, so that what was found to be root's stays so.
-async function whyNotRoots(path: string, mayBeSticky: boolean): Promise<Result<never> | undefined> {
+async function checkRootOwnership(path: string, mayBeSticky: boolean): Promise<Result<never> | undefined> {
   const names = path.split('/').filter((name) => name !== '');
   for (let depth = 0; depth <= names.length; depth++) {
-    const at = `/${names.slice(0, depth).join('/')}`;
-    const facts = await lstat(at);
-    const isShared = (facts.mode & OTHERS_WRITE) !== 0;
-    const isSticky = (facts.mode & STICKY) !== 0 && (mayBeSticky || depth < names.length);
-    if (!facts.isDirectory() || facts.uid !== 0 || (isShared && !isSticky))
+    const ancestor = `/${names.slice(0, depth).join('/')}`;
+    const stats = await lstat(ancestor);
+    const isWritableByOthers = (stats.mode & GROUP_OTHER_WRITE_BITS) !== 0;
+    const isSticky = (stats.mode & STICKY_BIT) !== 0 && (mayBeSticky || depth < names.length);
+    if (!stats.isDirectory() || stats.uid !== 0 || (isWritableByOthers && !isSticky))
       return legacyRefuse(
         'not-permitted',
-        `${at} is not root's alone: what is in it could have been changed`,
+        `${ancestor} is not root's alone: what is in it could have been changed`,
       );
   }
   return undefined;
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function pathExists(path: string): Promise<boolean> {
   return lstat(path).then(
     () => true,
     (error: NodeJS.ErrnoException) => {

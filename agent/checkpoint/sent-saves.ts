@@ -2,44 +2,44 @@
 // the next save has only what has changed since.
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makeOwnDirectory, removeOwnDirectory } from '../daemon/own-directory';
+import { makePrivateDirectory, removePrivateDirectory } from '../daemon/own-directory';
 import { roundDirectory } from '../criu/pre-dump-rounds';
-import type { Machine } from '../units/machine';
+import type { AgentContext } from '../units/machine';
 
-const FIRST = 1;
-const KNOWN = /^(hashes-\d+|pagemap-\d+\.img)$/;
+const FIRST_ROUND = 1;
+const RETAINED_FILE_PATTERN = /^(hashes-\d+|pagemap-\d+\.img)$/;
 
-export class SentSaves {
+export class SentCheckpoints {
   private readonly tokens = new Map<number, string>(); // by PID, of the transfer by which it went
 
-  constructor(private readonly agent: Pick<Machine, 'bodies' | 'config'>) {
-    agent.bodies.on('changed', () => this.forgetGone());
+  constructor(private readonly agent: Pick<AgentContext, 'guests' | 'config'>) {
+    agent.guests.on('changed', () => this.pruneDepartedGuests());
   }
 
   /** Puts what is known among images that are to be made, if it was sent by `token`. Resolves as `linkEarlier` does. */
-  async take(pid: number, token: string, images: string): Promise<number> {
-    const isKnown = token !== '' && this.tokens.get(pid) === token;
+  async useAsBase(pid: number, token: string, images: string): Promise<number> {
+    const hasMatchingBase = token !== '' && this.tokens.get(pid) === token;
     this.tokens.delete(pid);
-    if (!isKnown) return 0;
-    await rename(this.directoryOf(pid), roundDirectory(images, FIRST));
-    return FIRST;
+    if (!hasMatchingBase) return 0;
+    await rename(this.directoryOf(pid), roundDirectory(images, FIRST_ROUND));
+    return FIRST_ROUND;
   }
 
   /** The home has these images. */
-  async keep(pid: number, token: string, images: string): Promise<void> {
+  async retainHashes(pid: number, token: string, images: string): Promise<void> {
     const directory = this.directoryOf(pid);
-    removeOwnDirectory(directory);
-    makeOwnDirectory(directory);
+    removePrivateDirectory(directory);
+    makePrivateDirectory(directory);
     for (const name of await readdir(images))
-      if (KNOWN.test(name)) await rename(join(images, name), join(directory, name));
+      if (RETAINED_FILE_PATTERN.test(name)) await rename(join(images, name), join(directory, name));
     this.tokens.set(pid, token);
   }
 
-  private forgetGone(): void {
+  private pruneDepartedGuests(): void {
     for (const pid of this.tokens.keys())
-      if (this.agent.bodies.get(pid) === undefined) {
+      if (this.agent.guests.get(pid) === undefined) {
         this.tokens.delete(pid);
-        removeOwnDirectory(this.directoryOf(pid));
+        removePrivateDirectory(this.directoryOf(pid));
       }
   }
 

@@ -5,86 +5,100 @@ import { join } from 'node:path';
 import { ok, legacyRefuse, type Result } from '../../proto';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { NodeProcess } from '../linux/process-table';
-import { userText } from '../migration/home/open-files';
-import type { Machine } from '../units/machine';
-import type { Room } from './disk-room';
-import { newBytes, TEMPORARY, temporaryPlace, type Place } from './store';
+import { formatUserArg } from '../migration/home/open-files';
+import type { AgentContext } from '../units/machine';
+import type { DiskCapacity } from './disk-room';
+import { unsharedBytes, TEMPORARY_DIRECTORY, temporaryArchivePath, type CheckpointPaths } from './store';
 
-const PLACES = ['/tmp', '/var/tmp']; // not /dev/shm: what is put there is meant to be on no disk
-const OWN_PLACE = 'TMPDIR=';
-const ARCHIVE = 'files'; // in a directory, which is sent to no other node
-const NOTE = 'note';
-const MOST_VARIABLES = 64;
-const MOST_VARIABLE_BYTES = 4096;
-const MOST_ENVIRONMENT_BYTES = 128 << 10;
-const COPY_LIMIT_MS = 2000; // the job stands still, and its host does not wait for long
-const SEARCH_LIMIT_MS = 300_000; // all of its memory is read
+const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp']; // not /dev/shm: what is put there is meant to be on no disk
+const TMPDIR_PREFIX = 'TMPDIR=';
+const ARCHIVE_FILE = 'files'; // in a directory, which is sent to no other node
+const NOTE_FILE = 'note';
+const MAX_VARIABLES = 64;
+const MAX_VARIABLE_BYTES = 4096;
+const MAX_ENVIRONMENT_BYTES = 128 << 10;
+const COPY_TIMEOUT_MS = 2000; // the job stands still, and its host does not wait for long
+const RESTORE_TIMEOUT_MS = 300_000; // all of its memory is read
 
 /** Those variables with which a process began that say where temporary files are, as NAME=VALUE. */
 export async function readTemporaryVariables(
-  { files }: Pick<Machine, 'files'>,
+  { files }: Pick<AgentContext, 'files'>,
   process: NodeProcess,
 ): Promise<string[]> {
-  const [text] = await files.memory.read('environ', [process], MOST_ENVIRONMENT_BYTES);
-  return temporaryVariables(text?.toString().split('\0') ?? []);
+  const [text] = await files.quota.read('environ', [process], MAX_ENVIRONMENT_BYTES);
+  return selectTemporaryVariables(text?.toString().split('\0') ?? []);
 }
 
 /**
  * The same of a whole environment, or of what a host says. `mayWrite`: whether the job could have files in a directory.
  * Pure.
  */
-export function temporaryVariables(
+export function selectTemporaryVariables(
   environment: readonly string[],
   mayWrite: (path: string) => boolean = () => true,
 ): string[] {
-  const all = environment.filter((text) => /^\w+=[^\0]*$/.test(text) && text.length < MOST_VARIABLE_BYTES);
-  const own = all.find((text) => text.startsWith(`${OWN_PLACE}/`))?.slice(OWN_PLACE.length);
-  // Of a home directory a host is not lent what begins with a dot.
-  const owns = own !== undefined && mayWrite(join(own, '.any')) ? [own] : [];
-  const naming = all.filter(
-    (text) => !text.startsWith(OWN_PLACE) && [...PLACES, ...owns].some((place) => text.includes(place)),
+  const validVariables = environment.filter(
+    (text) => /^\w+=[^\0]*$/.test(text) && text.length < MAX_VARIABLE_BYTES,
   );
-  return [...owns.map((place) => OWN_PLACE + place), ...naming].slice(0, MOST_VARIABLES);
+  const tmpdir = validVariables
+    .find((text) => text.startsWith(`${TMPDIR_PREFIX}/`))
+    ?.slice(TMPDIR_PREFIX.length);
+  // Of a home directory a host is not lent what begins with a dot.
+  const writableTmpdirs = tmpdir !== undefined && mayWrite(join(tmpdir, '.any')) ? [tmpdir] : [];
+  const referencingVariables = validVariables.filter(
+    (text) =>
+      !text.startsWith(TMPDIR_PREFIX) &&
+      [...TEMPORARY_DIRECTORIES, ...writableTmpdirs].some((directory) => text.includes(directory)),
+  );
+  return [...writableTmpdirs.map((directory) => TMPDIR_PREFIX + directory), ...referencingVariables].slice(
+    0,
+    MAX_VARIABLES,
+  );
 }
 
 /** The copies for one save. They lie beside it until its images are whole; `tidy` removes those that stay there. */
-export class TemporaryCopies {
-  private taken: Result<string> | undefined;
+export class TemporaryFileSnapshotter {
+  private snapshotResult: Result<string> | undefined;
 
   constructor(
-    private readonly agent: Pick<Machine, 'files'>,
-    private readonly place: Place,
-    private readonly room: Room,
+    private readonly agent: Pick<AgentContext, 'files'>,
+    private readonly paths: CheckpointPaths,
+    private readonly capacity: DiskCapacity,
   ) {}
 
   /** Copies those of a job that stands still. Never rejects: a save without them is better than none. */
-  async take(user: FileUser, variables: readonly string[]): Promise<void> {
-    const { temporarySinceMs } = this.room;
+  async takeSnapshot(user: FileUser, variables: readonly string[]): Promise<void> {
+    const { temporarySinceMs } = this.capacity;
     if (temporarySinceMs === undefined) return;
-    const head = [userText(user), temporaryPlace(this.place), String(Math.floor(temporarySinceMs))];
-    const words = ['save-temporary', ...head, ...PLACES, ...variables];
-    this.taken = await resultOf(this.agent.files.run(words, COPY_LIMIT_MS));
+    const leadingArgs = [
+      formatUserArg(user),
+      temporaryArchivePath(this.paths),
+      String(Math.floor(temporarySinceMs)),
+    ];
+    const args = ['save-temporary', ...leadingArgs, ...TEMPORARY_DIRECTORIES, ...variables];
+    this.snapshotResult = await toResult(this.agent.files.run(args, COPY_TIMEOUT_MS));
   }
 
   /** Makes them a part of the complete images, if there are any, and room for both. */
-  async add(): Promise<void> {
-    const { place, room, taken } = this;
-    if (taken === undefined) return;
-    const { size } = taken.ok ? await stat(temporaryPlace(place)) : { size: 0 };
-    const fits = size === 0 || size + (await newBytes(place.complete)) <= room.mostBytes;
-    const whyNot = taken.ok ? room.why : taken.error.sentence;
-    const note = taken.ok && fits ? taken.value : `its temporary files are not copied: ${whyNot}`;
+  async addToCheckpoint(): Promise<void> {
+    const { paths, capacity, snapshotResult } = this;
+    if (snapshotResult === undefined) return;
+    const { size } = snapshotResult.ok ? await stat(temporaryArchivePath(paths)) : { size: 0 };
+    const fits = size === 0 || size + (await unsharedBytes(paths.complete)) <= capacity.maxBytes;
+    const skipReason = snapshotResult.ok ? capacity.limitReason : snapshotResult.error.message;
+    const note =
+      snapshotResult.ok && fits ? snapshotResult.value : `its temporary files are not copied: ${skipReason}`;
     if (size === 0 && note === '') return;
-    const directory = join(place.complete, TEMPORARY);
+    const directory = join(paths.complete, TEMPORARY_DIRECTORY);
     await mkdir(directory, { mode: 0o700 });
-    if (note !== '') await writeFile(join(directory, NOTE), note, { mode: 0o600 });
-    if (size > 0 && fits) await rename(temporaryPlace(place), join(directory, ARCHIVE));
+    if (note !== '') await writeFile(join(directory, NOTE_FILE), note, { mode: 0o600 });
+    if (size > 0 && fits) await rename(temporaryArchivePath(paths), join(directory, ARCHIVE_FILE));
   }
 }
 
 /** Why the save in this directory has not all of them; empty: nothing is known of that. */
-export function temporaryNote(save: string): Promise<string> {
-  return readFile(join(save, TEMPORARY, NOTE), 'utf8').catch(() => '');
+export function readTemporaryFilesNote(checkpointDirectory: string): Promise<string> {
+  return readFile(join(checkpointDirectory, TEMPORARY_DIRECTORY, NOTE_FILE), 'utf8').catch(() => '');
 }
 
 /**
@@ -92,16 +106,16 @@ export function temporaryNote(save: string): Promise<string> {
  * refused where the job has to wait.
  */
 export async function restoreTemporaryFiles(
-  { files }: Pick<Machine, 'files'>,
+  { files }: Pick<AgentContext, 'files'>,
   images: string,
   user: FileUser,
 ): Promise<Result<string>> {
-  const archive = join(images, TEMPORARY, ARCHIVE);
+  const archive = join(images, TEMPORARY_DIRECTORY, ARCHIVE_FILE);
   if ((await stat(archive).catch(() => undefined)) === undefined) return ok('');
-  return resultOf(files.run(['restore-temporary', userText(user), archive, images], SEARCH_LIMIT_MS));
+  return toResult(files.run(['restore-temporary', formatUserArg(user), archive, images], RESTORE_TIMEOUT_MS));
 }
 
-function resultOf(running: Promise<string>): Promise<Result<string>> {
+function toResult(running: Promise<string>): Promise<Result<string>> {
   return running.then(ok, (error: unknown) =>
     legacyRefuse('cannot-move', error instanceof Error ? error.message : String(error)),
   );

@@ -10,320 +10,354 @@ import {
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
 import { legacyRefusal, refusal, withContext } from '../../proto/errors';
-import type { Machine } from '../units/machine';
+import type { AgentContext } from '../units/machine';
 import type { CapabilityStore } from '../units/capability-store';
 import { Cgroups } from '../linux/cgroups';
-import { roomIn, type Room } from './disk-room';
+import { readDiskCapacity, type DiskCapacity } from './disk-room';
 import {
   completeImages,
-  FORMAT,
-  keep,
-  newBytes,
-  tidy,
-  toCheckpoint,
+  MANIFEST_FORMAT,
+  commitCheckpoint,
+  unsharedBytes,
+  removeUnfinished,
+  toCheckpointMessage,
   type Manifest,
-  type Place,
+  type CheckpointPaths,
 } from './store';
-import { descriptorReason } from '../criu/kernel-settings';
-import { criuVersion, dumpObstacle } from '../criu/criu';
-import { MemoryFailure, type RunningMemory } from '../criu/running-memory';
-import { copyRunning } from './copy-running';
-import { buildOn, linkEarlier } from './earlier-save';
-import { FileCopies, jobFileNames } from './rewritten-files';
-import { writtenByOthers } from '../migration/home/appended-files';
+import { descriptorLimitReason } from '../criu/kernel-settings';
+import { criuVersion, dumpUnavailableReason } from '../criu/criu';
+import { PrecopyHelperError, type PrecopyHelper } from '../criu/running-memory';
+import { precopyMemory } from './copy-running';
+import { setBaseRound, linkBaseCheckpoint } from './earlier-save';
+import { JobFileSnapshotter, collectJobFileNames } from './rewritten-files';
+import { findWrittenByOthers } from '../migration/home/appended-files';
 import { runDump } from '../migration/outgoing/dump';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
-import { beginFreezing, freezeUnit, frozenMembers, whyNotFrozen } from '../migration/outgoing/freeze-unit';
-import { keepingLocks } from '../migration/outgoing/file-locks';
-import { leaveLog } from '../migration/outgoing/hand-sockets';
-import type { FrozenUnit, FrozenUnits } from '../migration/outgoing/frozen-units';
+import {
+  beginFreezing,
+  freezeTree,
+  describeFrozenProcesses,
+  checkCanFreeze,
+} from '../migration/outgoing/freeze-unit';
+import { createBlockingLockFinder } from '../migration/outgoing/file-locks';
+import { disconnectSyslog } from '../migration/outgoing/hand-sockets';
+import type { FrozenTree, FrozenTrees } from '../migration/outgoing/frozen-units';
 import type { NodeProcess } from '../linux/process-table';
 import { clocksOf } from '../linux/proc/clocks';
-import { toldName } from '../linux/user-names';
+import { reportedUserName } from '../linux/user-names';
 import { readArgs, readStatus } from '../linux/proc/proc';
-import type { UnitInspector } from '../migration/outgoing/unit-inspector';
-import { bytesText } from '../../scheduler/state/quantities';
+import type { TreeInspector } from '../migration/outgoing/unit-inspector';
+import { formatBytes } from '../../scheduler/state/quantities';
 import { readSocketOptions } from '../migration/socket-options';
-import { writeUnitFiles } from '../migration/unit-manifest';
+import { writeManifest } from '../migration/unit-manifest';
 import { StepTimer } from '../daemon/step-timer';
-import type { Comparison } from '../preflight/file-identity';
-import type { HomeSocket, UnitFacts } from '../preflight/unit-facts';
-import { isToService } from '../linux/sockets';
+import type { FileComparison } from '../preflight/file-identity';
+import type { HomeSocket, TreeFacts } from '../preflight/unit-facts';
+import { isServiceConnection } from '../linux/sockets';
 import { readWaits } from '../migration/outgoing/thread-waits';
-import { foreignRoom, roomOf } from '../units/unit-room';
+import { foreignSandboxOf, sandboxOf } from '../units/unit-room';
 import { WarmWorkers } from '../criu/warm-workers';
 
-const DETACH_LIMIT_MS = 10_000;
-const COPIES = 2; // of its memory: what it writes to meanwhile is copied again
-const COPIES_IN_ONE = 3; // then all is put together
-const SAVED_HERE = { keepsNetwork: true, staysHere: true }; // ports and connections need not keep it
-const NO_DATA = { id: '', target: 0, port: 0, token: '' };
+const DETACH_TIMEOUT_MS = 10_000;
+const SPACE_FACTOR_SPLIT = 2; // of its memory: what it writes to meanwhile is copied again
+const SPACE_FACTOR_MERGED = 3; // then all is put together
+const PREFLIGHT_OPTIONS = { keepsNetwork: true, isCheckpoint: true }; // ports and connections need not keep it
+const NO_DATA_ENDPOINT = { id: '', target: 0, port: 0, token: '' };
 
 /** Where a save goes. */
-export interface Keeper {
+export interface CheckpointDestination {
   /** It may come in parts. */
   readonly isApart: boolean;
   /** Puts an earlier one among the images that are to be made, and resolves with the number of its directory; 0: none. */
-  readonly linkEarlier: (place: Place) => Promise<number>;
+  readonly linkBaseCheckpoint: (paths: CheckpointPaths) => Promise<number>;
   /** Called when nothing of the program runs any more, which does not go on before it resolves. */
-  readonly markFiles?: (manifest: Manifest) => Promise<void>;
+  readonly snapshotFiles?: (manifest: Manifest) => Promise<void>;
   /** Has it survive a loss of power. */
-  readonly keep: (place: Place) => Promise<void>;
+  readonly commit: (paths: CheckpointPaths) => Promise<void>;
 }
 
-export interface WriterParts {
-  readonly frozen: FrozenUnits;
-  readonly unitInspector: UnitInspector;
+export interface CheckpointWriterDeps {
+  readonly frozenTrees: FrozenTrees;
+  readonly treeInspector: TreeInspector;
   readonly sourceOutcome: SourceOutcome;
   readonly capabilities: CapabilityStore;
 }
 
-export class UnitWriter {
-  private readonly warm: WarmWorkers;
-  private readonly ownDisk: Keeper = {
+export class CheckpointWriter {
+  private readonly warmWorkers: WarmWorkers;
+  private readonly localDisk: CheckpointDestination = {
     isApart: true,
-    linkEarlier: async (place) => (await linkEarlier(place, this.agent.peers.self.name)).round,
-    keep,
+    linkBaseCheckpoint: async (paths) => (await linkBaseCheckpoint(paths, this.agent.peers.self.name)).round,
+    commit: commitCheckpoint,
   };
 
   constructor(
-    private readonly agent: Machine,
-    private readonly parts: WriterParts,
+    private readonly agent: AgentContext,
+    private readonly deps: CheckpointWriterDeps,
   ) {
-    this.warm = new WarmWorkers(agent, (pid) => roomOf(agent, agent.table.byPid(pid)));
+    this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 
   /** Everything that can be known before it is frozen. */
-  async obstacle(
-    { pid, incarnation }: CheckpointRequest__Output,
+  async findObstacle(
+    { pid, generation }: CheckpointRequest__Output,
     root: NodeProcess,
   ): Promise<Refusal | undefined> {
     const {
       agent,
-      parts: { capabilities, frozen, unitInspector },
+      deps: { capabilities, frozenTrees, treeInspector },
     } = this;
-    const who = `${pid} (${root.stat.comm})`;
-    const denied = agent.table
-      .unitOf(root)
-      .find((member) => !hasCapability(capabilities.sets(member).permitted, 'CHECKPOINTABLE'));
-    if (denied !== undefined)
+    const label = `${pid} (${root.stat.comm})`;
+    const deniedProcess = agent.table
+      .treeOf(root)
+      .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
+    if (deniedProcess !== undefined)
       return legacyRefusal(
         'not-permitted',
-        `${who} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${denied.pid}`,
+        `${label} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${deniedProcess.pid}`,
       );
-    const obstacle = dumpObstacle(agent.config.criu.command);
-    if (obstacle !== undefined)
-      return legacyRefusal('failed', `${agent.peers.self.name} cannot save ${who}: ${obstacle.sentence}`);
+    const criuObstacle = dumpUnavailableReason(agent.config.criu.command);
+    if (criuObstacle !== undefined)
+      return legacyRefusal(
+        'failed',
+        `${agent.peers.self.name} cannot save ${label}: ${criuObstacle.message}`,
+      );
     // SQLite has locks for moments: it is frozen without them
-    const facts = await unitInspector.facts(root, { ...SAVED_HERE, ignoresLock: (kind) => kind === 'POSIX' });
-    if (foreignRoom(agent, root) !== null)
-      return withContext(`${who} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
+    const facts = await treeInspector.facts(root, {
+      ...PREFLIGHT_OPTIONS,
+      ignoresLock: (kind) => kind === 'POSIX',
+    });
+    if (foreignSandboxOf(agent, root) !== null)
+      return withContext(`${label} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
     return (
-      whyNotFrozen(agent, frozen, { pid, incarnation, move: 0 }, root) ??
-      whyNot(pid, root, facts, await unitInspector.ownFiles(root, facts))
+      checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
+      checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))
     );
   }
 
   /** How many bytes of memory it has to itself. */
-  memoryOf(root: NodeProcess): number {
+  anonymousBytesOf(root: NodeProcess): number {
     return this.agent.table
-      .unitOf(root)
-      .reduce((sum, { hostPid }) => sum + (readStatus(hostPid)?.anonymousBytes ?? 0), 0);
+      .treeOf(root)
+      .reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
   }
 
   /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
-  keeperOfJob(place: Place, root: NodeProcess, room: Room): Keeper {
+  jobDestination(paths: CheckpointPaths, root: NodeProcess, capacity: DiskCapacity): CheckpointDestination {
     const { agent } = this;
     const { pid } = root;
-    const copies = new FileCopies(agent, place, room, (paths) => writtenByOthers(agent, [pid], paths));
+    const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
+      findWrittenByOthers(agent, [pid], paths),
+    );
     return {
-      ...this.ownDisk,
-      markFiles: async ({ user }) => copies.take(user, await jobFileNames(agent, root, place.images)),
-      keep: async () => {
-        await copies.add();
-        await keep(place);
+      ...this.localDisk,
+      snapshotFiles: async ({ user }) =>
+        copies.takeSnapshot(user, await collectJobFileNames(agent, root, paths.images)),
+      commit: async () => {
+        await copies.addToCheckpoint();
+        await commitCheckpoint(paths);
       },
     };
   }
 
   /** Whatever goes wrong, it goes on. Where its memory cannot be copied while it runs, all is written while it stands still. */
   async write(
-    place: Place,
+    paths: CheckpointPaths,
     request: CheckpointRequest__Output,
     root: NodeProcess,
-    room: Room,
-    keeper: Keeper = this.ownDisk,
+    capacity: DiskCapacity,
+    destination: CheckpointDestination = this.localDisk,
   ): Promise<Result<CheckpointReply>> {
-    const { mostBytes: freeBytes } = await roomIn(dirname(place.directory), undefined);
-    const copies = keeper.isApart ? COPIES : COPIES_IN_ONE;
-    if (freeBytes < copies * this.memoryOf(root))
-      return this.saveAt(place, request, root, room, keeper, 'the disk has no room for it twice');
+    const { maxBytes: freeBytes } = await readDiskCapacity(dirname(paths.directory), undefined);
+    const spaceFactor = destination.isApart ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;
+    if (freeBytes < spaceFactor * this.anonymousBytesOf(root))
+      return this.writeAttempt(
+        paths,
+        request,
+        root,
+        capacity,
+        destination,
+        'the disk has no room for it twice',
+      );
     try {
-      return await this.saveAt(place, request, root, room, keeper);
+      return await this.writeAttempt(paths, request, root, capacity, destination);
     } catch (error) {
-      if (!(error instanceof MemoryFailure)) throw error;
-      return this.saveAt(place, request, root, room, keeper, error.message);
+      if (!(error instanceof PrecopyHelperError)) throw error;
+      return this.writeAttempt(paths, request, root, capacity, destination, error.message);
     }
   }
 
-  private async saveAt(
-    place: Place,
+  private async writeAttempt(
+    paths: CheckpointPaths,
     request: CheckpointRequest__Output,
     root: NodeProcess,
-    room: Room,
-    keeper: Keeper,
-    heldWhy = '',
+    capacity: DiskCapacity,
+    destination: CheckpointDestination,
+    noPrecopyReason = '',
   ): Promise<Result<CheckpointReply>> {
     const {
       agent,
-      parts: { frozen, sourceOutcome },
+      deps: { frozenTrees, sourceOutcome },
     } = this;
-    const { pid, incarnation, kill } = request;
-    let unit: FrozenUnit | undefined;
-    let memory: RunningMemory | undefined;
+    const { pid, generation, kill } = request;
+    let tree: FrozenTree | undefined;
+    let memory: PrecopyHelper | undefined;
     try {
-      unit = beginFreezing(
+      tree = beginFreezing(
         agent,
-        frozen,
-        { pid, incarnation, move: 0 },
+        frozenTrees,
+        { pid, generation, migrationId: 0 },
         root,
-        { ...NO_DATA, target: agent.peers.self.id },
-        place.images,
+        { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
+        paths.images,
       );
-      const earlier = heldWhy === '' ? await keeper.linkEarlier(place) : 0;
-      const copies = { directory: place.images, skipFile: this.warm.skipFile(pid), earlier };
-      memory = await copyRunning(agent, root, copies, heldWhy === '');
-      this.warm.expect(pid, root.place === 'guest'); // CRIU starts before anything stands still
-      await memory.round();
-      await memory.look();
-      const sinceMs = performance.now();
-      const dumped = await this.dump(unit, root, place.version, memory, keeper.markFiles);
+      const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths) : 0;
+      const precopyPaths = {
+        directory: paths.images,
+        skipFile: this.warmWorkers.skipFilePath(pid),
+        previousCheckpoint: baseRound,
+      };
+      memory = await precopyMemory(agent, root, precopyPaths, noPrecopyReason === '');
+      this.warmWorkers.prewarm(pid, root.kind === 'guest'); // CRIU starts before anything stands still
+      await memory.copyRound();
+      await memory.prepareFreeze();
+      const freezeStartMs = performance.now();
+      const dumped = await this.dump(tree, root, paths.version, memory, destination.snapshotFiles);
       if (!dumped.ok) return dumped;
-      let frozenMs = 0;
-      await completeImages(place, dumped.value, () => {
-        if (!kill && unit !== undefined) sourceOutcome.release(unit);
-        if (!kill) unit = undefined;
-        frozenMs = performance.now() - sinceMs;
+      let downtimeMs = 0;
+      await completeImages(paths, dumped.value, () => {
+        if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);
+        if (!kill) tree = undefined;
+        downtimeMs = performance.now() - freezeStartMs;
       });
-      await agent.failpoints.pass('source-dumped');
-      const elsewhereBytes = await memory.complete(keeper);
-      buildOn(place.complete, elsewhereBytes > 0 ? Math.max(earlier, 1) : 0);
-      const full = whyTooLarge(root, await newBytes(place.complete), room); // files without a name are saved as well
-      if (full !== undefined) return { ok: false, error: full };
-      await keeper.keep(place);
-      if (unit !== undefined) {
-        if (!unit.record.native) agent.bodies.get(pid)?.resume(); // its shim tells of its end
-        const members = unit.record.members.map(({ hostPid }) => hostPid);
-        agent.bodies.leaveBehind({ pid, incarnation }, members); // was not saved, and goes on
-        await Cgroups.kill(unit.freezeCgroup);
-        frozen.forget(unit);
-        unit = undefined;
+      await agent.failpoints.trigger('source-dumped');
+      const sharedBytes = await memory.complete(destination);
+      setBaseRound(paths.complete, sharedBytes > 0 ? Math.max(baseRound, 1) : 0);
+      const noSpaceRefusal = checkCapacity(root, await unsharedBytes(paths.complete), capacity); // files without a name are saved as well
+      if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
+      await destination.commit(paths);
+      if (tree !== undefined) {
+        if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams(); // its shim tells of its end
+        const members = tree.record.processes.map(({ outerPid }) => outerPid);
+        agent.guests.leaveBehind({ pid, generation }, members); // was not saved, and goes on
+        await Cgroups.kill(tree.freezeCgroup);
+        frozenTrees.forget(tree);
+        tree = undefined;
       }
       return ok({
-        checkpoint: await toCheckpoint({ manifest: dumped.value, directory: place.directory }),
-        frozenMs,
-        heldWhy,
+        checkpoint: await toCheckpointMessage({ manifest: dumped.value, directory: paths.directory }),
+        downtimeMs,
+        noPrecopyReason,
       });
     } finally {
-      if (unit !== undefined) sourceOutcome.release(unit);
-      this.warm.drop(pid);
+      if (tree !== undefined) sourceOutcome.rollBack(tree);
+      this.warmWorkers.drop(pid);
       if (memory !== undefined) memory.stop();
-      await tidy(place);
+      await removeUnfinished(paths);
     }
   }
 
   private async dump(
-    unit: FrozenUnit,
+    tree: FrozenTree,
     root: NodeProcess,
     version: number,
-    memory: RunningMemory,
-    markFiles: Keeper['markFiles'],
+    memory: PrecopyHelper,
+    snapshotFiles: CheckpointDestination['snapshotFiles'],
   ): Promise<Result<Manifest>> {
     const {
       agent,
-      parts: { frozen, unitInspector },
+      deps: { frozenTrees, treeInspector },
     } = this;
     const stepTimer = new StepTimer(agent.peers.self.id);
-    const { pid } = unit.record;
-    await freezeUnit(agent, frozen, unit, root, stepTimer, await keepingLocks(agent, root, null));
-    const copied = memory.frozen({ wipes: true });
+    const { pid } = tree.record;
+    await freezeTree(
+      agent,
+      frozenTrees,
+      tree,
+      root,
+      stepTimer,
+      await createBlockingLockFinder(agent, root, null),
+    );
+    const copied = memory.notifyFrozen({ wipes: true });
     copied.catch(() => undefined); // awaited before the dump
-    const facts = await unitInspector.facts(root, SAVED_HERE);
-    const files = await unitInspector.ownFiles(root, facts);
-    const obstacle = whyNot(pid, root, facts, files);
-    if (obstacle !== undefined) return { ok: false, error: obstacle };
-    await leaveLog(agent, facts);
-    const streams = unit.record.native ? undefined : await agent.bodies.get(pid)?.detach(DETACH_LIMIT_MS);
+    const facts = await treeInspector.facts(root, PREFLIGHT_OPTIONS);
+    const files = await treeInspector.checkLocalFiles(root, facts);
+    const preflightRefusal = checkCheckpointable(pid, root, facts, files);
+    if (preflightRefusal !== undefined) return { ok: false, error: preflightRefusal };
+    await disconnectSyslog(agent, facts);
+    const streams = tree.record.isOriginal
+      ? undefined
+      : await agent.guests.get(pid)?.detachStreams(DETACH_TIMEOUT_MS);
     const threads = await readWaits(
       agent,
-      facts.members.map(({ hostPid }) => hostPid),
+      facts.processes.map(({ outerPid }) => outerPid),
     );
-    frozen.write(unit, { members: frozenMembers(facts, []), channels: facts.channels });
-    await agent.failpoints.pass('source-frozen');
-    const criu = this.warm.take(pid, root.place === 'guest');
-    unit.waits = { threads, atMs: performance.now() };
-    const found = {
+    frozenTrees.update(tree, { processes: describeFrozenProcesses(facts, []), channels: facts.channels });
+    await agent.failpoints.trigger('source-frozen');
+    const criu = this.warmWorkers.take(pid, root.kind === 'guest');
+    tree.waits = { threads, atMs: performance.now() };
+    const dumpFacts = {
       waits: threads,
       isLazy: false,
       areSameFiles: false,
-      elsewhere: facts.elsewhere,
-      going: [],
+      foreignMountFiles: facts.foreignMountFiles,
+      transferredLocks: [],
       locks: [],
-      services: new Set(facts.sockets.filter(isToService).map(({ inode }) => inode)),
+      serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
     };
     await copied;
     // it may wait for files of a home that is gone
-    const stop = (ended: number): void => void (ended === pid && criu.stop());
-    agent.bodies.on('ended', stop);
-    const refusal = await runDump(frozen, unit, root, criu, found, stepTimer).finally(() =>
-      agent.bodies.off('ended', stop),
+    const stopCriuOnExit = (endedPid: number): void => void (endedPid === pid && criu.stop());
+    agent.guests.on('ended', stopCriuOnExit);
+    const refusal = await runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer).finally(() =>
+      agent.guests.off('ended', stopCriuOnExit),
     );
     if (refusal !== undefined) return { ok: false, error: refusal };
-    if (!unit.record.native) await this.describe(unit, root, facts, streams);
-    const manifest = { ...this.manifestOf(unit, root, facts, version), entrusted: files.entrusted };
-    await markFiles?.(manifest); // CRIU has looked at what it has mapped, and so had written home what it had changed there
+    if (!tree.record.isOriginal) await this.writeDescription(tree, root, facts, streams);
+    const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
+    await snapshotFiles?.(manifest); // CRIU has looked at what it has mapped, and so had written home what it had changed there
     return ok(manifest);
   }
 
   // With that it can be begun again as it would be after a move.
-  private async describe(
-    { record, directory }: FrozenUnit,
+  private async writeDescription(
+    { record, directory }: FrozenTree,
     root: NodeProcess,
-    facts: UnitFacts,
+    facts: TreeFacts,
     streams: Buffer | undefined,
   ): Promise<void> {
-    const description = await this.parts.unitInspector.description(record, root, facts);
-    const options = await readSocketOptions(this.agent, facts);
-    const sockets = leftBehind(facts);
-    writeUnitFiles(
+    const description = await this.deps.treeInspector.description(record, root, facts);
+    const socketOptions = await readSocketOptions(this.agent, facts);
+    const sockets = socketsAfterRestart(facts);
+    writeManifest(
       directory,
-      { ...description, sockets, options },
-      { mode: 'copy', lazy: [], ahead: 0 },
+      { ...description, sockets, socketOptions },
+      { mode: 'copy', lazy: [], precopyRounds: 0 },
       streams,
     );
   }
 
-  private manifestOf(unit: FrozenUnit, root: NodeProcess, facts: UnitFacts, version: number): Manifest {
-    const { members, channels, user, terminals } = facts;
+  private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
+    const { processes, channels, user, terminals } = facts;
     const { config, peers } = this.agent;
-    const uid = readStatus(root.hostPid)?.uid ?? 0;
+    const uid = readStatus(root.outerPid)?.uid ?? 0;
     return {
-      format: FORMAT,
-      pid: unit.record.pid,
+      format: MANIFEST_FORMAT,
+      pid: tree.record.pid,
       version,
       comm: root.stat.comm,
-      command: readArgs(root.hostPid).join(' '),
+      command: readArgs(root.outerPid).join(' '),
       timeMs: Date.now(),
       node: peers.self.name,
       uid,
-      userName: toldName(uid),
+      userName: reportedUserName(uid),
       user,
-      ledTerminal: (terminals?.leaders?.length ?? 0) > 0, // it has none of its own
-      clocks: clocksOf(root.hostPid),
+      ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0, // it has none of its own
+      clocks: clocksOf(root.outerPid),
       criuVersion: criuVersion(config.criu.command) ?? '',
-      members: members.map((member) => member.pid),
-      capabilities: this.parts.unitInspector.recordsOf(unit.record.pid, facts)(root),
-      lost: leftBehind(facts)
+      members: processes.map((treeProcess) => treeProcess.pid),
+      capabilities: this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)(root),
+      lost: socketsAfterRestart(facts)
         .filter(({ state }) => state === 'lost')
         .map(({ pid, fd }) => ({ pid, fd })),
       channels: channels.map(({ id, kind, direction, fd, restoreKey }) => ({
@@ -338,39 +372,43 @@ export class UnitWriter {
 }
 
 // Its sockets as they are when it is begun again: ports are heard on, and connections reset.
-function leftBehind({ sockets }: Pick<UnitFacts, 'sockets'>): HomeSocket[] {
+function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
   return sockets
-    .filter((socket) => !isToService(socket))
+    .filter((socket) => !isServiceConnection(socket))
     .map((socket) =>
       socket.remote === '' || socket.state === 'ping' ? socket : { ...socket, state: 'lost' },
     );
 }
 
 /** Why something as large as that is not saved; undefined: there is room. */
-export function whyTooLarge(
+export function checkCapacity(
   { pid, stat }: NodeProcess,
   bytes: number,
-  { mostBytes, why }: Room,
+  { maxBytes, limitReason }: DiskCapacity,
 ): Refusal | undefined {
-  return bytes > mostBytes
+  return bytes > maxBytes
     ? withContext(
         `${pid} (${stat.comm}) cannot be checkpointed`,
-        refusal('checkpoint-too-large', { size: bytesText(bytes), quota: why }),
+        refusal('checkpoint-too-large', { size: formatBytes(bytes), quota: limitReason }),
       )
     : undefined;
 }
 
-function whyNot(
+function checkCheckpointable(
   pid: number,
   { stat: { comm } }: NodeProcess,
-  { reason, terminals, highestDescriptor }: UnitFacts,
-  files: Comparison,
+  { reason, terminals, highestDescriptor }: TreeFacts,
+  files: FileComparison,
 ): Refusal | undefined {
-  const own = terminals?.own?.[0]?.path;
-  const why =
+  const ownTerminalPath = terminals?.internal?.[0]?.path;
+  const obstacle =
     reason ??
-    (own === undefined ? undefined : refusal('checkpoint-owns-terminal', { path: own })) ??
+    (ownTerminalPath === undefined
+      ? undefined
+      : refusal('checkpoint-owns-terminal', { path: ownTerminalPath })) ??
     files.reason ??
-    descriptorReason(highestDescriptor);
-  return why === undefined ? undefined : withContext(`${pid} (${comm}) cannot be checkpointed`, why);
+    descriptorLimitReason(highestDescriptor);
+  return obstacle === undefined
+    ? undefined
+    : withContext(`${pid} (${comm}) cannot be checkpointed`, obstacle);
 }

@@ -5,7 +5,7 @@ import { createPublicKey, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
 import type { ClusterSize } from '../../proto/pid';
-import { commonNameOf, unitOf, type MemberKind } from './member-names';
+import { commonNameOf, clusterSizeLabel, type MemberKind } from './member-names';
 
 /** A certificate and its private key, both PEM; the key is PKCS#8 and must be stored with mode 0600. */
 export interface KeyedCertificate {
@@ -30,9 +30,9 @@ const DAY_MS = 86_400_000;
 /** Clocks of a cluster differ; a certificate must work at once on a node that is behind. */
 const CLOCK_SKEW_MS = 3_600_000;
 /** Long, since renewing the authority means touching every node at once. */
-const AUTHORITY_DAYS = 3653;
+const AUTHORITY_VALIDITY_DAYS = 3653;
 /** A key that leaked is of use for a year at most. */
-const NODE_DAYS = 365;
+const NODE_VALIDITY_DAYS = 365;
 
 const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
@@ -46,8 +46,8 @@ export async function createAuthority(
   const keys = await generateKeys();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned(
     {
-      name: [{ CN: [name] }, ...(size === 63 ? [] : [{ OU: [unitOf(size)] }])],
-      ...validity(now, AUTHORITY_DAYS),
+      name: [{ CN: [name] }, ...(size === 63 ? [] : [{ OU: [clusterSizeLabel(size)] }])],
+      ...validityPeriod(now, AUTHORITY_VALIDITY_DAYS),
       keys,
       signingAlgorithm: SIGNATURE,
       extensions: [
@@ -78,10 +78,10 @@ export async function issueNodeCertificate(
  * A node's wish for a certificate, and the key that nobody else ever sees; both PEM. With `keyPem` for that
  * key, which was made earlier.
  */
-export async function requestCertificate(
+export async function createSigningRequest(
   keyPem?: string,
 ): Promise<{ readonly requestPem: string; readonly keyPem: string }> {
-  const keys = keyPem === undefined ? await generateKeys() : await importPair(keyPem);
+  const keys = keyPem === undefined ? await generateKeys() : await importKeyPair(keyPem);
   const request = await x509.Pkcs10CertificateRequestGenerator.create(
     { keys, signingAlgorithm: SIGNATURE },
     webcrypto,
@@ -108,7 +108,7 @@ export async function certifyNode(
  * For which key a certificate is asked, and the same as bytes (SPKI); undefined when it is no request, or its
  * sender does not have that key.
  */
-export async function readRequest(
+export async function parseSigningRequest(
   requestPem: string,
 ): Promise<{ readonly key: webcrypto.CryptoKey; readonly spki: Buffer } | undefined> {
   try {
@@ -132,7 +132,7 @@ async function certify(
     {
       subject: [{ CN: [commonNameOf({ id: identity.nodeId, ...identity.kind })] }],
       issuer: issuer.subjectName,
-      ...validity(now, NODE_DAYS),
+      ...validityPeriod(now, NODE_VALIDITY_DAYS),
       publicKey,
       signingKey: await importKey(authority.keyPem),
       signingAlgorithm: SIGNATURE,
@@ -165,7 +165,7 @@ function alternativeNames(identity: NodeIdentity): x509.JsonGeneralNames {
   ];
 }
 
-function validity(now: Date, days: number): { notBefore: Date; notAfter: Date } {
+function validityPeriod(now: Date, days: number): { notBefore: Date; notAfter: Date } {
   return {
     notBefore: new Date(now.getTime() - CLOCK_SKEW_MS),
     notAfter: new Date(now.getTime() + days * DAY_MS),
@@ -176,7 +176,7 @@ async function generateKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
 }
 
-async function importPair(keyPem: string): Promise<webcrypto.CryptoKeyPair> {
+async function importKeyPair(keyPem: string): Promise<webcrypto.CryptoKeyPair> {
   const privateKey = await webcrypto.subtle.importKey(
     'pkcs8',
     x509.PemConverter.decodeFirst(keyPem),

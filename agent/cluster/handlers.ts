@@ -10,7 +10,7 @@ import {
   type UntypedHandleCall,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { takeTurn } from './turns';
+import { enqueueFairly } from './turns';
 
 /** The handlers of a service without the index signature that grpc-js adds, which admits any name. */
 export type MethodsOf<Handlers> = {
@@ -20,9 +20,9 @@ export type MethodsOf<Handlers> = {
 };
 
 /** A service as one caller is offered it. */
-export interface Offer {
+export interface ServiceBinding {
   readonly service: ServiceDefinition;
-  readonly handlers: UntypedServiceImplementation;
+  readonly createPeerHandlers: UntypedServiceImplementation;
 }
 
 /** Why a call fails: what every kind of reply has room for. */
@@ -32,59 +32,65 @@ export interface CallError {
 }
 
 type Call = EventEmitter & { readonly cancelled: boolean; getPeer(): string };
-type Handler = (call: Call, answer?: (error: CallError) => void) => void;
+type Handler = (call: Call, respond?: (error: CallError) => void) => void;
 
 /**
  * Adds services to a server in such a way that no call harms another: those without a stream of requests begin
  * in turn (`caller`: whose they are, if not his whose address it is), and whatever a handler throws, at once
  * or at a later event of its call, fails that call alone.
  */
-export function addServices(server: Server, offers: readonly Offer[], caller?: string): void {
-  for (const offer of offers) server.addService(offer.service, guardHandlers(offer, caller));
+export function addServices(server: Server, bindings: readonly ServiceBinding[], caller?: string): void {
+  for (const binding of bindings) server.addService(binding.service, guardHandlers(binding, caller));
 }
 
 /** The handlers of a service as `addServices` has them. */
-export function guardHandlers({ service, handlers }: Offer, caller?: string): UntypedServiceImplementation {
+export function guardHandlers(
+  { service, createPeerHandlers }: ServiceBinding,
+  caller?: string,
+): UntypedServiceImplementation {
   return Object.fromEntries(
-    Object.entries(handlers).map(([name, handler]) => {
-      const handle = guardEvents(handler as Handler);
-      return [name, service[name]?.requestStream === true ? handle : inTurn(handle, caller)];
+    Object.entries(createPeerHandlers).map(([name, handler]) => {
+      const handle = catchEventErrors(handler as Handler);
+      return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller)];
     }),
   );
 }
 
-function inTurn(handle: Handler, caller: string | undefined): Handler {
-  return (call, answer) => {
-    const who = caller ?? call.getPeer().replace(/:\d+$/, '');
+function withFairQueue(handle: Handler, caller: string | undefined): Handler {
+  return (call, respond) => {
+    const callerKey = caller ?? call.getPeer().replace(/:\d+$/, '');
     // Answers take their turn as well: many may be ready at the same moment, and each is put into bytes here.
-    const answerInTurn =
-      answer && ((...reply: Parameters<typeof answer>): void => takeTurn(who, () => answer(...reply)));
-    takeTurn(who, () => {
+    const queuedRespond =
+      respond &&
+      ((...reply: Parameters<typeof respond>): void => enqueueFairly(callerKey, () => respond(...reply)));
+    enqueueFairly(callerKey, () => {
       try {
-        if (!call.cancelled) handle(call, answerInTurn);
+        if (!call.cancelled) handle(call, queuedRespond);
       } catch (error) {
-        answerInTurn?.(internal(error));
+        queuedRespond?.(toInternalError(error));
       }
     });
   };
 }
 
-function guardEvents(handle: Handler): Handler {
-  return (call, answer) => {
+function catchEventErrors(handle: Handler): Handler {
+  return (call, respond) => {
     const emit = call.emit.bind(call);
     call.emit = (event: string, ...rest: unknown[]): boolean => {
       try {
         return emit(event, ...rest);
       } catch (error) {
         // one that nobody listens to has been cancelled
-        return event !== 'error' && call.listenerCount('error') > 0 && call.emit('error', internal(error));
+        return (
+          event !== 'error' && call.listenerCount('error') > 0 && call.emit('error', toInternalError(error))
+        );
       }
     };
-    handle(call, answer);
+    handle(call, respond);
   };
 }
 
-function internal(error: unknown): CallError {
+function toInternalError(error: unknown): CallError {
   return { code: status.INTERNAL, details: error instanceof Error ? error.message : String(error) };
 }
 
@@ -93,10 +99,10 @@ export function unary<Request, Reply>(
   handle: (request: Request) => Reply | Promise<Reply>,
 ): handleUnaryCall<Request, Reply> {
   return (call: ServerUnaryCall<Request, Reply>, callback: sendUnaryData<Reply>) => {
-    const answer = async (): Promise<Reply> => handle(call.request);
-    answer().then(
+    const invoke = async (): Promise<Reply> => handle(call.request);
+    invoke().then(
       (reply) => callback(null, reply),
-      (error: unknown) => callback(internal(error)),
+      (error: unknown) => callback(toInternalError(error)),
     );
   };
 }
@@ -105,8 +111,8 @@ export function unary<Request, Reply>(
 export function refuseCall(error: CallError): UntypedHandleCall {
   return (
     call: { emit: (event: 'error', error: CallError) => void },
-    answer?: (error: CallError) => void,
-  ): void => (answer === undefined ? call.emit('error', error) : answer(error));
+    respond?: (error: CallError) => void,
+  ): void => (respond === undefined ? call.emit('error', error) : respond(error));
 }
 
 /** Fails a stream that has begun. */

@@ -4,9 +4,9 @@ import { homeNode } from '../../proto/pid';
 import { PRIVATE_FILES, VIEW_FILES } from '../linux/proc/view-files';
 
 /** What a message of a host names. */
-export interface HostSaid {
+export interface UntrustedRequest {
   readonly pid?: number;
-  readonly unit?: { readonly pid: number } | null;
+  readonly tree?: { readonly pid: number } | null;
   readonly purpose?: string;
   readonly target?: string | number;
   readonly kinds?: readonly string[];
@@ -15,19 +15,19 @@ export interface HostSaid {
 }
 
 /** `isThere`: whether a program of this home runs on that host, by the record of this home. */
-type Rule = (said: HostSaid, isThere: boolean) => boolean;
+type Rule = (request: UntrustedRequest, runsOnCaller: boolean) => boolean;
 
 const always: Rule = () => true;
-const itsGuest: Rule = (_, isThere) => isThere;
+const onlyForItsGuests: Rule = (_, runsOnCaller) => runsOnCaller;
 // What else there is of a process its user alone may read, and it is the host that says who does.
-const FOR_EVERYBODY: ReadonlySet<string> = new Set([
+const PUBLIC_PROC_FILES: ReadonlySet<string> = new Set([
   'threads',
   'machine',
   ...VIEW_FILES.filter((name) => !PRIVATE_FILES.includes(name)),
 ]);
 
 /** Every call that is not here is refused. */
-export const FOR_HOSTS: Readonly<Record<string, Rule>> = {
+export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
   // that it lives, how loaded it is, and who belongs to the cluster
   Gossip: always,
   Roster: always,
@@ -36,41 +36,41 @@ export const FOR_HOSTS: Readonly<Record<string, Rule>> = {
   ListProcesses: always,
   Log: always,
   Watch: always,
-  Past: always,
+  History: always,
   Inventory: always,
   Why: always,
-  Where: always,
-  Threads: always,
-  View: ({ kinds = [] }) => kinds.every((kind) => FOR_EVERYBODY.has(kind)),
-  ViewFile: ({ name = '' }) => FOR_EVERYBODY.has(name),
+  Locate: always,
+  ResolveThreads: always,
+  ProcView: ({ kinds = [] }) => kinds.every((kind) => PUBLIC_PROC_FILES.has(kind)),
+  ProcFile: ({ name = '' }) => PUBLIC_PROC_FILES.has(name),
   Scheduler: ({ settings = [] }) => settings.length === 0,
   // that it has room for programs; which ones is not its to say
   Steal: always,
   // what it was sent: its memory both ways, its locks and connections, and that it goes home
   Transfer: always,
-  Arrived: always,
-  Kept: always,
+  FinishTransfer: always,
+  CheckSourcePages: always,
   FileLocks: always, // of a room whose name nobody else knows
-  MarkFiles: always, // of a transfer whose token nobody else knows
-  HandLocks: itsGuest,
-  HandSockets: itsGuest,
-  Reserve: ({ purpose }, isThere) => isThere && purpose === 'move',
-  Migrate: ({ pid = 0, target }, isThere) =>
-    isThere && (target === 'home' || target === String(homeNode(pid))),
+  CreateSavepoint: always, // of a transfer whose token nobody else knows
+  TransferLocks: onlyForItsGuests,
+  TransferSockets: onlyForItsGuests,
+  Reserve: ({ purpose }, runsOnCaller) => runsOnCaller && purpose === 'move',
+  Migrate: ({ pid = 0, target }, runsOnCaller) =>
+    runsOnCaller && (target === 'home' || target === String(homeNode(pid))),
 };
 
 /**
  * Why a host may not say this; undefined: it may, if another machine may. `runsOn`: on which node a program of
  * this home runs.
  */
-export function whyNotOfHosts(
+export function untrustedDenialReason(
   method: string,
-  said: HostSaid,
+  request: UntrustedRequest,
   caller: number,
-  runsOn: (pid: number) => number | undefined,
+  remoteNodeOf: (pid: number) => number | undefined,
 ): string | undefined {
-  const pid = said.unit?.pid ?? said.pid ?? 0;
-  return FOR_HOSTS[method]?.(said, runsOn(pid) === caller) === true
+  const pid = request.tree?.pid ?? request.pid ?? 0;
+  return UNTRUSTED_NODE_RULES[method]?.(request, remoteNodeOf(pid) === caller) === true
     ? undefined
     : `node ${caller} is a host, which computes for others and has no say in this`;
 }

@@ -9,25 +9,27 @@ import type { Peers } from './peers';
 type Cluster = Pick<Peers, 'nodes' | 'self'>;
 
 /** Where a program may run that may run on these nodes as far as its user goes. */
-export function withoutHosts(
+export function applyUntrustedRestrictions(
   sets: NodeSets,
   { nodes, self }: Cluster,
-  { pid, isRoots }: { readonly pid: number; readonly isRoots: boolean },
+  { pid, isRootOwned }: { readonly pid: number; readonly isRootOwned: boolean },
 ): NodeSets {
-  if (self.isHost === true) return { ...sets, allow: [...new Set([self.id, homeOf(pid) ?? self.id])] };
-  const hosts = isRoots ? nodes.filter(({ isHost }) => isHost === true).map(({ id }) => id) : [];
-  return hosts.length === 0 ? sets : { ...sets, deny: [...(sets.deny ?? []), ...hosts] };
+  if (self.isUntrusted === true) return { ...sets, allow: [...new Set([self.id, homeOf(pid) ?? self.id])] };
+  const untrustedIds = isRootOwned
+    ? nodes.filter(({ isUntrusted }) => isUntrusted === true).map(({ id }) => id)
+    : [];
+  return untrustedIds.length === 0 ? sets : { ...sets, deny: [...(sets.deny ?? []), ...untrustedIds] };
 }
 
 /** Why a program of this home does not go to a node, whoever wants it; undefined: it may. */
-export function whyNotToHost(
+export function untrustedTargetRefusal(
   { self }: Pick<Peers, 'self'>,
   target: ClusterNode,
-  isRoots: boolean,
+  isRootOwned: boolean,
 ): Refusal | undefined {
   if (target.id === self.id) return undefined;
-  if (self.isHost === true) return refusal('source-untrusted', { source: self.name, node: target.name });
-  return target.isHost === true && isRoots
+  if (self.isUntrusted === true) return refusal('source-untrusted', { source: self.name, node: target.name });
+  return target.isUntrusted === true && isRootOwned
     ? refusal('root-on-untrusted-node', { node: target.name })
     : undefined;
 }

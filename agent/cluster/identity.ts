@@ -18,19 +18,19 @@ interface IdentityEvents {
 }
 
 /** Where a program finds a pair; both may be one file. */
-export interface PairFiles {
+export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-interface Pair extends PairFiles {
+interface CertificatePair extends CertificateFiles {
   readonly certPem: Buffer;
   readonly keyPem: Buffer;
   readonly certificate: X509Certificate;
 }
 
 // the one in use, and the one before it, which a krg-pages that has just been started may be reading
-const KEPT = 2;
+const RETAINED_PAIRS = 2;
 
 /**
  * Newer pairs lie in /var/lib/krg/identity, each in a file of its own: nobody reads half of one and half of
@@ -39,7 +39,7 @@ const KEPT = 2;
 export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   readonly ca: Buffer;
   private readonly directory: string;
-  private pair: Pair;
+  private pair: CertificatePair;
 
   /** Throws when the files that the configuration names cannot be read. `isRemoved`: as in TlsFiles. */
   constructor(
@@ -50,7 +50,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     this.ca = readFileSync(config.tls.ca);
     this.directory = join(config.paths.lib, 'identity');
     this.pair = readPair(config.tls);
-    this.look();
+    this.reload();
   }
 
   get cert(): Buffer {
@@ -59,7 +59,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   get key(): Buffer {
     return this.pair.keyPem;
   }
-  get files(): PairFiles {
+  get files(): CertificateFiles {
     return this.pair;
   }
   /** What the others believe of this agent. */
@@ -70,7 +70,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     return this.pair.certificate;
   }
   /** When the authority's own expires, Unix time in ms. */
-  get authorityUntilMs(): number {
+  get authorityExpiresMs(): number {
     return Date.parse(new X509Certificate(this.ca).validTo);
   }
 
@@ -78,12 +78,15 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
    * Takes up the latest pair there is, also one that somebody has put in the place of the configured one.
    * Returns whether it is another one.
    */
-  look(): boolean {
-    const kept = this.kept().map((file) => attemptPair({ cert: file, key: file }));
-    const pairs = [attemptPair(this.config.tls), ...kept].filter(
-      (pair) => pair !== undefined && this.isOwn(pair),
-    ) as Pair[];
-    const latest = pairs.reduce((one, other) => (sinceMs(other) > sinceMs(one) ? other : one), this.pair);
+  reload(): boolean {
+    const stored = this.storedPairFiles().map((file) => tryReadPair({ cert: file, key: file }));
+    const pairs = [tryReadPair(this.config.tls), ...stored].filter(
+      (pair) => pair !== undefined && this.belongsToThisNode(pair),
+    ) as CertificatePair[];
+    const latest = pairs.reduce(
+      (one, other) => (validFromMs(other) > validFromMs(one) ? other : one),
+      this.pair,
+    );
     if (latest.certificate.fingerprint256 === this.pair.certificate.fingerprint256) return false;
     this.pair = latest;
     this.emit('changed');
@@ -94,20 +97,20 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
    * Keeps a pair where it survives a loss of power, and takes it up. False: it is not for this node and key,
    * or not later than what there is.
    */
-  take(certPem: string, keyPem: string): boolean {
+  install(certPem: string, keyPem: string): boolean {
     const certificate = new X509Certificate(certPem);
     const pair = { certificate, keyPem: Buffer.from(keyPem) };
-    if (!this.isOwn(pair) || sinceMs(pair) <= sinceMs(this.pair)) return false;
+    if (!this.belongsToThisNode(pair) || validFromMs(pair) <= validFromMs(this.pair)) return false;
     mkdirSync(this.directory, { recursive: true, mode: 0o700 });
-    const file = join(this.directory, `${sinceMs(pair)}.pem`);
+    const file = join(this.directory, `${validFromMs(pair)}.pem`);
     replaceFile(file, `${certPem.trim()}\n${keyPem.trim()}\n`, { sync: true });
-    const isTaken = this.look();
-    for (const old of this.kept().slice(0, -KEPT)) rmSync(old, { force: true });
-    return isTaken;
+    const isInstalled = this.reload();
+    for (const old of this.storedPairFiles().slice(0, -RETAINED_PAIRS)) rmSync(old, { force: true });
+    return isInstalled;
   }
 
   // The earliest first.
-  private kept(): string[] {
+  private storedPairFiles(): string[] {
     try {
       const names = readdirSync(this.directory).filter((name) => /^\d+\.pem$/.test(name));
       return names
@@ -119,7 +122,10 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   }
 
   // What an earlier cluster has left on this machine is not.
-  private isOwn({ certificate, keyPem }: Pick<Pair, 'certificate' | 'keyPem'>): boolean {
+  private belongsToThisNode({
+    certificate,
+    keyPem,
+  }: Pick<CertificatePair, 'certificate' | 'keyPem'>): boolean {
     const authority = new X509Certificate(this.ca);
     const isIssued = certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
     return (
@@ -130,17 +136,17 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   }
 }
 
-function sinceMs({ certificate }: Pick<Pair, 'certificate'>): number {
+function validFromMs({ certificate }: Pick<CertificatePair, 'certificate'>): number {
   return Date.parse(certificate.validFrom);
 }
 
-function readPair({ cert, key }: PairFiles): Pair {
+function readPair({ cert, key }: CertificateFiles): CertificatePair {
   const certPem = readFileSync(cert);
   return { cert, key, certPem, keyPem: readFileSync(key), certificate: new X509Certificate(certPem) };
 }
 
 // Half a pair, while somebody exchanges the configured one, is none; the one in use stays.
-function attemptPair(files: PairFiles): Pair | undefined {
+function tryReadPair(files: CertificateFiles): CertificatePair | undefined {
   try {
     return readPair(files);
   } catch {

@@ -5,10 +5,10 @@ import { blockDevices, cpu, graphics, networkInterfaces, osInfo, system } from '
 import type { Inventory } from '../../proto';
 import { loginUsers } from '../linux/user-names';
 
-const words = (...parts: readonly string[]): string => parts.filter((part) => part !== '').join(' ');
+const joinNonEmpty = (...parts: readonly string[]): string => parts.filter((part) => part !== '').join(' ');
 
 async function readInventory(): Promise<Inventory> {
-  const [machine, processor, os, disks, { controllers }, cards] = await Promise.all([
+  const [machine, processor, os, disks, { controllers }, interfaces] = await Promise.all([
     system(),
     cpu(),
     osInfo(),
@@ -17,17 +17,17 @@ async function readInventory(): Promise<Inventory> {
     networkInterfaces(),
   ]);
   return {
-    machine: words(machine.manufacturer, machine.model),
-    processor: words(processor.manufacturer, processor.brand),
+    machine: joinNonEmpty(machine.manufacturer, machine.model),
+    processor: joinNonEmpty(processor.manufacturer, processor.brand),
     cpus: processor.cores,
     memoryBytes: totalmem(),
     kernel: os.kernel,
-    distribution: words(os.distro, os.release),
+    distribution: joinNonEmpty(os.distro, os.release),
     disks: disks
       .filter(({ type, size }) => type === 'disk' && size > 0)
       .map(({ name, physical, size }) => ({ name, kind: physical, sizeBytes: size })),
-    gpus: controllers.map(({ vendor, model }) => words(vendor, model)),
-    networks: cards
+    gpus: controllers.map(({ vendor, model }) => joinNonEmpty(vendor, model)),
+    networks: interfaces
       .filter(({ internal, virtual }) => !internal && !virtual)
       .map(({ iface, speed }) => ({ name: iface, mbitPerS: Math.max(0, speed ?? 0) })), // -1: its driver does not say
     users: loginUsers(),

@@ -3,63 +3,63 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import type { Inventory as InventoryMessage, InventoryList } from '../../proto';
 import { execFile } from '../linux/child-process';
-import { withoutRights } from '../linux/unprivileged';
+import { dropPrivilegesPrefix } from '../linux/unprivileged';
 import type { Peers } from './peers';
 
-const KEPT_MS = 600_000;
-const GATHER_LIMIT_MS = 30_000; // a second on an idle machine
-const ASK_LIMIT_MS = 10_000; // what comes later is kept for whoever asks next
+const CACHE_TTL_MS = 600_000;
+const GATHER_TIMEOUT_MS = 30_000; // a second on an idle machine
+const INVENTORY_RPC_TIMEOUT_MS = 10_000; // what comes later is kept for whoever asks next
 
 // Other programs of user nobody could have written it.
-const text = v.pipe(v.string(), v.maxLength(200));
-const figure = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const few = <Item extends v.GenericSchema>(item: Item): v.GenericSchema<v.InferOutput<Item>[]> =>
+const shortText = v.pipe(v.string(), v.maxLength(200));
+const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+const boundedArray = <Item extends v.GenericSchema>(item: Item): v.GenericSchema<v.InferOutput<Item>[]> =>
   v.pipe(v.array(item), v.maxLength(100));
 const inventorySchema = v.object({
-  machine: text,
-  processor: text,
-  cpus: figure,
-  memoryBytes: figure,
-  kernel: text,
-  distribution: text,
-  disks: few(v.object({ name: text, kind: text, sizeBytes: figure })),
-  gpus: few(text),
-  networks: few(v.object({ name: text, mbitPerS: figure })),
-  users: few(v.object({ uid: figure, name: text })),
+  machine: shortText,
+  processor: shortText,
+  cpus: nonNegativeInteger,
+  memoryBytes: nonNegativeInteger,
+  kernel: shortText,
+  distribution: shortText,
+  disks: boundedArray(v.object({ name: shortText, kind: shortText, sizeBytes: nonNegativeInteger })),
+  gpus: boundedArray(shortText),
+  networks: boundedArray(v.object({ name: shortText, mbitPerS: nonNegativeInteger })),
+  users: boundedArray(v.object({ uid: nonNegativeInteger, name: shortText })),
 });
 
 export class Inventory {
-  private kept: { readonly sinceMs: number; readonly value: Promise<InventoryMessage> } | undefined;
+  private cached: { readonly sinceMs: number; readonly value: Promise<InventoryMessage> } | undefined;
 
   /** `isThere`: whether a node answers, as far as is known. */
   constructor(
     private readonly peers: Peers,
-    private readonly isThere: (node: number) => boolean,
+    private readonly isReachable: (node: number) => boolean,
   ) {}
 
   /** Of this node; rejects when it cannot be found out. */
-  own(): Promise<InventoryMessage> {
+  ofLocalNode(): Promise<InventoryMessage> {
     const nowMs = performance.now();
-    if (this.kept === undefined || nowMs - this.kept.sinceMs > KEPT_MS) {
-      this.kept = { sinceMs: nowMs, value: gatherInventory() };
-      this.kept.value.catch(() => (this.kept = undefined));
+    if (this.cached === undefined || nowMs - this.cached.sinceMs > CACHE_TTL_MS) {
+      this.cached = { sinceMs: nowMs, value: gatherInventory() };
+      this.cached.value.catch(() => (this.cached = undefined));
     }
-    return this.kept.value;
+    return this.cached.value;
   }
 
   /** Of all nodes that are there. */
-  async cluster(): Promise<InventoryList> {
+  async ofCluster(): Promise<InventoryList> {
     const { members, self } = this.peers;
     const unreachable: string[] = [];
     const nodes = await Promise.all(
       members
-        .filter(({ id }) => id === self.id || this.isThere(id))
+        .filter(({ id }) => id === self.id || this.isReachable(id))
         .map(async ({ id, name, owner }) => {
-          const answer = await this.peers.ask(id, 'Inventory', {}, ASK_LIMIT_MS);
-          if (!answer.ok) unreachable.push(name);
+          const reply = await this.peers.call(id, 'Inventory', {}, INVENTORY_RPC_TIMEOUT_MS);
+          if (!reply.ok) unreachable.push(name);
           // the users of a laptop are others, whatever their numbers
-          const users = owner === undefined && answer.ok ? answer.value.users : [];
-          return answer.ok ? [{ ...answer.value, node: id, users }] : [];
+          const users = owner === undefined && reply.ok ? reply.value.users : [];
+          return reply.ok ? [{ ...reply.value, node: id, users }] : [];
         }),
     );
     return { nodes: nodes.flat(), unreachable };
@@ -68,8 +68,9 @@ export class Inventory {
 
 async function gatherInventory(): Promise<InventoryMessage> {
   const command = [process.execPath, join(__dirname, 'inventory-main.js')];
-  const [program = '', ...args] = process.getuid?.() === 0 ? [...withoutRights(), ...command] : command;
+  const [program = '', ...args] =
+    process.getuid?.() === 0 ? [...dropPrivilegesPrefix(), ...command] : command;
   // whoever else is user nobody can stop it, and then only this signal ends it
-  const { stdout } = await execFile(program, args, { timeout: GATHER_LIMIT_MS, killSignal: 'SIGKILL' });
+  const { stdout } = await execFile(program, args, { timeout: GATHER_TIMEOUT_MS, killSignal: 'SIGKILL' });
   return v.parse(inventorySchema, JSON.parse(stdout));
 }

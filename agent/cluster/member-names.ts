@@ -21,7 +21,7 @@ export interface MemberKind {
    */
   readonly owner?: Owner;
   /** It is a machine that computes for others and has no say: anybody may be root there. */
-  readonly isHost?: boolean;
+  readonly isUntrusted?: boolean;
 }
 
 /** A member of the cluster as its certificate names it. */
@@ -31,60 +31,60 @@ export interface NamedMember extends MemberKind {
 
 type CommonName = string | string[] | undefined;
 
-const MACHINE = /^krg-node-([1-9]\d*)$/;
+const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
 // Other names altogether, so that whoever looks for a machine that is believed finds none.
-const HOST = /^krg-host-([1-9]\d*)$/;
-const OF_TASKS = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
-const NO_ID = 2 ** 32 - 1; // what setuid(2) takes for "leave it as it is"
+const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
+const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
+const INVALID_ID = 2 ** 32 - 1; // what setuid(2) takes for "leave it as it is"
 
 /** That of a member, for another certificate. */
-export function kindOf({ owner, isHost }: MemberKind): MemberKind {
-  return { ...(owner === undefined ? {} : { owner }), ...(isHost === true ? { isHost } : {}) };
+export function kindOf({ owner, isUntrusted }: MemberKind): MemberKind {
+  return { ...(owner === undefined ? {} : { owner }), ...(isUntrusted === true ? { isUntrusted } : {}) };
 }
 
 /** The common name of a member's certificate. */
-export function commonNameOf({ id, owner, isHost }: NamedMember): string {
+export function commonNameOf({ id, owner, isUntrusted }: NamedMember): string {
   if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}`;
-  return isHost === true ? `krg-host-${id}` : `krg-node-${id}`;
+  return isUntrusted === true ? `krg-host-${id}` : `krg-node-${id}`;
 }
 
 /**
  * The machine a certificate's common name stands for (`krg-node-3` is 3), or undefined when it is none's, or
  * has several.
  */
-export function nodeIdOf(commonName: CommonName): number | undefined {
-  const id = Number(typeof commonName === 'string' ? MACHINE.exec(commonName)?.[1] : undefined);
+export function trustedNodeIdOf(commonName: CommonName): number | undefined {
+  const id = Number(typeof commonName === 'string' ? TRUSTED_NAME_PATTERN.exec(commonName)?.[1] : undefined);
   return isNodeId(id) ? id : undefined;
 }
 
 /** The same for all members: machines, hosts and agents of users. */
 export function memberOf(commonName: CommonName): NamedMember | undefined {
-  const machine = nodeIdOf(commonName);
-  if (machine !== undefined) return { id: machine };
+  const trustedId = trustedNodeIdOf(commonName);
+  if (trustedId !== undefined) return { id: trustedId };
   if (typeof commonName !== 'string') return undefined;
-  const host = Number(HOST.exec(commonName)?.[1]);
-  return isNodeId(host) ? { id: host, isHost: true } : ofTasks(commonName);
+  const untrustedId = Number(UNTRUSTED_NAME_PATTERN.exec(commonName)?.[1]);
+  return isNodeId(untrustedId) ? { id: untrustedId, isUntrusted: true } : parseRootlessName(commonName);
 }
 
-function ofTasks(commonName: string): NamedMember | undefined {
-  const [id = 0, uid = 0, gid = 0] = (OF_TASKS.exec(commonName)?.slice(1) ?? []).map(Number);
+function parseRootlessName(commonName: string): NamedMember | undefined {
+  const [id = 0, uid = 0, gid = 0] = (ROOTLESS_NAME_PATTERN.exec(commonName)?.slice(1) ?? []).map(Number);
   const owner = { uid, gid };
-  return isNodeId(id) && isOwner(owner) ? { id, owner } : undefined;
+  return isNodeId(id) && isValidOwner(owner) ? { id, owner } : undefined;
 }
 
 /** Whether somebody can have such an agent: root cannot, nor who has root's group. */
-export function isOwner({ uid, gid }: Owner): boolean {
-  return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < NO_ID);
+export function isValidOwner({ uid, gid }: Owner): boolean {
+  return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_ID);
 }
 
 /** How an authority's certificate says how many nodes its cluster was made for: every node has that. */
-export function unitOf(size: ClusterSize): string {
+export function clusterSizeLabel(size: ClusterSize): string {
   return `up to ${size} nodes`;
 }
 
 /** The same read back out of the subject as node:crypto has it. */
 export function clusterSizeIn(subject: string): ClusterSize {
-  return CLUSTER_SIZES.find((size) => subject.split('\n').includes(`OU=${unitOf(size)}`)) ?? 63;
+  return CLUSTER_SIZES.find((size) => subject.split('\n').includes(`OU=${clusterSizeLabel(size)}`)) ?? 63;
 }
 
 /** The common name in the subject of a certificate as node:crypto has it. */

@@ -7,26 +7,31 @@ import {
   status,
   type ServerInterceptor,
 } from '@grpc/grpc-js';
-import { nonsenseIn, requestTypes } from '../../proto/nonsense';
-import { Callers, MOST_OF_A_USER } from '../native/peer-credentials';
-import { FOR_HOSTS } from './host-authorization';
+import { validateMessage, requestTypes } from '../../proto/nonsense';
+import { ConnectionCounter, MAX_CONNECTIONS_PER_USER } from '../native/peer-credentials';
+import { UNTRUSTED_NODE_RULES } from './host-authorization';
 import { memberOf, type MemberKind, type NamedMember, type Owner } from './member-names';
-import { inNameOf } from './peer-authorization';
+import { withOwnerIdentity } from './peer-authorization';
 
 /**
  * Why the node in the certificate (0: none), which is of this kind, may not say this; undefined: it may. What the
  * agent of a user says is in his name.
  */
-export type Judge = (method: string, message: object, caller: number, kind: MemberKind) => string | undefined;
+export type Authorizer = (
+  method: string,
+  message: object,
+  caller: number,
+  kind: MemberKind,
+) => string | undefined;
 
 /** For the option `interceptors` of a server of this service. `self`: a host believes its own agent. */
 export function guardMessages(
   service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks' | 'Join',
-  judge: Judge = () => undefined,
+  authorize: Authorizer = () => undefined,
   self = 0,
 ): ServerInterceptor {
   const types = requestTypes(service);
-  const open = new Map(Object.keys(types).map((method) => [method, new Callers()]));
+  const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
   return ({ path }, call) => {
     // of another service on the same port, which has its own
     if (!path.startsWith(`/krg.${service}/`)) return new ServerInterceptingCall(call);
@@ -34,52 +39,54 @@ export function guardMessages(
     const { id = 0, ...named }: Partial<NamedMember> =
       memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN) ?? {};
     const kind = id === self ? {} : named;
-    const { owner, isHost }: MemberKind = kind;
-    const isNeverSaid = isHost === true && FOR_HOSTS[method] === undefined;
-    const judged = (message: object): Refused | undefined => {
-      const why = judge(method, message, id, kind);
-      return why === undefined ? undefined : { code: status.PERMISSION_DENIED, details: `${method}: ${why}` };
+    const { owner, isUntrusted }: MemberKind = kind;
+    const isForbiddenMethod = isUntrusted === true && UNTRUSTED_NODE_RULES[method] === undefined;
+    const checkAuthorization = (message: object): CallRejection | undefined => {
+      const reason = authorize(method, message, id, kind);
+      return reason === undefined
+        ? undefined
+        : { code: status.PERMISSION_DENIED, details: `${method}: ${reason}` };
     };
-    const listener = new ServerListenerBuilder().withOnReceiveMessage((said: object, pass) => {
-      const message = owner === undefined ? said : inNameOf(owner, said);
-      const nonsense = nonsenseIn(types[method] ?? '', message);
+    const listener = new ServerListenerBuilder().withOnReceiveMessage((received: object, pass) => {
+      const message = owner === undefined ? received : withOwnerIdentity(owner, received);
+      const validationError = validateMessage(types[method] ?? '', message);
       const refusal =
-        nonsense === undefined
-          ? judged(message)
-          : { code: status.INVALID_ARGUMENT, details: `${method}: ${nonsense}` };
+        validationError === undefined
+          ? checkAuthorization(message)
+          : { code: status.INVALID_ARGUMENT, details: `${method}: ${validationError}` };
       if (refusal === undefined) pass(message);
       else call.sendStatus(refusal);
     });
-    const begin = new ResponderBuilder().withStart((next) => {
+    const responder = new ResponderBuilder().withStart((next) => {
       // before anything begins, as a stream does without a message
-      const unheard = owner === undefined && !isNeverSaid ? undefined : judged({});
-      const refusal = unheard ?? (owner && welcome(open.get(method), owner, listener));
+      const earlyRefusal = owner === undefined && !isForbiddenMethod ? undefined : checkAuthorization({});
+      const refusal = earlyRefusal ?? (owner && admitRootlessCall(openCalls.get(method), owner, listener));
       if (refusal === undefined) next(listener.build());
       else call.sendStatus(refusal);
     });
-    return new ServerInterceptingCall(call, begin.build());
+    return new ServerInterceptingCall(call, responder.build());
   };
 }
 
-interface Refused {
+interface CallRejection {
   readonly code: status;
   readonly details: string;
 }
 
 // By way of his agents a user has as many calls of a kind open at a time as he may have connections on a
 // machine: some wait for weeks.
-function welcome(
-  open: Callers | undefined,
+function admitRootlessCall(
+  openCalls: ConnectionCounter | undefined,
   owner: Owner,
   listener: ServerListenerBuilder,
-): Refused | undefined {
-  const isTooMuch = open?.enter(owner) !== 'accept';
-  if (isTooMuch) open?.leave(owner);
-  else listener.withOnCancel(() => open.leave(owner)); // called at the end of each call, however it comes
-  return isTooMuch
+): CallRejection | undefined {
+  const isOverLimit = openCalls?.acquire(owner) !== 'accept';
+  if (isOverLimit) openCalls?.release(owner);
+  else listener.withOnCancel(() => openCalls.release(owner)); // called at the end of each call, however it comes
+  return isOverLimit
     ? {
         code: status.RESOURCE_EXHAUSTED,
-        details: `user ${owner.uid} has ${MOST_OF_A_USER} such calls open here, the most at a time`,
+        details: `user ${owner.uid} has ${MAX_CONNECTIONS_PER_USER} such calls open here, the most at a time`,
       }
     : undefined;
 }

@@ -9,9 +9,9 @@ import {
 } from '@grpc/grpc-js';
 
 /** A tool that waits for a hundred processes asks a hundred questions at once. */
-export const MOST_OPEN = 128;
+export const MAX_OPEN_CALLS = 128;
 
-const WAITS = /\/Await$/; // for weeks, and is answered in a word: it counts until it was heard
+const LONG_POLL_METHOD = /\/Await$/; // for weeks, and is answered in a word: it counts until it was heard
 
 type Call = Parameters<ServerInterceptor>[1];
 
@@ -26,29 +26,29 @@ export function limitOpenCalls(userOf: (call: Call) => number | undefined): Serv
     const uid = userOf(call) ?? 0;
     if (uid === 0) return new ServerInterceptingCall(call);
     let isCounted = false;
-    const leave = (): void => {
+    const release = (): void => {
       if (isCounted) counts.set(uid, (counts.get(uid) ?? 0) - 1);
       if (counts.get(uid) === 0) counts.delete(uid);
       isCounted = false;
     };
     const listener = new ServerListenerBuilder()
       .withOnReceiveMessage((message, pass) => {
-        if (WAITS.test(path)) leave();
+        if (LONG_POLL_METHOD.test(path)) release();
         pass(message);
       })
-      .withOnCancel(leave) // called at the end of each call, however it comes
+      .withOnCancel(release) // called at the end of each call, however it comes
       .build();
-    const begin = new ResponderBuilder().withStart((next) => {
+    const responder = new ResponderBuilder().withStart((next) => {
       const count = counts.get(uid) ?? 0;
-      if (count >= MOST_OPEN)
+      if (count >= MAX_OPEN_CALLS)
         return call.sendStatus({
           code: status.RESOURCE_EXHAUSTED,
-          details: `${uid < 0 ? `node ${-uid}` : `user ${uid}`} has ${MOST_OPEN} calls open here, the most at a time`,
+          details: `${uid < 0 ? `node ${-uid}` : `user ${uid}`} has ${MAX_OPEN_CALLS} calls open here, the most at a time`,
         });
       isCounted = true;
       counts.set(uid, count + 1);
       next(listener);
     });
-    return new ServerInterceptingCall(call, begin.build());
+    return new ServerInterceptingCall(call, responder.build());
   };
 }

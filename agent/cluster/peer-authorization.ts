@@ -3,7 +3,7 @@
 import type { Actor__Output, PeerHandlers } from '../../proto';
 import { homeNode, parseAlias } from '../../proto/pid';
 import type { MethodsOf } from './handlers';
-import { whyNotOfHosts, type HostSaid } from './host-authorization';
+import { untrustedDenialReason, type UntrustedRequest } from './host-authorization';
 import type { MemberKind, Owner } from './member-names';
 
 type Method = keyof MethodsOf<PeerHandlers>;
@@ -12,36 +12,36 @@ type Method = keyof MethodsOf<PeerHandlers>;
  * `home`: that of the unit; `source`, `target`: of the move that is under way; `itself`: who is named in
  * `from`.
  */
-type Speaker = 'every' | 'home' | 'source' | 'target' | 'itself';
+type CallerRole = 'every' | 'home' | 'source' | 'target' | 'itself';
 
 /** Every call there is, and who may make it. */
-export const SPEAKERS: Readonly<Record<Method, Speaker>> = {
+export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ListProcesses: 'every',
-  View: 'every',
-  ViewFile: 'every',
+  ProcView: 'every',
+  ProcFile: 'every',
   Log: 'every',
   Watch: 'every',
-  Past: 'every',
+  History: 'every',
   Inventory: 'every',
   Scheduler: 'every',
   Why: 'every',
-  Threads: 'every',
-  Where: 'every',
+  ResolveThreads: 'every',
+  Locate: 'every',
   FileLocks: 'every',
-  HandLocks: 'every', // it names locks that the home knows, and can let go of none
-  HandSockets: 'every', // where they go the home has decided before
-  MarkFiles: 'every', // of a transfer whose token nobody else knows
-  RoomUse: 'every',
-  LendFiles: 'every', // to where the program might be moved as well
+  TransferLocks: 'every', // it names locks that the home knows, and can let go of none
+  TransferSockets: 'every', // where they go the home has decided before
+  CreateSavepoint: 'every', // of a transfer whose token nobody else knows
+  SandboxUsage: 'every',
+  ExportFiles: 'every', // to where the program might be moved as well
   Migrate: 'every',
   Destinations: 'every',
   Checkpoint: 'every',
   Jobs: 'every',
   Capabilities: 'every',
-  Act: 'every',
-  Await: 'every',
+  Control: 'every',
+  AwaitExit: 'every',
   SetBalance: 'every',
-  Expel: 'every',
+  Drain: 'every',
   Power: 'every', // for a person, whom the node has judged
   Roster: 'every', // signed by the authority, whoever tells it
   Renew: 'every', // for the node in the certificate it shows, whatever it asks
@@ -52,19 +52,19 @@ export const SPEAKERS: Readonly<Record<Method, Speaker>> = {
   Thaw: 'home',
   Discard: 'home',
   Prepare: 'home',
-  Consider: 'home',
-  AwaitHeld: 'home',
-  StillHeld: 'home',
-  Go: 'home',
+  CheckTarget: 'home',
+  AwaitPaused: 'home',
+  StillPaused: 'home',
+  Resume: 'home',
   Abort: 'home',
-  Settled: 'home',
-  Save: 'home',
-  End: 'home',
+  AwaitMemory: 'home',
+  WriteCheckpoint: 'home',
+  Terminate: 'home',
   Renice: 'home',
-  Limit: 'home',
+  SetLimits: 'home',
   Transfer: 'source',
-  Arrived: 'source',
-  Kept: 'target',
+  FinishTransfer: 'source',
+  CheckSourcePages: 'target',
   Reserve: 'itself',
   Steal: 'itself',
 };
@@ -73,62 +73,62 @@ export const SPEAKERS: Readonly<Record<Method, Speaker>> = {
  * What an agent that hosts the tasks of one user may ask: to look, and what it does in his name. He could
  * have it say anything.
  */
-export const FOR_USERS: ReadonlySet<string> = new Set<Method>([
+export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Gossip',
   'Roster',
   'Renew',
   'ListProcesses',
   'Log',
   'Watch',
-  'Past',
+  'History',
   'Inventory',
   'Why',
   'Migrate',
   'Destinations',
-  'Act',
-  'Await',
+  'Control',
+  'AwaitExit',
 ]);
 
-const SPEAKER_OF: ReadonlyMap<string, Speaker> = new Map(Object.entries(SPEAKERS));
+const ALLOWED_CALLER_BY_METHOD: ReadonlyMap<string, CallerRole> = new Map(Object.entries(ALLOWED_CALLERS));
 
 /** The moves that this node has part in. Undefined: it has none of that unit, and the call will say so. */
-export interface MoveEnds {
+export interface MigrationEndpoints {
   /** Which node sends the memory of a unit that is expected here. */
   sourceOf(pid: number): number | undefined;
   /** Which node fetches the memory that is kept here of a unit that has left. */
   targetOf(pid: number): number | undefined;
   /** On which node a program of this home runs that is away. */
-  hostOf(pid: number): number | undefined;
+  remoteNodeOf(pid: number): number | undefined;
 }
 
-interface Said extends HostSaid {
+interface PeerRequestFields extends UntrustedRequest {
   readonly from?: number;
-  readonly description?: { readonly unit?: { readonly pid: number } | null } | null;
+  readonly description?: { readonly tree?: { readonly pid: number } | null } | null;
 }
 
 /** A message as it is heard from the agent of a user: in his name, whatever it says. */
-export function inNameOf<Message extends object>({ uid, gid }: Owner, message: Message): Message {
+export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
   const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
-  const own = {
+  const overrides = {
     ...(start === undefined || start === null ? {} : { start: { ...start, uid, gid, rights: [] } }),
     ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
   };
-  return { ...message, ...own };
+  return { ...message, ...overrides };
 }
 
 /**
  * The part of `whyNotSaid` that is about members that are not believed about all users; among agents of one user
  * there is nothing else to guard. `hostOf`: as MoveEnds has it.
  */
-export function whyNotOfKind(
+export function memberKindDenialReason(
   method: string,
-  said: HostSaid,
+  request: UntrustedRequest,
   caller: number,
-  { owner, isHost }: MemberKind,
-  hostOf: MoveEnds['hostOf'] = () => undefined,
+  { owner, isUntrusted }: MemberKind,
+  remoteNodeOf: MigrationEndpoints['remoteNodeOf'] = () => undefined,
 ): string | undefined {
-  if (isHost === true) return whyNotOfHosts(method, said, caller, hostOf);
-  return owner === undefined || FOR_USERS.has(method)
+  if (isUntrusted === true) return untrustedDenialReason(method, request, caller, remoteNodeOf);
+  return owner === undefined || ROOTLESS_METHODS.has(method)
     ? undefined
     : `node ${caller} hosts tasks only and has no say in this`;
 }
@@ -136,55 +136,59 @@ export function whyNotOfKind(
 /**
  * Why a node may not say this; undefined: it may. `caller` is the node in the certificate, 0 for none.
  */
-export function whyNotSaid(
+export function callDenialReason(
   method: string,
-  said: Said,
+  request: PeerRequestFields,
   caller: number,
-  ends: MoveEnds,
+  endpoints: MigrationEndpoints,
   kind: MemberKind,
 ): string | undefined {
-  const speaker = SPEAKER_OF.get(method);
-  if (caller === 0 || speaker === undefined)
+  const requiredRole = ALLOWED_CALLER_BY_METHOD.get(method);
+  if (caller === 0 || requiredRole === undefined)
     return 'only nodes of the cluster may ask, and only what there is';
-  const notOfKind = whyNotOfKind(method, said, caller, kind, (pid) => ends.hostOf(pid));
-  if (notOfKind !== undefined) return notOfKind;
-  if (speaker === 'every') return undefined;
-  if (speaker === 'itself')
-    return said.from === caller ? undefined : `node ${caller} speaks in the name of node ${said.from ?? 0}`;
-  const pid = unitIn(said);
-  const wanted = {
+  const kindDenial = memberKindDenialReason(method, request, caller, kind, (pid) =>
+    endpoints.remoteNodeOf(pid),
+  );
+  if (kindDenial !== undefined) return kindDenial;
+  if (requiredRole === 'every') return undefined;
+  if (requiredRole === 'itself')
+    return request.from === caller
+      ? undefined
+      : `node ${caller} speaks in the name of node ${request.from ?? 0}`;
+  const pid = treePidIn(request);
+  const expectedCaller = {
     home: () => homeNode(pid) ?? 0,
-    source: () => ends.sourceOf(pid),
-    target: () => ends.targetOf(pid),
-  }[speaker]();
-  return wanted === undefined || wanted === caller
+    source: () => endpoints.sourceOf(pid),
+    target: () => endpoints.targetOf(pid),
+  }[requiredRole]();
+  return expectedCaller === undefined || expectedCaller === caller
     ? undefined
-    : `only the ${speaker} of ${pid} may say that, not node ${caller}`;
+    : `only the ${requiredRole} of ${pid} may say that, not node ${caller}`;
 }
 
 /**
  * The same of what TaskHost is asked: a task begins on the word of its home, which says whose rights it has.
  * `own`: whose tasks are hosted here, if not everybody's.
  */
-export function whyNoTask(
+export function taskDenialReason(
   { start }: { readonly start?: { readonly pid: number; readonly uid?: number } | null },
   caller: number,
-  own?: Owner,
-  { isHost }: MemberKind = {},
+  owner?: Owner,
+  { isUntrusted }: MemberKind = {},
 ): string | undefined {
   if (caller === 0) return 'only nodes of the cluster may ask';
-  if (isHost === true) return `node ${caller} is a host, which sends nothing to others`;
+  if (isUntrusted === true) return `node ${caller} is a host, which sends nothing to others`;
   if (start === undefined || start === null) return undefined;
   const home = homeNode(start.pid) ?? parseAlias(start.pid)?.node;
   if (home !== caller) return `only the home of ${start.pid} may have it begin, not node ${caller}`;
-  return whyNotOf(start.uid, own);
+  return foreignUserReason(start.uid, owner);
 }
 
 /**
  * Why a task of this user is not hosted where one user alone has his; undefined: it is. It would have his
  * rights there, and he could read and change it.
  */
-export function whyNotOf(uid: number | undefined, owner: Owner | undefined): string | undefined {
+export function foreignUserReason(uid: number | undefined, owner: Owner | undefined): string | undefined {
   return owner === undefined || uid === owner.uid
     ? undefined
     : `it hosts the tasks of user ${owner.uid} alone`;
@@ -194,10 +198,10 @@ export function whyNotOf(uid: number | undefined, owner: Owner | undefined): str
  * Whether something is done to the tasks of this agent's user in the name of `actor`; he and root of a
  * machine may. Without `own` all are his.
  */
-export function isHis(actor: Actor__Output | null, own: Owner | undefined): boolean {
-  return own === undefined || (actor !== null && (actor.uid === 0 || actor.uid === own.uid));
+export function isOwnerOrRoot(actor: Actor__Output | null, owner: Owner | undefined): boolean {
+  return owner === undefined || (actor !== null && (actor.uid === 0 || actor.uid === owner.uid));
 }
 
-function unitIn({ description, unit, pid = 0 }: Said): number {
-  return description?.unit?.pid ?? unit?.pid ?? pid;
+function treePidIn({ description, tree, pid = 0 }: PeerRequestFields): number {
+  return description?.tree?.pid ?? tree?.pid ?? pid;
 }

@@ -38,7 +38,7 @@ export interface TlsFiles {
 }
 
 /** How grpc-js calls back. */
-export type Done<Reply> = (error: ServiceError | null, reply?: Reply) => void;
+export type UnaryCallback<Reply> = (error: ServiceError | null, reply?: Reply) => void;
 
 const CLIENT_OPTIONS = {
   // While calls are open: a cut cable is noticed within the sum of these, not after TCP's minutes; one that
@@ -113,23 +113,23 @@ export function certificateCheck(
  * Makes one call with a deadline in milliseconds; network trouble becomes the refusal "unreachable" naming
  * the node.
  */
-export function call<Reply>(
-  start: (options: { deadline: number }, done: Done<Reply>) => unknown,
-  limitMs: number,
+export function callWithDeadline<Reply>(
+  start: (options: { deadline: number }, done: UnaryCallback<Reply>) => unknown,
+  timeoutMs: number,
   nodeName: string,
 ): Promise<Result<Reply>> {
   return new Promise((resolve) => {
-    start({ deadline: Date.now() + limitMs }, (error, reply) => {
+    start({ deadline: Date.now() + timeoutMs }, (error, reply) => {
       if (error === null && reply !== undefined) resolve(ok(reply));
-      else resolve(legacyRefuse('unreachable', sentenceOf(error, nodeName, limitMs)));
+      else resolve(legacyRefuse('unreachable', describeCallError(error, nodeName, timeoutMs)));
     });
   });
 }
 
 /** A failed call in words for a person. */
-export function sentenceOf(error: ServiceError | null, nodeName: string, limitMs: number): string {
+export function describeCallError(error: ServiceError | null, nodeName: string, timeoutMs: number): string {
   if (error?.code === status.DEADLINE_EXCEEDED)
-    return `${nodeName} did not answer within ${Math.round(limitMs / 100) / 10} s`;
+    return `${nodeName} did not answer within ${Math.round(timeoutMs / 100) / 10} s`;
   if (error?.code === status.UNAVAILABLE) return `${nodeName} cannot be reached`;
   return `${nodeName} failed: ${error?.details ?? 'no answer'}`;
 }
@@ -149,36 +149,36 @@ export type PeerReply<Name extends PeerCallName> =
 
 /** The refusal a reply carries, if it carries one. */
 export function refusalIn(reply: { readonly refusal?: RefusalMessage | null }): Refusal | undefined {
-  const sentence = reply.refusal?.sentence ?? '';
-  if (sentence === '') return undefined;
+  const message = reply.refusal?.message ?? '';
+  if (message === '') return undefined;
   const runnable = Number(reply.refusal?.runnable ?? 0);
   return {
-    ...decodeRefusal({ ...reply.refusal, sentence }),
+    ...decodeRefusal({ ...reply.refusal, message }),
     ...(runnable > 0 ? { facts: { runnable } } : {}),
   };
 }
 
 /** A refusal as a message; undefined stays "done". */
-export function toMessage(refusal: Refusal | undefined): RefusalMessage | null {
+export function toRefusalMessage(refusal: Refusal | undefined): RefusalMessage | null {
   return refusal === undefined
     ? null
     : {
         kind: refusal.kind,
         code: refusal.code,
-        sentence: refusal.sentence,
+        message: refusal.message,
         detail: refusal.detail,
         runnable: Number(refusal.facts?.runnable ?? 0),
       };
 }
 
 /** The refusal in a reply, or the one that the call itself ended with. */
-export function outcomeOf(result: Result<Pick<Outcome__Output, 'refusal'>>): Refusal | undefined {
+export function refusalOfResult(result: Result<Pick<Outcome__Output, 'refusal'>>): Refusal | undefined {
   return result.ok ? refusalIn(result.value) : result.error;
 }
 
 /** The reply of a peer that did what it was asked; throws the refusal (RefusalError) of one that did not. */
-export function replyOf<Reply extends Pick<Outcome__Output, 'refusal'>>(result: Result<Reply>): Reply {
-  const refusal = outcomeOf(result);
+export function unwrapReply<Reply extends Pick<Outcome__Output, 'refusal'>>(result: Result<Reply>): Reply {
+  const refusal = refusalOfResult(result);
   if (refusal !== undefined) throw new RefusalError(refusal);
   return (result as Ok<Reply>).value;
 }

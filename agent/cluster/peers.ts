@@ -3,17 +3,17 @@
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
 import { parseNode, legacyRefuse, type PeerClient, type Result } from '../../proto';
-import { FEW_OTHERS } from '../../scheduler/swim/checks';
+import { SMALL_CLUSTER_PEERS } from '../../scheduler/swim/checks';
 import type { Config } from '../config/config';
-import type { JoinedUnit } from '../native/frames';
+import type { JoinTarget } from '../native/frames';
 import type { Identity } from './identity';
 import { kindOf, type ClusterNode } from './member-names';
 import { RelaySocket } from './relay-socket';
 import type { Roster } from './roster';
 import {
-  call,
+  callWithDeadline,
   createPeerClient,
-  type Done,
+  type UnaryCallback,
   type PeerCallName,
   type PeerReply,
   type PeerRequest,
@@ -23,21 +23,27 @@ import {
 // Gossip probes notice a dead stream (gossip/streams.ts), each second where nodes are few. Where they are
 // more a stream may carry none for a while, and a ping costs both agents as much as a probe.
 const GOSSIP_KEEPALIVE = { 'grpc.keepalive_time_ms': 2000, 'grpc.keepalive_timeout_ms': 1000 } as const;
-const KEEPALIVE_OF_FEW = { 'grpc.keepalive_time_ms': 20_000, 'grpc.keepalive_timeout_ms': 1000 } as const;
+const SMALL_CLUSTER_KEEPALIVE = {
+  'grpc.keepalive_time_ms': 20_000,
+  'grpc.keepalive_timeout_ms': 1000,
+} as const;
 // Of many somebody probes each every second; pings over all streams would be much of what is said, and on a busy
 // machine late answers break streams that work.
-const KEEPALIVE_OF_MANY = { 'grpc.keepalive_time_ms': 20_000, 'grpc.keepalive_timeout_ms': 5000 } as const;
-const MANY_OTHERS = 12;
+const LARGE_CLUSTER_KEEPALIVE = {
+  'grpc.keepalive_time_ms': 20_000,
+  'grpc.keepalive_timeout_ms': 5000,
+} as const;
+const LARGE_CLUSTER_PEERS = 12;
 // What the agent of a user answers is laid before everybody who asks; a chunk of a task is the longest.
-const FROM_USERS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
-const HEARD_OUT_MS = 10_000;
+const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
+const REPLACED_CLIENT_GRACE_MS = 10_000;
 // a SYN that was lost in a cut is sent again by the kernel after up to a minute; we are back sooner
-const CONNECT_LIMIT_MS = 3000;
+const CONNECT_TIMEOUT_MS = 3000;
 
 type UnaryCall<Name extends PeerCallName> = (
   request: PeerRequest<Name>,
   options: { readonly deadline: number },
-  done: Done<PeerReply<Name>>,
+  done: UnaryCallback<PeerReply<Name>>,
 ) => unknown;
 
 interface PeersEvents {
@@ -47,10 +53,10 @@ interface PeersEvents {
 
 export class Peers extends EventEmitter<PeersEvents> {
   readonly self: ClusterNode;
-  private present: readonly ClusterNode[];
-  private former: readonly ClusterNode[] = [];
+  private currentMembers: readonly ClusterNode[];
+  private removedMembers: readonly ClusterNode[] = [];
   private readonly clients = new Map<number, PeerClient>();
-  private readonly replaced = new Set<PeerClient>();
+  private readonly replacedClients = new Set<PeerClient>();
   private readonly connectingSinceMs = new Map<number, number>();
 
   constructor(
@@ -59,55 +65,61 @@ export class Peers extends EventEmitter<PeersEvents> {
     roster?: Roster,
   ) {
     super();
-    if ('on' in tls) tls.on('changed', () => this.connectAnew());
+    if ('on' in tls) tls.on('changed', () => this.reconnectAll());
     this.self = 'kind' in tls ? { ...config.node, ...tls.kind } : config.node;
     const merge = (): readonly ClusterNode[] => {
       if (roster?.isRemoved(config.node.id) === true) return [this.self]; // it is alone from now on
-      return inOrder(
+      return uniqueSortedById(
         [this.self, ...config.peers, ...(roster?.nodes ?? [])],
         (id) => roster?.isRemoved(id) !== true,
       );
     };
-    this.present = merge();
-    this.former = roster?.former ?? [];
+    this.currentMembers = merge();
+    this.removedMembers = roster?.removedNodes ?? [];
     roster?.on('changed', () => {
-      const before = this.present;
-      this.present = merge();
+      const before = this.currentMembers;
+      this.currentMembers = merge();
       // it was removed, or has come back with another address
       for (const { id, address, port } of before)
-        if (!this.present.some((node) => node.id === id && node.address === address && node.port === port))
-          this.forget(id);
-      this.former = roster.former;
+        if (
+          !this.currentMembers.some(
+            (node) => node.id === id && node.address === address && node.port === port,
+          )
+        )
+          this.closeClient(id);
+      this.removedMembers = roster.removedNodes;
       this.emit('changed');
     });
   }
 
   /** The machines of the cluster: who hosts processes. */
   get nodes(): readonly ClusterNode[] {
-    return this.present.filter(({ owner }) => owner === undefined);
+    return this.currentMembers.filter(({ owner }) => owner === undefined);
   }
 
-  get others(): readonly ClusterNode[] {
+  get otherNodes(): readonly ClusterNode[] {
     return this.nodes.filter((node) => node.id !== this.self.id);
   }
 
   /** Whether what this member says of others counts here: it is a machine of the cluster, and no host. */
-  isBelieved(id: number): boolean {
-    return id === this.self.id || this.nodes.some((node) => node.id === id && node.isHost !== true);
+  isTrusted(id: number): boolean {
+    return id === this.self.id || this.nodes.some((node) => node.id === id && node.isUntrusted !== true);
   }
 
   /** All that belong to the cluster: machines, and agents of users, which host tasks and nothing else. */
   get members(): readonly ClusterNode[] {
-    return this.present;
+    return this.currentMembers;
   }
 
   get otherMembers(): readonly ClusterNode[] {
-    return this.present.filter((node) => node.id !== this.self.id);
+    return this.currentMembers.filter((node) => node.id !== this.self.id);
   }
 
   /** Name of a node for sentences; an id nobody has reads "node 7". */
   name(id: number): string {
-    return [...this.present, ...this.former].find((node) => node.id === id)?.name ?? `node ${id}`;
+    return (
+      [...this.currentMembers, ...this.removedMembers].find((node) => node.id === id)?.name ?? `node ${id}`
+    );
   }
 
   /** The machine a user names by name or id. */
@@ -120,29 +132,33 @@ export class Peers extends EventEmitter<PeersEvents> {
 
   /** The same of all members, for tasks. */
   findMember(text: string): Result<ClusterNode> {
-    return parseNode(text, this.present);
+    return parseNode(text, this.currentMembers);
   }
 
   /**
    * Makes one call of proto/peer.proto to a node, itself included: `ask(3, 'Where', { pid }, 2000)`. Network
    * trouble becomes the refusal "unreachable"; rejects for an id that is not in the cluster.
    */
-  async ask<Name extends PeerCallName>(
+  async call<Name extends PeerCallName>(
     id: number,
     name: Name,
     request: PeerRequest<Name>,
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<Result<PeerReply<Name>>> {
     const client = this.client(id) as unknown as Record<Name, UnaryCall<Name>>;
-    return call((options, done) => client[name](request, options, done), limitMs, this.name(id));
+    return callWithDeadline(
+      (options, done) => client[name](request, options, done),
+      timeoutMs,
+      this.name(id),
+    );
   }
 
   /** The client for a node; throws for an id that is not in the cluster. */
   client(id: number): PeerClient {
-    const known = this.clients.get(id);
-    if (known !== undefined) return known;
-    const node = this.known(id);
-    const options = node.owner === undefined ? {} : FROM_USERS;
+    const cached = this.clients.get(id);
+    if (cached !== undefined) return cached;
+    const node = this.requireMember(id);
+    const options = node.owner === undefined ? {} : ROOTLESS_CLIENT_OPTIONS;
     const client = createPeerClient(`${node.address}:${node.port}`, id, this.tls, options);
     this.clients.set(id, client);
     return client;
@@ -153,7 +169,7 @@ export class Peers extends EventEmitter<PeersEvents> {
    * id that is not in the cluster.
    */
   gossipClient(id: number): PeerClient {
-    const node = this.known(id);
+    const node = this.requireMember(id);
     return createPeerClient(
       `${node.address}:${node.port}`,
       id,
@@ -163,32 +179,32 @@ export class Peers extends EventEmitter<PeersEvents> {
   }
 
   // What still names a node that was removed finds it unreachable, as one that is down.
-  private known(id: number): ClusterNode {
-    const node = [...this.present, ...this.former].find((candidate) => candidate.id === id);
+  private requireMember(id: number): ClusterNode {
+    const node = [...this.currentMembers, ...this.removedMembers].find((candidate) => candidate.id === id);
     if (node === undefined) throw new Error(`there is no node ${id} in this cluster`);
     return node;
   }
 
   /** A new relay to a body on a node; throws for an id that is not in the cluster. */
-  relay(id: number, unit: JoinedUnit): RelaySocket {
-    return RelaySocket.join(this.known(id), this.tls, unit);
+  relay(id: number, tree: JoinTarget): RelaySocket {
+    return RelaySocket.join(this.requireMember(id), this.tls, tree);
   }
 
   /** A node was heard: what calls it need not wait until it is tried again. */
-  heard(id: number): void {
+  resetBackoff(id: number): void {
     const client = this.clients.get(id);
     if (client?.getChannel().getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE)
-      this.forget(id);
+      this.closeClient(id);
   }
 
   /** Begins anew with nodes that could not be connected to for seconds. Periodic. */
-  renewStuck(nowMs: number): void {
+  dropStuckClients(nowMs: number): void {
     for (const [id, client] of this.clients) {
       const isConnecting = client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
       const sinceMs = isConnecting ? (this.connectingSinceMs.get(id) ?? nowMs) : undefined;
-      if (sinceMs === undefined || nowMs - sinceMs > CONNECT_LIMIT_MS) this.connectingSinceMs.delete(id);
+      if (sinceMs === undefined || nowMs - sinceMs > CONNECT_TIMEOUT_MS) this.connectingSinceMs.delete(id);
       else this.connectingSinceMs.set(id, sinceMs);
-      if (sinceMs === undefined || nowMs - sinceMs <= CONNECT_LIMIT_MS) continue;
+      if (sinceMs === undefined || nowMs - sinceMs <= CONNECT_TIMEOUT_MS) continue;
       this.clients.delete(id);
       client.close();
     }
@@ -196,18 +212,18 @@ export class Peers extends EventEmitter<PeersEvents> {
 
   // There is another certificate. What waits for a connection yet is heard out; calls under way go on to
   // their end in any case.
-  private connectAnew(): void {
-    for (const client of this.clients.values()) this.replaced.add(client);
+  private reconnectAll(): void {
+    for (const client of this.clients.values()) this.replacedClients.add(client);
     this.clients.clear();
-    setTimeout(() => this.closeReplaced(), HEARD_OUT_MS).unref();
+    setTimeout(() => this.closeReplaced(), REPLACED_CLIENT_GRACE_MS).unref();
   }
 
   private closeReplaced(): void {
-    for (const client of this.replaced) client.close();
-    this.replaced.clear();
+    for (const client of this.replacedClients) client.close();
+    this.replacedClients.clear();
   }
 
-  private forget(id: number): void {
+  private closeClient(id: number): void {
     this.clients.get(id)?.close();
     this.clients.delete(id);
   }
@@ -219,14 +235,14 @@ export class Peers extends EventEmitter<PeersEvents> {
 }
 
 // Of two entries of one node the first counts.
-function inOrder(nodes: readonly ClusterNode[], isOne: (id: number) => boolean): ClusterNode[] {
+function uniqueSortedById(nodes: readonly ClusterNode[], isMember: (id: number) => boolean): ClusterNode[] {
   const byId = new Map<number, ClusterNode>();
   for (const { id, name, address, port, ...kind } of nodes)
-    if (!byId.has(id) && isOne(id)) byId.set(id, { id, name, address, port, ...kindOf(kind) });
+    if (!byId.has(id) && isMember(id)) byId.set(id, { id, name, address, port, ...kindOf(kind) });
   return [...byId.values()].sort((left, right) => left.id - right.id);
 }
 
-function gossipKeepalive(others: number): Readonly<Record<string, number>> {
-  if (others <= FEW_OTHERS) return KEEPALIVE_OF_FEW;
-  return others > MANY_OTHERS ? KEEPALIVE_OF_MANY : GOSSIP_KEEPALIVE;
+function gossipKeepalive(peerCount: number): Readonly<Record<string, number>> {
+  if (peerCount <= SMALL_CLUSTER_PEERS) return SMALL_CLUSTER_KEEPALIVE;
+  return peerCount > LARGE_CLUSTER_PEERS ? LARGE_CLUSTER_KEEPALIVE : GOSSIP_KEEPALIVE;
 }

@@ -1,7 +1,7 @@
 // The connection between a home and a host that carries relayed channels: frames over mutual TLS, with pings
 // when it is silent.
 import { connect, type TLSSocket } from 'node:tls';
-import { encodeJoin, FRAME, type JoinedUnit } from '../native/frames';
+import { encodeJoin, FRAME, type JoinTarget } from '../native/frames';
 import { FramedSocket } from '../native/framed-socket';
 import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
 
@@ -9,11 +9,11 @@ import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
 export const RELAY_PROTOCOL = 'krg-relay';
 
 // a SYN that was lost in a cut is sent again by the kernel after up to a minute; we are back sooner
-const CONNECT_LIMIT_MS = 3000;
+const CONNECT_TIMEOUT_MS = 3000;
 // As with calls: a cut cable is noticed within the sum of these, not after TCP's minutes; one that is put
 // back within seconds, not at all.
-const SILENT_MS = 5000;
-const ANSWER_MS = 3000;
+const PING_AFTER_IDLE_MS = 5000;
+const PONG_TIMEOUT_MS = 3000;
 
 export interface RelayPeer {
   readonly id: number;
@@ -23,19 +23,19 @@ export interface RelayPeer {
 
 /** Never paused, or a ping would not be heard; the windows of its channels bound what is under way. */
 export class RelaySocket extends FramedSocket {
-  private heard = false;
-  private asked = false;
+  private hasReceived = false;
+  private isPingPending = false;
   private timer: NodeJS.Timeout | undefined;
   /** The other machine has taken the connection, or refused it: it is there, whatever its agent does. */
-  isReached = false;
+  isMachineReachable = false;
 
-  constructor(socket: TLSSocket, isUp = true) {
+  constructor(socket: TLSSocket, isConnected = true) {
     super(socket.setNoDelay(true));
     this.on('frame', (frame) => {
       if (frame.type === FRAME.ping) this.send(FRAME.pong);
     });
     this.on('close', () => clearTimeout(this.timer));
-    if (isUp) this.wait(SILENT_MS);
+    if (isConnected) this.scheduleCheck(PING_AFTER_IDLE_MS);
   }
 
   /**
@@ -43,7 +43,7 @@ export class RelaySocket extends FramedSocket {
    * The certificate must be that very node's. An agent that is stopped or busy is waited for as long as its
    * machine holds the connection.
    */
-  static join(peer: RelayPeer, tls: TlsFiles, unit: JoinedUnit): RelaySocket {
+  static join(peer: RelayPeer, tls: TlsFiles, tree: JoinTarget): RelaySocket {
     const socket = connect({
       host: peer.address,
       port: peer.port,
@@ -53,40 +53,40 @@ export class RelaySocket extends FramedSocket {
       checkServerIdentity: certificateCheck(peer.id, tls),
     });
     const relay = new RelaySocket(socket, false);
-    const limit = setTimeout(() => relay.close(), CONNECT_LIMIT_MS);
+    const connectTimer = setTimeout(() => relay.close(), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
-      clearTimeout(limit);
-      relay.isReached = true;
-      socket.setKeepAlive(true, SILENT_MS);
+      clearTimeout(connectTimer);
+      relay.isMachineReachable = true;
+      socket.setKeepAlive(true, PING_AFTER_IDLE_MS);
     });
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      relay.isReached ||= error.code === 'ECONNREFUSED';
+      relay.isMachineReachable ||= error.code === 'ECONNREFUSED';
     });
     socket.once('secureConnect', () => {
-      relay.wait(SILENT_MS);
-      if (socket.alpnProtocol === RELAY_PROTOCOL) relay.send(FRAME.join, encodeJoin(unit));
+      relay.scheduleCheck(PING_AFTER_IDLE_MS);
+      if (socket.alpnProtocol === RELAY_PROTOCOL) relay.send(FRAME.join, encodeJoin(tree));
       else relay.close();
     });
-    relay.once('close', () => clearTimeout(limit));
+    relay.once('close', () => clearTimeout(connectTimer));
     return relay;
   }
 
-  protected override take(chunk: Buffer): void {
-    this.heard = true;
-    super.take(chunk);
+  protected override receive(chunk: Buffer): void {
+    this.hasReceived = true;
+    super.receive(chunk);
   }
 
-  private wait(ms: number): void {
-    this.timer = setTimeout(() => this.check(), ms);
+  private scheduleCheck(ms: number): void {
+    this.timer = setTimeout(() => this.checkLiveness(), ms);
     this.timer.unref();
   }
 
-  private check(): void {
-    if (!this.heard && this.asked) return this.close();
-    this.asked = !this.heard;
-    this.heard = false;
-    if (this.asked) this.send(FRAME.ping);
-    this.wait(this.asked ? ANSWER_MS : SILENT_MS);
+  private checkLiveness(): void {
+    if (!this.hasReceived && this.isPingPending) return this.close();
+    this.isPingPending = !this.hasReceived;
+    this.hasReceived = false;
+    if (this.isPingPending) this.send(FRAME.ping);
+    this.scheduleCheck(this.isPingPending ? PONG_TIMEOUT_MS : PING_AFTER_IDLE_MS);
   }
 
   /** Sends what is queued; the other side closes when it has it. */

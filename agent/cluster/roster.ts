@@ -5,9 +5,9 @@ import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { MAX_NODE } from '../../proto/pid';
 import type { Roster as RosterMessage, Roster__Output } from '../../proto';
-import { readMember, type Member } from './member-certificate';
+import { parseMemberCertificate, type Member } from './member-certificate';
 import { RecordStore } from '../daemon/record-store';
-import { isRemoval, type SignedRemoval } from './signed-removal';
+import { verifyRemoval, type SignedRemoval } from './signed-removal';
 
 interface RosterEvents {
   changed: [];
@@ -15,7 +15,7 @@ interface RosterEvents {
   removed: [node: number];
 }
 
-interface KeptRemoval {
+interface RemovalRecord {
   readonly node: number;
   readonly signature: string;
 }
@@ -26,28 +26,28 @@ interface KeptRemoval {
 export class Roster extends EventEmitter<RosterEvents> {
   private readonly members = new Map<number, Member>();
   private readonly removals = new Map<number, SignedRemoval>();
-  private readonly kept: {
+  private readonly storedPairFiles: {
     readonly members: RecordStore<Pick<Member, 'certPem'>>;
-    readonly removals: RecordStore<KeptRemoval>;
+    readonly removals: RecordStore<RemovalRecord>;
   };
   private readonly authority: X509Certificate;
 
   /** `lib`: the directory of what survives; `authorityPem`: by whom everything is signed. */
-  constructor(lib: string, authorityPem: string | Buffer) {
+  constructor(libDirectory: string, authorityPem: string | Buffer) {
     super();
     this.authority = new X509Certificate(authorityPem);
-    this.kept = {
-      members: new RecordStore(join(lib, 'members'), 'power'),
-      removals: new RecordStore(join(lib, 'removed'), 'power'),
+    this.storedPairFiles = {
+      members: new RecordStore(join(libDirectory, 'members'), 'power'),
+      removals: new RecordStore(join(libDirectory, 'removed'), 'power'),
     };
-    for (const { node, signature } of this.kept.removals.readAll())
-      this.takeRemoval({ node, signature: Buffer.from(signature, 'base64') }, false);
-    for (const { certPem } of this.kept.members.readAll()) this.takeCertificate(certPem, false);
+    for (const { node, signature } of this.storedPairFiles.removals.readAll())
+      this.applyRemoval({ node, signature: Buffer.from(signature, 'base64') }, false);
+    for (const { certPem } of this.storedPairFiles.members.readAll()) this.applyCertificate(certPem, false);
   }
 
   /** Whether a certificate is one that a roster is made of. */
   static isEntry(certPem: string, authorityPem: string | Buffer): boolean {
-    return readMember(certPem, new X509Certificate(authorityPem)) !== undefined;
+    return parseMemberCertificate(certPem, new X509Certificate(authorityPem)) !== undefined;
   }
 
   /** Those that belong to it, in order of their ids. */
@@ -58,7 +58,7 @@ export class Roster extends EventEmitter<RosterEvents> {
   }
 
   /** Those that did once. */
-  get former(): readonly Member[] {
+  get removedNodes(): readonly Member[] {
     return [...this.members.values()].filter(({ id }) => this.removals.has(id));
   }
 
@@ -72,31 +72,31 @@ export class Roster extends EventEmitter<RosterEvents> {
   }
 
   /** A node has shown its certificate. Returns whether anything was new. */
-  meet(certPem: string): boolean {
-    const isNew = this.takeCertificate(certPem, true);
+  addCertificate(certPem: string): boolean {
+    const isNew = this.applyCertificate(certPem, true);
     if (isNew) this.emit('changed');
     return isNew;
   }
 
   remove(removal: SignedRemoval): boolean {
-    const isNew = this.takeRemoval(removal, true);
-    if (isNew) this.announce([removal.node]);
+    const isNew = this.applyRemoval(removal, true);
+    if (isNew) this.emitRemovals([removal.node]);
     return isNew;
   }
 
   /** What another node knows. Returns whether anything was new. */
   merge({ certificates, removals }: Pick<Roster__Output, 'certificates' | 'removals'>): boolean {
-    const gone = removals
+    const removed = removals
       .slice(0, MAX_NODE)
-      .filter(({ node, signature }) => this.takeRemoval({ node, signature: Buffer.from(signature) }, true));
-    const come = certificates.slice(0, MAX_NODE).filter((certPem) => this.takeCertificate(certPem, true));
-    if (gone.length > 0) this.announce(gone.map(({ node }) => node));
-    else if (come.length > 0) this.emit('changed');
-    return gone.length > 0 || come.length > 0;
+      .filter(({ node, signature }) => this.applyRemoval({ node, signature: Buffer.from(signature) }, true));
+    const added = certificates.slice(0, MAX_NODE).filter((certPem) => this.applyCertificate(certPem, true));
+    if (removed.length > 0) this.emitRemovals(removed.map(({ node }) => node));
+    else if (added.length > 0) this.emit('changed');
+    return removed.length > 0 || added.length > 0;
   }
 
   /** All that is known, for another node. */
-  tell(): RosterMessage {
+  toMessage(): RosterMessage {
     const certificates = [...this.members.values()].map(({ certPem }) => certPem);
     return { digest: this.digest(), certificates, removals: [...this.removals.values()] };
   }
@@ -112,26 +112,26 @@ export class Roster extends EventEmitter<RosterEvents> {
       .digest();
   }
 
-  private announce(gone: readonly number[]): void {
+  private emitRemovals(removedIds: readonly number[]): void {
     this.emit('changed');
-    for (const node of gone) this.emit('removed', node);
+    for (const node of removedIds) this.emit('removed', node);
   }
 
-  private takeCertificate(certPem: string, keep: boolean): boolean {
-    const member = [...this.members.values()].some((known) => known.certPem === certPem)
+  private applyCertificate(certPem: string, shouldPersist: boolean): boolean {
+    const member = [...this.members.values()].some((existing) => existing.certPem === certPem)
       ? undefined
-      : readMember(certPem, this.authority);
-    if (member === undefined || (this.members.get(member.id)?.sinceMs ?? -Infinity) >= member.sinceMs)
+      : parseMemberCertificate(certPem, this.authority);
+    if (member === undefined || (this.members.get(member.id)?.validFromMs ?? -Infinity) >= member.validFromMs)
       return false;
-    if (keep) this.kept.members.write(member.id, { certPem });
+    if (shouldPersist) this.storedPairFiles.members.write(member.id, { certPem });
     this.members.set(member.id, member);
     return true;
   }
 
-  private takeRemoval(removal: SignedRemoval, keep: boolean): boolean {
-    if (this.removals.has(removal.node) || !isRemoval(removal, this.authority)) return false;
-    if (keep)
-      this.kept.removals.write(removal.node, {
+  private applyRemoval(removal: SignedRemoval, shouldPersist: boolean): boolean {
+    if (this.removals.has(removal.node) || !verifyRemoval(removal, this.authority)) return false;
+    if (shouldPersist)
+      this.storedPairFiles.removals.write(removal.node, {
         node: removal.node,
         signature: removal.signature.toString('base64'),
       });

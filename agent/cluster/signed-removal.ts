@@ -12,16 +12,16 @@ export interface SignedRemoval {
 
 /** Says that a node does not belong to the cluster of this authority; `keyPem` is the authority's own. */
 export function signRemoval(node: number, authority: X509Certificate, keyPem: string): SignedRemoval {
-  return { node, signature: sign('sha256', statement(node, authority), createPrivateKey(keyPem)) };
+  return { node, signature: sign('sha256', removalStatement(node, authority), createPrivateKey(keyPem)) };
 }
 
-export function isRemoval({ node, signature }: SignedRemoval, authority: X509Certificate): boolean {
+export function verifyRemoval({ node, signature }: SignedRemoval, authority: X509Certificate): boolean {
   if (!isNodeId(node) || signature.length > 128) return false;
-  return verify('sha256', statement(node, authority), authority.publicKey, signature);
+  return verify('sha256', removalStatement(node, authority), authority.publicKey, signature);
 }
 
 // The fingerprint makes the word of one cluster worthless in another one whose authority was given the same
 // key.
-function statement(node: number, authority: X509Certificate): Buffer {
+function removalStatement(node: number, authority: X509Certificate): Buffer {
   return Buffer.concat([Buffer.from('krg removal\0'), fingerprintOf(authority), Buffer.from(`\0${node}`)]);
 }

@@ -1,22 +1,22 @@
 // Calls begin one by one, each in a turn of the event loop of its own, and each caller's next one behind those
 // of all others: who asks for much at once keeps nobody waiting, nor what has to happen in between.
 
-const waiting = new Map<string, (() => void)[]>();
+const queues = new Map<string, (() => void)[]>();
 
 /** Runs `begin`, which must not throw, when it is its caller's turn. */
-export function takeTurn(caller: string, begin: () => void): void {
-  const own = waiting.get(caller);
-  if (own !== undefined) return void own.push(begin);
-  waiting.set(caller, [begin]);
-  if (waiting.size === 1) setImmediate(next);
+export function enqueueFairly(caller: string, work: () => void): void {
+  const queue = queues.get(caller);
+  if (queue !== undefined) return void queue.push(work);
+  queues.set(caller, [work]);
+  if (queues.size === 1) setImmediate(runNext);
 }
 
-function next(): void {
-  const [first] = waiting;
+function runNext(): void {
+  const [first] = queues;
   if (first === undefined) return;
-  const [caller, [begin, ...others]] = first;
-  waiting.delete(caller);
-  if (others.length > 0) waiting.set(caller, others);
-  if (waiting.size > 0) setImmediate(next);
-  begin?.();
+  const [caller, [work, ...remaining]] = first;
+  queues.delete(caller);
+  if (remaining.length > 0) queues.set(caller, remaining);
+  if (queues.size > 0) setImmediate(runNext);
+  work?.();
 }

@@ -2,10 +2,10 @@
 import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
 import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
-import { WANTED_MODES } from '../../proto/move-mode';
+import { REQUESTED_MODES } from '../../proto/move-mode';
 import { MAX_NODE, MIN_NODE } from '../../proto/pid';
 import { POLICY_NAMES } from '../../scheduler/config/config';
-import { parseSpan } from '../../text/time';
+import { parseDuration } from '../../text/time';
 import { defaultReason, defaults } from './defaults';
 import { keyLines, lineOf } from './key-lines';
 import { type UserEnvironment, userRunDirectory, userDirectory } from '../../proto/user-directory';
@@ -13,33 +13,38 @@ import { type UserEnvironment, userRunDirectory, userDirectory } from '../../pro
 // oxlint-disable-next-line typescript/no-require-imports
 const { parse, stringify, TomlError } = require('smol-toml') as typeof Toml;
 
-const text = (wanted: string): v.GenericSchema<string> =>
-  v.pipe(v.string(wanted), v.regex(/^[^\s\0]+$/, wanted));
+const text = (expected: string): v.GenericSchema<string> =>
+  v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
 const path = v.pipe(v.string('an absolute path'), v.regex(/^\/[^\0]*$/, 'an absolute path'));
 const hiddenPath = v.pipe(
   v.string('an absolute path, or one that begins with ~/'),
   v.regex(/^~?\/[^\0]+$/, 'an absolute path, or one that begins with ~/'),
 );
-const whole = (low: number, high: number): v.GenericSchema<number> => {
-  const wanted = `a whole number from ${low} to ${high}`;
-  return v.pipe(v.number(wanted), v.integer(wanted), v.minValue(low, wanted), v.maxValue(high, wanted));
+const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
+  const expected = `a whole number from ${low} to ${high}`;
+  return v.pipe(
+    v.number(expected),
+    v.integer(expected),
+    v.minValue(low, expected),
+    v.maxValue(high, expected),
+  );
 };
-const nodeId = whole(MIN_NODE, MAX_NODE);
+const nodeId = integerBetween(MIN_NODE, MAX_NODE);
 // No digits only: on a command line a number is always an id.
 const nodeName = v.pipe(text('a name without spaces'), v.regex(/[^\d]/, 'a name that is not only digits'));
 const address = text('a host name or an IP address');
-const port = v.optional(whole(1, 65535), defaults.node.port);
+const port = v.optional(integerBetween(1, 65535), defaults.node.port);
 const speed = v.pipe(
   v.number('a number above 0'),
   v.finite('a number above 0'),
   v.gtValue(0, 'a number above 0'),
 );
 
-const spanOr = (word: string): v.GenericSchema<string> => {
-  const wanted = `"${word}" or a time such as "30min"`;
+const durationOr = (keyword: string): v.GenericSchema<string> => {
+  const expected = `"${keyword}" or a time such as "30min"`;
   return v.pipe(
-    v.string(wanted),
-    v.check((text) => text === word || parseSpan(text) !== undefined, wanted),
+    v.string(expected),
+    v.check((text) => text === keyword || parseDuration(text) !== undefined, expected),
   );
 };
 
@@ -64,9 +69,9 @@ const configSchema = v.strictObject({
     v.strictObject({
       enabled: v.optional(v.boolean('true or false'), defaults.balance.enabled),
       // So many nodes must have been seen once before processes move by themselves.
-      nbmin: v.optional(whole(1, MAX_NODE), defaults.balance.nbmin),
+      nbmin: v.optional(integerBetween(1, MAX_NODE), defaults.balance.nbmin),
       // Below 50 ms the agent would mostly measure itself; above an hour nothing is balanced.
-      interval_ms: v.optional(whole(50, 3_600_000), defaults.balance.interval_ms),
+      interval_ms: v.optional(integerBetween(50, 3_600_000), defaults.balance.interval_ms),
       policy: v.optional(
         v.picklist(POLICY_NAMES, '"balance", "mosix", "round-robin" or "none"'),
         defaults.balance.policy,
@@ -83,27 +88,27 @@ const configSchema = v.strictObject({
         ),
         defaults.balance.person_factor,
       ),
-      max_guests: v.optional(whole(0, 65_536), defaults.balance.max_guests),
+      max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
     }),
     {},
   ),
   limits: v.optional(
     v.strictObject({
       // Seconds without a word after which the node a unit runs on, or the home of a body, is taken for dead.
-      host_lost_s: v.optional(whole(1, 86_400), defaults.limits.host_lost_s),
-      home_lost_s: v.optional(whole(1, 86_400), defaults.limits.home_lost_s),
+      host_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.host_lost_s),
+      home_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_lost_s),
       // Of the node's memory, what may be on its way to it at once; one program alone may always come.
-      arriving_percent: v.optional(whole(1, 100), defaults.limits.arriving_percent),
+      arriving_percent: v.optional(integerBetween(1, 100), defaults.limits.arriving_percent),
       // Of the disk with paths.lib, for each user but root.
-      saved_percent: v.optional(whole(0, 100), defaults.limits.saved_percent),
+      saved_percent: v.optional(integerBetween(0, 100), defaults.limits.saved_percent),
     }),
     {},
   ),
   // Programs that are saved while they run, and begun again.
   survive: v.optional(
     v.strictObject({
-      after: v.optional(spanOr('never'), defaults.survive.after),
-      interval: v.optional(spanOr('auto'), defaults.survive.interval),
+      after: v.optional(durationOr('never'), defaults.survive.after),
+      interval: v.optional(durationOr('auto'), defaults.survive.interval),
     }),
     {},
   ),
@@ -118,7 +123,7 @@ const configSchema = v.strictObject({
       root: v.optional(v.boolean('true or false'), defaults.rooms.root),
       network: v.optional(v.boolean('true or false'), defaults.rooms.network),
       hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.rooms.hidden]),
-      keep_s: v.optional(whole(0, 86_400), defaults.rooms.keep_s),
+      keep_s: v.optional(integerBetween(0, 86_400), defaults.rooms.keep_s),
     }),
     {},
   ),
@@ -126,19 +131,19 @@ const configSchema = v.strictObject({
   metrics: v.optional(
     v.strictObject({
       address: v.optional(address, defaults.metrics.address),
-      port: v.optional(whole(1, 65535), defaults.metrics.port),
+      port: v.optional(integerBetween(1, 65535), defaults.metrics.port),
     }),
   ),
   // How memory travels; scheduler/transfer/move-mode.ts says what each figure does.
   move: v.optional(
     v.strictObject({
       mode: v.optional(
-        v.picklist(WANTED_MODES, '"auto", "copy", "postcopy" or "precopy"'),
+        v.picklist(REQUESTED_MODES, '"auto", "copy", "postcopy" or "precopy"'),
         defaults.move.mode,
       ),
       postcopy: v.optional(v.picklist(['auto', 'never'], '"auto" or "never"'), defaults.move.postcopy),
-      postcopy_min_mib: v.optional(whole(0, 1 << 30), defaults.move.postcopy_min_mib),
-      copy_within_ms: v.optional(whole(0, 3_600_000), defaults.move.copy_within_ms),
+      postcopy_min_mib: v.optional(integerBetween(0, 1 << 30), defaults.move.postcopy_min_mib),
+      copy_within_ms: v.optional(integerBetween(0, 3_600_000), defaults.move.copy_within_ms),
     }),
     {},
   ),
@@ -157,18 +162,18 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   if (!checked.success)
     return legacyRefuse(
       'bad-input',
-      placed(fileName, toml, keyOf(checked.issues[0]), sentenceOf(checked.issues[0])),
+      withLocation(fileName, toml, keyOf(checked.issues[0]), describeIssue(checked.issues[0])),
     );
-  const clash = clashOf(checked.output);
-  return clash === undefined
+  const conflict = findPeerConflict(checked.output);
+  return conflict === undefined
     ? ok(checked.output)
-    : legacyRefuse('bad-input', placed(fileName, toml, clash.split(' ')[0] ?? '', clash));
+    : legacyRefuse('bad-input', withLocation(fileName, toml, conflict.split(' ')[0] ?? '', conflict));
 }
 
 // With the line of the key, or of the table that it is missing from.
-function placed(fileName: string, toml: string, key: string, sentence: string): string {
+function withLocation(fileName: string, toml: string, key: string, message: string): string {
   const line = lineOf(key, keyLines(toml));
-  return line === undefined ? `${fileName}: ${sentence}` : `${fileName}: line ${line}: ${sentence}`;
+  return line === undefined ? `${fileName}: ${message}` : `${fileName}: line ${line}: ${message}`;
 }
 
 /** Writes a configuration as TOML that `parseConfig` reads back to the same value. */
@@ -195,10 +200,10 @@ function syntaxError(error: Toml.TomlError, fileName: string): Refused {
   );
 }
 
-function sentenceOf(issue: v.BaseIssue<unknown>): string {
+function describeIssue(issue: v.BaseIssue<unknown>): string {
   const key = keyOf(issue);
-  if (issue.kind === 'schema' && issue.type === 'strict_object') return strictSentence(issue, key);
-  return `${key} is ${show(issue.input)}, wanted ${issue.message}`;
+  if (issue.kind === 'schema' && issue.type === 'strict_object') return describeTableIssue(issue, key);
+  return `${key} is ${formatValue(issue.input)}, wanted ${issue.message}`;
 }
 
 function keyOf(issue: v.BaseIssue<unknown>): string {
@@ -206,26 +211,27 @@ function keyOf(issue: v.BaseIssue<unknown>): string {
 }
 
 // A strict object complains about a missing key, about an unknown one, and about not being a table.
-function strictSentence(issue: v.BaseIssue<unknown>, key: string): string {
-  if (issue.expected === 'never') return `${key} is no key krg knows${suggestion(key)}`;
+function describeTableIssue(issue: v.BaseIssue<unknown>, key: string): string {
+  if (issue.expected === 'never') return `${key} is no key krg knows${suggestKey(key)}`;
   if (issue.input === undefined) return `${key} is missing`;
-  return `${key} is ${show(issue.input)}, wanted a table, [${key}]`;
+  return `${key} is ${formatValue(issue.input)}, wanted a table, [${key}]`;
 }
 
 // For those who write keys as other programs have them, and balance.interval_ms as it was called once.
-function suggestion(key: string): string {
-  const known = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
-  return known === key || defaultReason(known) === undefined ? '' : `; it is called ${known}`;
+function suggestKey(key: string): string {
+  const snakeCase = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
+  return snakeCase === key || defaultReason(snakeCase) === undefined ? '' : `; it is called ${snakeCase}`;
 }
 
-function show(input: unknown): string {
+function formatValue(input: unknown): string {
   if (input === undefined) return 'missing';
-  const shown = typeof input === 'bigint' || input instanceof Date ? String(input) : JSON.stringify(input);
-  return shown.length > 60 ? `${shown.slice(0, 60)}...` : shown;
+  const formatted =
+    typeof input === 'bigint' || input instanceof Date ? String(input) : JSON.stringify(input);
+  return formatted.length > 60 ? `${formatted.slice(0, 60)}...` : formatted;
 }
 
 // What no single key shows: ids and names must tell all nodes of the cluster apart.
-function clashOf(config: Config): string | undefined {
+function findPeerConflict(config: Config): string | undefined {
   const seen = [config.node];
   for (const [index, peer] of config.peers.entries()) {
     if (peer.id === config.node.id)
@@ -233,7 +239,7 @@ function clashOf(config: Config): string | undefined {
     if (seen.some((other) => other.id === peer.id))
       return `peers[${index}].id is ${peer.id}, which another peer has`;
     if (seen.some((other) => other.name === peer.name))
-      return `peers[${index}].name is ${show(peer.name)}, which another node has`;
+      return `peers[${index}].name is ${formatValue(peer.name)}, which another node has`;
     seen.push(peer);
   }
   return undefined;

@@ -8,40 +8,46 @@ export type FlatConfig = ReadonlyMap<string, unknown>;
  * Read anew each time they are needed, or put in force by what live-config.ts does. All others are built into
  * something when the agent starts.
  */
-const LIVE =
+const RELOADABLE_KEYS =
   /^(balance\.(enabled|policy|speed|person_factor|max_guests)|limits\..*|move\..*|join\..*|survive\..*|rooms\..*)$/;
 
-export interface Change {
+export interface ConfigChange {
   readonly key: string;
   /** undefined: not said. */
   readonly before: unknown;
   readonly after: unknown;
-  readonly isLive: boolean;
+  readonly isReloadable: boolean;
 }
 
 /** Every value of a configuration; a list of texts is one. */
 export function flatten(value: unknown, key = ''): FlatConfig {
-  const isTexts = Array.isArray(value) && value.every((one) => typeof one === 'string') && value.length > 0;
-  if (typeof value !== 'object' || value === null || isTexts) return new Map([[key, value]]);
+  const isStringList =
+    Array.isArray(value) && value.every((item) => typeof item === 'string') && value.length > 0;
+  if (typeof value !== 'object' || value === null || isStringList) return new Map([[key, value]]);
   const nested = Object.entries(value).map(([name, inner]) =>
     flatten(inner, Array.isArray(value) ? `${key}[${name}]` : key === '' ? name : `${key}.${name}`),
   );
   return new Map(nested.flatMap((map) => [...map]));
 }
 
-export function changesBetween(running: Config, next: Config): Change[] {
+export function changesBetween(running: Config, next: Config): ConfigChange[] {
   const [before, after] = [flatten(running), flatten(next)];
   const keys = [...new Set([...before.keys(), ...after.keys()])];
   return keys
-    .filter((key) => show(before.get(key)) !== show(after.get(key)))
-    .map((key) => ({ key, before: before.get(key), after: after.get(key), isLive: LIVE.test(key) }));
+    .filter((key) => formatValue(before.get(key)) !== formatValue(after.get(key)))
+    .map((key) => ({
+      key,
+      before: before.get(key),
+      after: after.get(key),
+      isReloadable: RELOADABLE_KEYS.test(key),
+    }));
 }
 
 /** Puts the live ones of the changes into the configuration in force, which everybody reads. */
-export function applyLive(config: Config, changes: readonly Change[]): void {
-  for (const { key, after, isLive } of changes) {
+export function applyReloadable(config: Config, changes: readonly ConfigChange[]): void {
+  for (const { key, after, isReloadable } of changes) {
     const [table = '', name = ''] = key.split('.');
-    if (!isLive) continue;
+    if (!isReloadable) continue;
     const values = (config as unknown as Record<string, Record<string, unknown>>)[table] ?? {};
     if (after === undefined) delete values[name];
     else values[name] = after;
@@ -49,11 +55,11 @@ export function applyLive(config: Config, changes: readonly Change[]): void {
 }
 
 /** A sentence for the log about what was changed. */
-export function sayChange({ key, before, after, isLive }: Change): string {
-  const said = `${key} is ${show(after)} instead of ${show(before)}`;
-  return isLive ? said : `${said} in the file: that takes effect when krgd is started anew`;
+export function describeChange({ key, before, after, isReloadable }: ConfigChange): string {
+  const summary = `${key} is ${formatValue(after)} instead of ${formatValue(before)}`;
+  return isReloadable ? summary : `${summary} in the file: that takes effect when krgd is started anew`;
 }
 
-function show(value: unknown): string {
+function formatValue(value: unknown): string {
   return value === undefined ? 'nothing' : JSON.stringify(value);
 }

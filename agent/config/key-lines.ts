@@ -6,29 +6,29 @@ const ASSIGNMENT = /^\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"|
 
 /** Lines, counted from 1, by key as sentences write it: `node.id`, `peers[1].name`; tables by their name. */
 export function keyLines(toml: string): ReadonlyMap<string, number> {
-  const found = new Map<string, number>();
+  const lineByKey = new Map<string, number>();
   const counts = new Map<string, number>();
   let table = '';
-  let end: string | undefined; // what ends the text that goes on over lines
+  let closingQuotes: string | undefined; // what ends the text that goes on over lines
   toml.split(/\r?\n/).forEach((line, index) => {
-    if (end !== undefined) {
-      if (line.includes(end)) end = undefined;
+    if (closingQuotes !== undefined) {
+      if (line.includes(closingQuotes)) closingQuotes = undefined;
       return;
     }
     const [, brackets, header] = HEADER.exec(line) ?? [];
     if (header !== undefined) {
-      table = brackets === '[[' ? nextOf(plain(header), counts) : plain(header);
-      if (!found.has(table)) found.set(table, index + 1);
+      table = brackets === '[[' ? nextArrayTableKey(unquoteKey(header), counts) : unquoteKey(header);
+      if (!lineByKey.has(table)) lineByKey.set(table, index + 1);
       return;
     }
     const [, key, value = ''] = ASSIGNMENT.exec(line) ?? [];
     if (key === undefined) return;
-    found.set(table === '' ? plain(key) : `${table}.${plain(key)}`, index + 1);
-    end = ['"""', "'''"].find(
+    lineByKey.set(table === '' ? unquoteKey(key) : `${table}.${unquoteKey(key)}`, index + 1);
+    closingQuotes = ['"""', "'''"].find(
       (quotes) => value.trimStart().startsWith(quotes) && !value.trimStart().slice(3).includes(quotes),
     );
   });
-  return found;
+  return lineByKey;
 }
 
 /** The line of a key, or of the nearest table around it that stands in the file; undefined: neither does. */
@@ -40,13 +40,13 @@ export function lineOf(key: string, lines: ReadonlyMap<string, number>): number 
   return undefined;
 }
 
-function nextOf(name: string, counts: Map<string, number>): string {
+function nextArrayTableKey(name: string, counts: Map<string, number>): string {
   const count = counts.get(name) ?? 0;
   counts.set(name, count + 1);
   return `${name}[${count}]`;
 }
 
-function plain(key: string): string {
+function unquoteKey(key: string): string {
   return key
     .split('.')
     .map((part) => part.trim().replace(/^(["'])(.*)\1$/, '$2'))

@@ -4,49 +4,49 @@ import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../proto';
 import { legacyRefusal } from '../../proto/errors';
 import { parseConfig, type Config } from './config';
-import { applyLive, changesBetween, flatten, sayChange, type Change } from './diff';
+import { applyReloadable, changesBetween, flatten, describeChange, type ConfigChange } from './diff';
 import { keyLines } from './key-lines';
 import { defaultReason } from './defaults';
 import type { Journal } from '../daemon/log';
 
 /** What the parts of a running agent do about changes, and what they have by now that no file says. */
-export interface RunningParts {
+export interface ReloadHooks {
   readonly journal: Journal;
   /** As `krgadm cluster start` and `stop`, on this node. */
   setBalance(on: boolean): void;
   /** The scheduler's settings may have changed. */
   configure(): void;
   /** What was set at run time or measured, by key: the value, and by what. */
-  setByHand(): ReadonlyMap<string, { readonly value: unknown; readonly by: string }>;
+  runtimeOverrides(): ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 }
 
-type Adapt = (config: Config) => Config;
+type ConfigAdapter = (config: Config) => Config;
 
 export class LiveConfig {
-  private parts: RunningParts | undefined;
+  private hooks: ReloadHooks | undefined;
   /** What the file says and is not in force. */
-  private waiting: readonly Change[] = [];
+  private pendingChanges: readonly ConfigChange[] = [];
 
   private constructor(
     readonly path: string,
     readonly config: Config,
     private text: string,
-    private readonly adapt: Adapt,
+    private readonly adapt: ConfigAdapter,
   ) {}
 
   /**
    * Refuses with the sentence of parseConfig; throws when the file cannot be read. `adapt` says what other
    * defaults there are.
    */
-  static read(path: string, adapt: Adapt = (config) => config): Result<LiveConfig> {
+  static read(path: string, adapt: ConfigAdapter = (config) => config): Result<LiveConfig> {
     const text = readFileSync(path, 'utf8');
     const config = parseConfig(text, path);
     return config.ok ? ok(new LiveConfig(path, adapt(config.value), text, adapt)) : config;
   }
 
   /** From now on there is a running agent. */
-  attach(parts: RunningParts): void {
-    this.parts = parts;
+  attach(hooks: ReloadHooks): void {
+    this.hooks = hooks;
   }
 
   /**
@@ -54,29 +54,29 @@ export class LiveConfig {
    * changes nothing.
    */
   reload(): void {
-    const { parts } = this;
-    if (parts === undefined) return;
-    const read = this.readAgain();
-    if (!read.ok)
-      return parts.journal.add(
+    const { hooks } = this;
+    if (hooks === undefined) return;
+    const reloaded = this.tryRead();
+    if (!reloaded.ok)
+      return hooks.journal.add(
         'error',
-        `the configuration was not read anew, and goes on as it was: ${read.error.sentence}`,
+        `the configuration was not read anew, and goes on as it was: ${reloaded.error.message}`,
       );
-    const changes = changesBetween(this.config, read.value.config);
-    const live = changes.filter(({ isLive }) => isLive);
-    applyLive(this.config, live);
-    this.text = read.value.text;
-    this.waiting = changes.filter(({ isLive }) => !isLive);
-    const balance = live.find(({ key }) => key === 'balance.enabled');
-    if (balance !== undefined) parts.setBalance(balance.after === true);
-    if (live.some(({ key }) => key.startsWith('balance.'))) parts.configure();
-    parts.journal.add(
+    const changes = changesBetween(this.config, reloaded.value.config);
+    const reloadable = changes.filter(({ isReloadable }) => isReloadable);
+    applyReloadable(this.config, reloadable);
+    this.text = reloaded.value.text;
+    this.pendingChanges = changes.filter(({ isReloadable }) => !isReloadable);
+    const balance = reloadable.find(({ key }) => key === 'balance.enabled');
+    if (balance !== undefined) hooks.setBalance(balance.after === true);
+    if (reloadable.some(({ key }) => key.startsWith('balance.'))) hooks.configure();
+    hooks.journal.add(
       'note',
-      `${this.path} was read anew${changes.length === 0 ? ': nothing in it has changed' : `: ${changes.map(sayChange).join('; ')}`}`,
+      `${this.path} was read anew${changes.length === 0 ? ': nothing in it has changed' : `: ${changes.map(describeChange).join('; ')}`}`,
     );
   }
 
-  private readAgain(): Result<LiveConfig> {
+  private tryRead(): Result<LiveConfig> {
     try {
       return LiveConfig.read(this.path, this.adapt);
     } catch (error) {
@@ -88,34 +88,39 @@ export class LiveConfig {
   }
 
   /** Every value in force, in the order of the configuration. */
-  shown(): ConfigReply {
+  describeAll(): ConfigReply {
     const lines = keyLines(this.text);
-    const byHand = this.parts?.setByHand() ?? new Map<string, { value: unknown; by: string }>();
+    const overrides = this.hooks?.runtimeOverrides() ?? new Map<string, { value: unknown; setBy: string }>();
     const values = new Map([
       ...flatten(this.config),
-      ...[...byHand].map(([key, { value }]) => [key, value] as const),
+      ...[...overrides].map(([key, { value }]) => [key, value] as const),
     ]);
     return {
       file: this.path,
       values: [...values].map(([key, value]) =>
-        this.describe(key, value, lines.get(key), byHand.get(key)?.by),
+        this.describe(key, value, lines.get(key), overrides.get(key)?.setBy),
       ),
     };
   }
 
-  private describe(key: string, value: unknown, line = 0, by: string | undefined = undefined): ConfigValue {
-    const shown = { key, value: JSON.stringify(value) };
-    const waiting = this.waiting.find((change) => change.key === key);
-    if (waiting !== undefined)
+  private describe(
+    key: string,
+    value: unknown,
+    line = 0,
+    setBy: string | undefined = undefined,
+  ): ConfigValue {
+    const entry = { key, value: JSON.stringify(value) };
+    const pendingChange = this.pendingChanges.find((change) => change.key === key);
+    if (pendingChange !== undefined)
       return {
-        ...shown,
+        ...entry,
         source: 'earlier',
         line,
-        pending: waiting.after === undefined ? '' : JSON.stringify(waiting.after),
+        pending: pendingChange.after === undefined ? '' : JSON.stringify(pendingChange.after),
       };
-    if (by !== undefined) return { ...shown, source: 'set', reason: by };
+    if (setBy !== undefined) return { ...entry, source: 'set', reason: setBy };
     return line > 0
-      ? { ...shown, source: 'file', line }
-      : { ...shown, source: 'default', reason: defaultReason(key) ?? '' };
+      ? { ...entry, source: 'file', line }
+      : { ...entry, source: 'default', reason: defaultReason(key) ?? '' };
   }
 }

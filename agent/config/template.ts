@@ -10,8 +10,11 @@ const SECTIONS = ['paths', 'criu', 'balance', 'limits', 'survive', 'join', 'room
  * What `parseConfig` reads back as this node in this cluster, everything else as by default; of a node for
  * tasks alone nothing else counts.
  */
-export function foundingText({ node, tls }: Pick<Config, 'node' | 'tls'>, isMachines = true): string {
-  const own = [
+export function renderInitialConfig(
+  { node, tls }: Pick<Config, 'node' | 'tls'>,
+  isSystemWide = true,
+): string {
+  const nodeLines = [
     '# This node of a krg cluster, as krgadm wrote it. Lines that are commented out are the defaults.',
     '# The other nodes are not here: the agents tell each other who belongs to the cluster.',
     '',
@@ -20,7 +23,7 @@ export function foundingText({ node, tls }: Pick<Config, 'node' | 'tls'>, isMach
     `name = ${JSON.stringify(node.name)}`,
     '# What the others dial.',
     `address = ${JSON.stringify(node.address)}`,
-    `# ${reasonOf('node.port')} Machines join on the next port.`,
+    `# ${reasonComment('node.port')} Machines join on the next port.`,
     `port = ${node.port}`,
     '',
     '[tls]',
@@ -34,18 +37,18 @@ export function foundingText({ node, tls }: Pick<Config, 'node' | 'tls'>, isMach
           `authority_key = ${JSON.stringify(tls.authority_key)}`,
         ]),
   ];
-  const others = (isMachines ? SECTIONS : []).flatMap((section) => [
+  const defaultLines = (isSystemWide ? SECTIONS : []).flatMap((section) => [
     '',
     `[${section}]`,
     ...Object.entries(defaults[section]).flatMap(([key, value]) => [
-      `# ${reasonOf(`${section}.${key}`)}`,
+      `# ${reasonComment(`${section}.${key}`)}`,
       `# ${key} = ${JSON.stringify(value)}`,
     ]),
   ]);
-  return `${[...own, ...others].join('\n')}\n`;
+  return `${[...nodeLines, ...defaultLines].join('\n')}\n`;
 }
 
-function reasonOf(key: string): string {
+function reasonComment(key: string): string {
   const reason = defaultReason(key) ?? '';
   return `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`;
 }

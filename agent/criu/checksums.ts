@@ -5,23 +5,25 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execFile } from '../linux/child-process';
 
-const SUMS = 'checksums';
-const AT_ONCE = 500; // names on one command line
-const LIMIT_MS = 600_000;
+const CHECKSUM_FILE = 'checksums';
+const FILES_PER_BATCH = 500; // names on one command line
+const CKSUM_TIMEOUT_MS = 600_000;
 
 /** Notes what the files in this directory are, and in those below where that is not noted. Rejects when they cannot be read. */
 export async function writeChecksums(directory: string): Promise<void> {
   for (const entry of await readdir(directory, { withFileTypes: true }))
-    if (entry.isDirectory() && !existsSync(join(directory, entry.name, SUMS)))
+    if (entry.isDirectory() && !existsSync(join(directory, entry.name, CHECKSUM_FILE)))
       await writeChecksums(join(directory, entry.name));
-  await writeFile(join(directory, SUMS), (await sumsOf(directory)).join('\n'), { mode: 0o600 });
+  await writeFile(join(directory, CHECKSUM_FILE), (await computeChecksums(directory)).join('\n'), {
+    mode: 0o600,
+  });
 }
 
 /** Notes the same of files that are linked from another directory as they are noted there. False: they are not. */
-export async function passOnChecksums(from: string, to: string, names: readonly string[]): Promise<boolean> {
-  const noted = await readFile(join(from, SUMS), 'utf8');
-  const lines = noted.split('\n').filter((line) => names.includes(nameIn(line)));
-  await writeFile(join(to, SUMS), lines.join('\n'), { mode: 0o600 });
+export async function copyChecksums(from: string, to: string, names: readonly string[]): Promise<boolean> {
+  const recorded = await readFile(join(from, CHECKSUM_FILE), 'utf8');
+  const lines = recorded.split('\n').filter((line) => names.includes(nameIn(line)));
+  await writeFile(join(to, CHECKSUM_FILE), lines.join('\n'), { mode: 0o600 });
   return lines.length === names.length;
 }
 
@@ -32,11 +34,11 @@ export async function findDamaged(directory: string): Promise<string | undefined
     const damaged = await findDamaged(join(directory, name));
     if (damaged !== undefined) return join(name, damaged);
   }
-  const noted = await readFile(join(directory, SUMS), 'utf8').catch(() => undefined);
-  if (noted === undefined) return undefined;
-  const now = new Set(await sumsOf(directory));
-  const other = noted.split('\n').find((line) => !now.has(line));
-  return other === undefined ? undefined : nameIn(other);
+  const recorded = await readFile(join(directory, CHECKSUM_FILE), 'utf8').catch(() => undefined);
+  if (recorded === undefined) return undefined;
+  const current = new Set(await computeChecksums(directory));
+  const mismatch = recorded.split('\n').find((line) => !current.has(line));
+  return mismatch === undefined ? undefined : nameIn(mismatch);
 }
 
 function nameIn(line: string): string {
@@ -44,19 +46,19 @@ function nameIn(line: string): string {
 }
 
 /** Why a program cannot be begun again from there. */
-export function damagedText(directory: string, damaged: string): string {
+export function describeDamage(directory: string, damaged: string): string {
   return `${directory} is damaged: ${damaged} is not what was written`;
 }
 
 // Lines of cksum(1), "SUM SIZE NAME": ten times as fast as those that withstand an attacker, who cannot come here.
-async function sumsOf(directory: string): Promise<string[]> {
+async function computeChecksums(directory: string): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true });
-  const files = entries.filter((entry) => entry.isFile() && entry.name !== SUMS);
+  const files = entries.filter((entry) => entry.isFile() && entry.name !== CHECKSUM_FILE);
   const names = files.map(({ name }) => name).sort();
   const lines: string[] = [];
-  for (let at = 0; at < names.length; at += AT_ONCE) {
-    const paths = names.slice(at, at + AT_ONCE).map((name) => join(directory, name));
-    const { stdout } = await execFile('cksum', paths, { timeout: LIMIT_MS });
+  for (let at = 0; at < names.length; at += FILES_PER_BATCH) {
+    const paths = names.slice(at, at + FILES_PER_BATCH).map((name) => join(directory, name));
+    const { stdout } = await execFile('cksum', paths, { timeout: CKSUM_TIMEOUT_MS });
     lines.push(...stdout.trimEnd().split('\n'));
   }
   return lines.map((line) => line.replace(`${directory}/`, ''));

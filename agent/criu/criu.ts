@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Refusal } from '../../proto';
 import { refusal } from '../../proto/errors';
 import { execFileSync } from '../linux/child-process';
-import { tracingReason } from './kernel-settings';
+import { ptraceRefusalReason } from './kernel-settings';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from './rpc';
 import type { ChannelPlan } from '../native/channel';
 
@@ -17,7 +17,7 @@ const HARMLESS_ERROR = /RLIMIT_NOFILE for self/;
 const EVENTS_DROPPED = /inotify events will be dropped/;
 const LEVEL_ERRORS = 1;
 const LEVEL_WARNINGS = 2;
-const QUOTED_CHARACTERS = 300; // of CRIU's error line in a sentence; more does not help a person
+const MAX_QUOTED_CHARACTERS = 300; // of CRIU's error line in a sentence; more does not help a person
 
 /**
  * Why CRIU would not dump an open file whose name was removed; undefined when it takes the file along.
@@ -26,10 +26,10 @@ const QUOTED_CHARACTERS = 300; // of CRIU's error line in a sentence; more does 
 export function deletedFileReason(
   path: string,
   allocatedBytes: number,
-  names: number,
+  linkCount: number,
   holder: { pid: number; fd: number },
 ): Refusal | undefined {
-  if (names > 0) return refusal('deleted-file-has-other-link', { ...holder, path });
+  if (linkCount > 0) return refusal('deleted-file-has-other-link', { ...holder, path });
   if (allocatedBytes <= GHOST_LIMIT_MIB << 20) return undefined;
   return refusal('deleted-file-too-large', {
     ...holder,
@@ -40,7 +40,7 @@ export function deletedFileReason(
 }
 
 // Connections and who has called a server stay at home (native/network): CRIU makes new sockets for them.
-const SOCKETS = { tcp_close: true, tcp_skip_in_flight: true } as const;
+const SOCKET_OPTIONS = { tcp_close: true, tcp_skip_in_flight: true } as const;
 
 export interface DumpOptions {
   /** PID of the root as the namespace sees it in which criu runs. */
@@ -51,16 +51,16 @@ export interface DumpOptions {
   /**
    * Files are locked through its descriptors. CRIU refuses those unless it is told to take the locks along.
    */
-  readonly locked: boolean;
+  readonly hasFileLocks: boolean;
   /** CRIU's names of files that it must not look for among its mounts, and of sockets whose other end it must not look for. */
-  readonly elsewhere?: readonly string[];
+  readonly externalKeys?: readonly string[];
   /**
    * Directory of the last round that sent memory ahead, from `directory`: what was not written since is not
    * dumped again.
    */
   readonly parent?: string | undefined;
   /** CRIU has the rights of a user. */
-  readonly isUsers?: boolean;
+  readonly isUnprivileged?: boolean;
 }
 
 export interface RestoreOptions {
@@ -68,7 +68,7 @@ export interface RestoreOptions {
   /** Memory is missing from the images: krg-pages waits for CRIU in their directory. */
   readonly isLazy: boolean;
   /** CRIU has the rights of a user. */
-  readonly isUsers?: boolean;
+  readonly isUnprivileged?: boolean;
   readonly inherit: readonly { readonly fd: number; readonly kind: string; readonly key: string }[];
 }
 
@@ -79,21 +79,21 @@ export function dumpRequest(options: DumpOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.dump, {
     ...NO_DESCRIPTOR,
     images_dir: options.directory,
-    ...(options.isUsers === true ? { unprivileged: true } : {}),
+    ...(options.isUnprivileged === true ? { unprivileged: true } : {}),
     log_file: DUMP_LOG,
     log_level: LEVEL_WARNINGS,
     pid: options.pid,
     shell_job: true,
-    ...SOCKETS,
+    ...SOCKET_OPTIONS,
     leave_running: true,
     freeze_cgroup: options.freezeCgroup,
     manage_cgroups_mode: CGROUPS_IGNORED,
     ghost_limit: GHOST_LIMIT_MIB << 20,
-    ...(options.locked ? { file_locks: true } : {}),
+    ...(options.hasFileLocks ? { file_locks: true } : {}),
     ...(options.parent === undefined ? {} : { track_mem: true, parent_img: options.parent }),
     external: [
       ...new Set(options.channels.filter((channel) => channel.kind !== 'file').map((channel) => channel.key)),
-      ...(options.elsewhere ?? []),
+      ...(options.externalKeys ?? []),
     ],
   });
 }
@@ -106,12 +106,12 @@ export function restoreRequest(options: RestoreOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.restore, {
     ...NO_DESCRIPTOR,
     images_dir: options.directory,
-    ...(options.isUsers === true ? { unprivileged: true } : {}),
+    ...(options.isUnprivileged === true ? { unprivileged: true } : {}),
     skip_file_rwx_check: true, // nodes differ in those of devices; of all other files krg compares them
     log_file: RESTORE_LOG,
     log_level: LEVEL_ERRORS,
     shell_job: true,
-    ...SOCKETS,
+    ...SOCKET_OPTIONS,
     rst_sibling: true,
     manage_cgroups_mode: CGROUPS_IGNORED,
     notify_scripts: true,
@@ -133,14 +133,14 @@ export function firstError(log: string): string | undefined {
     ?.replace(/^\(\d+\.\d+\)\s*/, '')
     .replace(/^\s*\d+:\s*/, '')
     .replace(/Error \([^)]*\):\s*/, '')
-    .slice(0, QUOTED_CHARACTERS);
+    .slice(0, MAX_QUOTED_CHARACTERS);
 }
 
 /**
  * Why a dump that succeeded must not be used: CRIU only warns (hence -v2) of what it leaves out. Undefined
  * when it is complete.
  */
-export function missingFromDump(pid: number, directory: string): Refusal | undefined {
+export function incompleteDumpRefusal(pid: number, directory: string): Refusal | undefined {
   if (!EVENTS_DROPPED.test(readLog(directory, 'dump'))) return undefined;
   return refusal('unread-inotify-events', { pid });
 }
@@ -158,11 +158,11 @@ export function explainFailure(
   directory: string,
   step: 'dump' | 'restore',
   status: number | null,
-  said = '',
+  earlyOutput = '',
 ): string {
   return (
     firstError(readLog(directory, step)) ??
-    firstError(said) ??
+    firstError(earlyOutput) ??
     `criu ${step} ended with status ${status ?? 'unknown'}`
   );
 }
@@ -172,8 +172,8 @@ export function featureArguments(feature: string): string[] {
   return ['check', '--feature', feature];
 }
 
-const VERSION_LIMIT_MS = 3000;
-const ASK_AGAIN_MS = 60_000;
+const VERSION_TIMEOUT_MS = 3000;
+const VERSION_RETRY_MS = 60_000;
 const versions = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
 
 /**
@@ -184,25 +184,27 @@ export function criuVersion(command: string, nowMs = performance.now()): string 
   const stats = statSync(command, { throwIfNoEntry: false });
   if (stats === undefined) return undefined;
   const key = `${stats.dev}:${stats.ino}:${stats.mtimeMs}`;
-  const known = versions.get(key);
-  if (known !== undefined && (known.version !== undefined || nowMs - known.atMs < ASK_AGAIN_MS))
-    return known.version;
-  const version = askVersion(command);
+  const cached = versions.get(key);
+  if (cached !== undefined && (cached.version !== undefined || nowMs - cached.atMs < VERSION_RETRY_MS))
+    return cached.version;
+  const version = queryVersion(command);
   versions.set(key, { version, atMs: nowMs });
   return version;
 }
 
 /** Why CRIU can dump nothing on this node, which the sentence calls "there"; undefined when it can. */
-export function dumpObstacle(command: string): Refusal | undefined {
-  return criuVersion(command) === undefined ? refusal('criu-unavailable', { command }) : tracingReason(false);
+export function dumpUnavailableReason(command: string): Refusal | undefined {
+  return criuVersion(command) === undefined
+    ? refusal('criu-unavailable', { command })
+    : ptraceRefusalReason(false);
 }
 
-function askVersion(command: string): string | undefined {
+function queryVersion(command: string): string | undefined {
   try {
     return /^Version: (\S+)/m.exec(
       execFileSync(command, ['--version'], {
         encoding: 'latin1',
-        timeout: VERSION_LIMIT_MS,
+        timeout: VERSION_TIMEOUT_MS,
         stdio: ['ignore', 'pipe', 'ignore'],
       }),
     )?.[1];
@@ -212,10 +214,10 @@ function askVersion(command: string): string | undefined {
 }
 
 /** Whether images of `there` may mean nothing to the criu `here`: it only promises to read older ones. */
-export function isOlder(here: string, there: string): boolean {
+export function isOlderVersion(version: string, reference: string): boolean {
   const numbers = (version: string): number[] =>
     version.split('.').map((part) => Number.parseInt(part, 10) || 0);
-  const [own, other] = [numbers(here), numbers(there)];
-  const at = [0, 1, 2].find((index) => (own[index] ?? 0) !== (other[index] ?? 0));
-  return at !== undefined && (own[at] ?? 0) < (other[at] ?? 0);
+  const [versionParts, referenceParts] = [numbers(version), numbers(reference)];
+  const at = [0, 1, 2].find((index) => (versionParts[index] ?? 0) !== (referenceParts[index] ?? 0));
+  return at !== undefined && (versionParts[at] ?? 0) < (referenceParts[at] ?? 0);
 }

@@ -6,7 +6,7 @@ import { featureArguments } from './criu';
 import type { Journal } from '../daemon/log';
 
 /** The first CRIU after a boot looks the whole kernel over. One that is cut off is started again after a while. */
-const LIMITS = { answerMs: 20_000, againMs: 60_000 };
+const TIMING = { timeoutMs: 20_000, retryMs: 60_000 };
 
 /** The kernel tells CRIU which pages a process has written to: one of the two things of which pre-copy needs one. */
 export const DIRTY_TRACKING = 'mem_dirty_track';
@@ -14,23 +14,23 @@ export const DIRTY_TRACKING = 'mem_dirty_track';
 export const WRITE_TRACKING = 'write protection by userfaultfd';
 
 export class CriuFeatures {
-  private readonly found = new Set<string>();
-  private noteLooked: () => void = () => undefined;
+  private readonly supported = new Set<string>();
+  private resolveProbed: () => void = () => undefined;
   /**
    * Resolves when CRIU has looked the kernel over, and remembers it: in a program's room, with its user's rights, it
    * could not.
    */
-  readonly hasLooked = new Promise<void>((resolve) => (this.noteLooked = resolve));
+  readonly probed = new Promise<void>((resolve) => (this.resolveProbed = resolve));
 
   constructor(
     private readonly command: readonly string[],
     private readonly journal: Pick<Journal, 'add'>,
-    private readonly precopy: readonly string[],
-    private readonly limits: typeof LIMITS = LIMITS,
+    private readonly precopyCheckCommand: readonly string[],
+    private readonly timing: typeof TIMING = TIMING,
   ) {}
 
   has(feature: string): boolean {
-    return this.found.has(feature);
+    return this.supported.has(feature);
   }
 
   /** Memory can be sent ahead of a move. */
@@ -39,15 +39,15 @@ export class CriuFeatures {
   }
 
   /** Asks CRIU and writes into the journal what that means for moves. */
-  async look(): Promise<void> {
-    let isTracking = await this.ask(DIRTY_TRACKING);
+  async probe(): Promise<void> {
+    let isTracking = await this.checkFeature(DIRTY_TRACKING);
     while (isTracking === undefined) {
-      await pause(this.limits.againMs, undefined, { ref: false });
-      isTracking = await this.ask(DIRTY_TRACKING);
+      await pause(this.timing.retryMs, undefined, { ref: false });
+      isTracking = await this.checkFeature(DIRTY_TRACKING);
     }
-    this.noteLooked();
-    if (isTracking) this.found.add(DIRTY_TRACKING);
-    if (await this.run(this.precopy)) this.found.add(WRITE_TRACKING);
+    this.resolveProbed();
+    if (isTracking) this.supported.add(DIRTY_TRACKING);
+    if (await this.runCheck(this.precopyCheckCommand)) this.supported.add(WRITE_TRACKING);
     this.journal.add(
       'note',
       this.canPrecopy
@@ -56,13 +56,13 @@ export class CriuFeatures {
     );
   }
 
-  private ask(feature: string): Promise<boolean | undefined> {
-    return this.run([...this.command, ...featureArguments(feature)]);
+  private checkFeature(feature: string): Promise<boolean | undefined> {
+    return this.runCheck([...this.command, ...featureArguments(feature)]);
   }
 
   // Status 0: it can. Undefined: the machine was too busy for an answer. Whatever else happens, it cannot be relied on.
-  private run([program = '', ...args]: readonly string[]): Promise<boolean | undefined> {
-    return execFile(program, args, { timeout: this.limits.answerMs }).then(
+  private runCheck([program = '', ...args]: readonly string[]): Promise<boolean | undefined> {
+    return execFile(program, args, { timeout: this.timing.timeoutMs }).then(
       () => true,
       (error: unknown) => ((error as { killed?: boolean }).killed === true ? undefined : false),
     );

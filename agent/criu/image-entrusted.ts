@@ -27,7 +27,7 @@ const O_PATH = 0o10000000;
  * A file that a program has open and its user may not open, such as a log: root has opened it for the program, and
  * has to again.
  */
-export interface EntrustedFile extends Pick<
+export interface RootOpenedFile extends Pick<
   FoundFile,
   'dev' | 'inode' | 'mode' | 'uid' | 'gid' | 'sizeBytes'
 > {
@@ -37,7 +37,7 @@ export interface EntrustedFile extends Pick<
 }
 
 /** The same as one open file. */
-export interface HandedFile extends EntrustedFile {
+export interface InheritedFile extends RootOpenedFile {
   /** CRIU's name for it: what restore inherits. */
   readonly key: string;
   readonly flags: number;
@@ -50,50 +50,62 @@ export interface HandedFile extends EntrustedFile {
  * Has an open file of the images come from what is opened as `from` (native/lib/entrusted-file.h). Undefined: it is
  * not there.
  */
-export function replaceFile(
+export function redirectOpenFile(
   directory: string,
   id: number,
-  from: Pick<HandedFile, 'dev' | 'inode' | 'path'>,
-): HandedFile | undefined {
+  from: Pick<InheritedFile, 'dev' | 'inode' | 'path'>,
+): InheritedFile | undefined {
   const key = `krg-handed-${id}`;
-  let handed: HandedFile | undefined;
+  let inherited: InheritedFile | undefined;
   changeImage(directory, FILES, (image) =>
     changeEntries(image, (entry) =>
       changeField(entry, FILE_REG, (message) => {
         if (numberIn(message, REG.id) !== id) return message;
         const [flags, offset] = [numberIn(message, REG.flags) ?? 0, numberIn(message, REG.pos) ?? 0];
-        const unknown = { use: 'read', mode: 0, uid: 0, gid: 0, sizeBytes: 0, isWorkingDirectory: false };
-        handed = { ...unknown, ...from, key, flags, offset };
+        const placeholders = {
+          use: 'read',
+          mode: 0,
+          uid: 0,
+          gid: 0,
+          sizeBytes: 0,
+          isWorkingDirectory: false,
+        };
+        inherited = { ...placeholders, ...from, key, flags, offset };
         return withFields(message, new Map([[REG.name, Buffer.from(`/${key}`)]]));
       }),
     ),
   );
-  return handed;
+  return inherited;
 }
 
 /** Gives these files names in the images by which CRIU finds what it is handed. */
-export function handFiles(directory: string, entrusted: readonly EntrustedFile[]): HandedFile[] {
-  if (entrusted.length === 0) return [];
+export function prepareInheritedFiles(
+  directory: string,
+  rootOpened: readonly RootOpenedFile[],
+): InheritedFile[] {
+  if (rootOpened.length === 0) return [];
   const remaps = join(directory, REMAPS);
   const renamed = existsSync(remaps)
     ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED_FILE) ?? 0)
     : [];
-  const handed: HandedFile[] = [];
-  changeImage(directory, FILES, (image) => withHandedFiles(image, entrusted, new Set(renamed), handed));
-  return handed;
+  const inherited: InheritedFile[] = [];
+  changeImage(directory, FILES, (image) =>
+    withInheritedFiles(image, rootOpened, new Set(renamed), inherited),
+  );
+  return inherited;
 }
 
 /**
  * The same on the bytes of files.img; adds them to `handed`. `removed`: numbers of files that are not there under
  * their names any more; others may be by now.
  */
-export function withHandedFiles(
+export function withInheritedFiles(
   image: Buffer,
-  entrusted: readonly EntrustedFile[],
+  rootOpened: readonly RootOpenedFile[],
   removed: ReadonlySet<number>,
-  handed: HandedFile[],
+  inherited: InheritedFile[],
 ): Buffer {
-  const byPath = new Map(entrusted.map((file) => [file.path, file]));
+  const byPath = new Map(rootOpened.map((file) => [file.path, file]));
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (message) => {
       const file = byPath.get(textOf(bytesIn(message, REG.name) ?? Buffer.alloc(0)));
@@ -103,7 +115,7 @@ export function withHandedFiles(
       if (file.use === 'cwd' && flags !== OPENED_BY_CRIU) return message; // on its way in a socket: not compared
       const key = `krg-entrusted-${id}`;
       const isWorkingDirectory = flags === OPENED_BY_CRIU && file.use !== 'mapped';
-      handed.push({
+      inherited.push({
         ...file,
         key,
         flags: isWorkingDirectory ? O_PATH : flags,
@@ -118,8 +130,8 @@ export function withHandedFiles(
 const FIRST_DESCRIPTOR = 300; // above those of channels
 
 /** What CRIU is told to inherit for them. */
-export function inheritedFiles(
-  files: readonly HandedFile[],
+export function inheritFdEntries(
+  files: readonly InheritedFile[],
 ): { readonly fd: number; readonly kind: string; readonly key: string }[] {
   return files.map(({ key }, index) => ({ fd: FIRST_DESCRIPTOR + index, kind: 'file', key }));
 }
@@ -128,7 +140,7 @@ export function inheritedFiles(
  * How root opens them under these numbers: arguments of native/lib/entrusted-file.h, and which one is the working
  * directory.
  */
-export function openingLines(files: readonly HandedFile[]): string[] {
+export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
   const directory = files.findIndex(({ isWorkingDirectory }) => isWorkingDirectory);
   return [
     ...files.map(

@@ -7,14 +7,14 @@ import { Reader, Writer } from 'protobufjs/minimal';
 const HEADER_BYTES = 8; // two magic numbers
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
-const MOST_BYTES = 16 << 20; // as much as nodes tell each other in one message
+const MAX_IMAGE_BYTES = 16 << 20; // as much as nodes tell each other in one message
 
 /**
  * A file that says what a program is, not one with its memory. Throws for one that is too large: whoever has written it
  * may be anybody, and the agent reads it at once.
  */
-export function readImage(file: string, mostBytes = MOST_BYTES): Buffer {
-  if (statSync(file).size > mostBytes) throw new Error(`${file} is larger than it can be`);
+export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
+  if (statSync(file).size > maxBytes) throw new Error(`${file} is larger than it can be`);
   return readFileSync(file);
 }
 
@@ -46,11 +46,11 @@ function readValue(reader: Reader, type: number): Field['value'] {
 }
 
 // Most of a program with a thousand connections is none of our business, and is passed over.
-function valueIn(message: Buffer, wanted: number): Field['value'] {
+function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   const reader = Reader.create(message);
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
-    if (tag >>> 3 === wanted) return readValue(reader, tag & 7);
+    if (tag >>> 3 === fieldNumber) return readValue(reader, tag & 7);
     reader.skipType(tag & 7);
   }
   return undefined;
@@ -63,13 +63,13 @@ function readVarint(reader: Reader): bigint {
 }
 
 /** A varint field of at most 53 bits. */
-export function numberIn(message: Buffer, wanted: number): number | undefined {
-  const value = valueIn(message, wanted);
+export function numberIn(message: Buffer, fieldNumber: number): number | undefined {
+  const value = valueIn(message, fieldNumber);
   return typeof value === 'bigint' ? Number(value) : undefined;
 }
 
-export function bytesIn(message: Buffer, wanted: number): Buffer | undefined {
-  const value = valueIn(message, wanted);
+export function bytesIn(message: Buffer, fieldNumber: number): Buffer | undefined {
+  const value = valueIn(message, fieldNumber);
   return typeof value === 'object' ? value : undefined;
 }
 
@@ -161,11 +161,11 @@ export function changeImage(
   directory: string,
   name: string,
   change: (image: Buffer) => Buffer,
-  mostBytes?: number,
+  maxBytes?: number,
 ): void {
   const file = join(directory, name);
   if (!existsSync(file)) return;
-  const before = readImage(file, mostBytes);
+  const before = readImage(file, maxBytes);
   const after = change(before);
   if (after !== before) writeFileSync(file, after);
 }

@@ -28,14 +28,14 @@ const FILE_REG = 3; // file_entry of images/fdinfo.proto
 const REG = { id: 1, name: 6 } as const; // reg_file_entry of images/regfile.proto
 const GHOST = { uid: 1, gid: 2, mode: 3 } as const; // ghost_file_entry of images/ghost-file.proto
 const HEADER_BYTES = 8;
-const ENTRY_AT = 12;
-const START_BYTES = 8192; // the entry has no more than a path; contents follow
+const ENTRY_OFFSET = 12;
+const HEAD_BYTES = 8192; // the entry has no more than a path; contents follow
 const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
 
 // Everybody may make files there and nobody can exchange those of others; what was in memory stays in memory.
-const PLACES = ['/dev/shm/', '/tmp/', '/var/tmp/'];
-const ELSEWHERE = '/var/tmp/';
+const STICKY_DIRECTORIES = ['/dev/shm/', '/tmp/', '/var/tmp/'];
+const FALLBACK_DIRECTORY = '/var/tmp/';
 
 /**
  * Prepares the ghosts in images that are about to be restored, with the rights of this user; null: root's.
@@ -47,10 +47,10 @@ export async function renameGhosts(directory: string, user: FileUser | null): Pr
   const ghosts = existsSync(remaps) ? ghostsIn(readImage(remaps)) : new Map<number, number>();
   if (ghosts.size === 0) return undefined;
   for (const [file, ghost] of ghosts)
-    if (user !== null && !(await giveTo(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
+    if (user !== null && !(await chownGhost(user, join(directory, `ghost-file-${ghost.toString(16)}.img`))))
       return unreadableReason(nameOf(file, readImage(join(directory, FILES))));
-  const unknown = randomBytes(8).toString('hex');
-  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, unknown));
+  const nonce = randomBytes(8).toString('hex');
+  changeImage(directory, FILES, (image) => withNewNames(image, ghosts, nonce));
   return undefined;
 }
 
@@ -64,14 +64,15 @@ export function ghostsIn(remaps: Buffer): Map<number, number> {
 }
 
 /** files.img with new names for these ghosts. */
-export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>, unknown: string): Buffer {
+export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>, nonce: string): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
       const ghost = ghosts.get(numberIn(file, REG.id) ?? 0);
       if (ghost === undefined) return file;
       const name = bytesIn(file, REG.name)?.toString('latin1') ?? '';
-      const place = PLACES.find((known) => name.startsWith(known)) ?? ELSEWHERE;
-      return withFields(file, new Map([[REG.name, Buffer.from(`${place}krg-${unknown}-${ghost}`)]]));
+      const stickyDirectory =
+        STICKY_DIRECTORIES.find((candidate) => name.startsWith(candidate)) ?? FALLBACK_DIRECTORY;
+      return withFields(file, new Map([[REG.name, Buffer.from(`${stickyDirectory}krg-${nonce}-${ghost}`)]]));
     }),
   );
 }
@@ -81,18 +82,18 @@ export function unreadableReason(path: string): Refusal {
   return refusal('deleted-file-unreadable', { path });
 }
 
-function nameOf(wanted: number, image: Buffer): string {
+function nameOf(fileId: number, image: Buffer): string {
   const files = entriesOf(image).map(({ message }) => bytesIn(message, FILE_REG));
-  const found = files.find((file) => file !== undefined && numberIn(file, REG.id) === wanted);
-  return String(found === undefined ? wanted : bytesIn(found, REG.name));
+  const found = files.find((file) => file !== undefined && numberIn(file, REG.id) === fileId);
+  return String(found === undefined ? fileId : bytesIn(found, REG.name));
 }
 
-function isInGroup({ gid, groups }: FileUser, wanted: number): boolean {
-  return wanted === gid || groups.includes(wanted);
+function isInGroup({ gid, groups }: FileUser, groupId: number): boolean {
+  return groupId === gid || groups.includes(groupId);
 }
 
 /** Whether a removed file may be made anew as this user's: everybody can have any open, if not for reading. */
-export function mayHave(
+export function mayOwnGhost(
   user: FileUser,
   { uid, gid, mode }: Pick<FoundFile, 'uid' | 'gid' | 'mode'>,
 ): boolean {
@@ -101,13 +102,13 @@ export function mayHave(
 }
 
 // CRIU can make files of that user alone. False: it has contents that the user may not read.
-async function giveTo(user: FileUser, path: string): Promise<boolean> {
-  const start = await readStart(path);
-  const entry = start.subarray(ENTRY_AT, ENTRY_AT + start.readUInt32LE(HEADER_BYTES));
+async function chownGhost(user: FileUser, path: string): Promise<boolean> {
+  const head = await readHead(path);
+  const entry = head.subarray(ENTRY_OFFSET, ENTRY_OFFSET + head.readUInt32LE(HEADER_BYTES));
   const [uid, gid] = [numberIn(entry, GHOST.uid) ?? 0, numberIn(entry, GHOST.gid) ?? 0];
   const mode = numberIn(entry, GHOST.mode) ?? 0;
   if (uid === user.uid && isInGroup(user, gid)) return true;
-  if (!mayHave(user, { uid, gid, mode })) return false;
+  if (!mayOwnGhost(user, { uid, gid, mode })) return false;
   const owner = [
     [GHOST.uid, user.uid],
     [GHOST.gid, user.gid],
@@ -115,18 +116,18 @@ async function giveTo(user: FileUser, path: string): Promise<boolean> {
   const copy = `${path}.new`;
   await writeFile(
     copy,
-    imageOf(start, [{ message: withFields(entry, new Map(owner)), raw: Buffer.alloc(0) }]),
+    imageOf(head, [{ message: withFields(entry, new Map(owner)), raw: Buffer.alloc(0) }]),
   );
-  const contents = createReadStream(path, { start: ENTRY_AT + entry.length });
+  const contents = createReadStream(path, { start: ENTRY_OFFSET + entry.length });
   await pipeline(contents, createWriteStream(copy, { flags: 'a' }));
   await rename(copy, path);
   return true;
 }
 
-async function readStart(path: string): Promise<Buffer> {
+async function readHead(path: string): Promise<Buffer> {
   const file = await open(path);
   try {
-    return (await file.read(Buffer.alloc(START_BYTES), 0, START_BYTES, 0)).buffer;
+    return (await file.read(Buffer.alloc(HEAD_BYTES), 0, HEAD_BYTES, 0)).buffer;
   } finally {
     await file.close();
   }

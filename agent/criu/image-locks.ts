@@ -2,14 +2,14 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import { replaceFile, type HandedFile } from './image-entrusted';
+import { redirectOpenFile, type InheritedFile } from './image-entrusted';
 import { changeImage, entriesOf, imageOf, numberIn, readImage } from './image-format';
 
 const FILE_LOCKS = 'filelocks.img';
-const EMPTY = Buffer.from('1943565416363254', 'hex'); // IMG_COMMON_MAGIC and FILE_LOCKS_MAGIC of criu/include/magic.h
+const EMPTY_IMAGE = Buffer.from('1943565416363254', 'hex'); // IMG_COMMON_MAGIC and FILE_LOCKS_MAGIC of criu/include/magic.h
 const LOCK = { flag: 1, type: 2, pid: 3, fd: 4, start: 5, length: 6 } as const; // file_lock_entry of images/file-lock.proto
 const IDS_FILES = 2; // task_kobj_ids_entry of images/core.proto
-const OPEN = { id: 1, fd: 4 } as const; // fdinfo_entry of images/fdinfo.proto
+const FDINFO_FIELD = { id: 1, fd: 4 } as const; // fdinfo_entry of images/fdinfo.proto
 const FLAGS: Readonly<Record<string, number>> = { POSIX: 1, FLOCK: 2, OFDLCK: 4 }; // criu/include/file-lock.h
 const READ = 0;
 const WRITE = 1;
@@ -29,29 +29,29 @@ export interface ImageLock {
 /** Of those in the images only the ones that go along stay, by descriptor; `added` CRIU did not see. */
 export function changeFileLocks(
   directory: string,
-  isGoing: (pid: number, fd: number) => boolean,
+  shouldKeep: (pid: number, fd: number) => boolean,
   added: readonly ImageLock[],
 ): void {
   const image = join(directory, FILE_LOCKS);
-  if (added.length > 0 && !existsSync(image)) writeFileSync(image, EMPTY);
-  changeImage(directory, FILE_LOCKS, (before) => withFileLocks(before, isGoing, added));
+  if (added.length > 0 && !existsSync(image)) writeFileSync(image, EMPTY_IMAGE);
+  changeImage(directory, FILE_LOCKS, (before) => withFileLocks(before, shouldKeep, added));
 }
 
 /** The same on the bytes of the image. */
 export function withFileLocks(
   image: Buffer,
-  isGoing: (pid: number, fd: number) => boolean,
+  shouldKeep: (pid: number, fd: number) => boolean,
   added: readonly ImageLock[],
 ): Buffer {
-  const kept = entriesOf(image).filter(({ message }) =>
-    isGoing(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
+  const retained = entriesOf(image).filter(({ message }) =>
+    shouldKeep(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
   );
   // Whole files first: an open file's lock on a range goes with the one on the whole.
   const order = [...added].sort(
     (one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'),
   );
   return imageOf(image, [
-    ...kept,
+    ...retained,
     ...order.map((lock) => ({ message: encodeLock(lock), raw: Buffer.alloc(0) })),
   ]);
 }
@@ -60,24 +60,29 @@ export function withFileLocks(
  * Has open files that are locked come from the krg-room that holds the locks for a program on its way home: nobody
  * else can take them meanwhile.
  */
-export function handLockedFiles(
+export function inheritLockedFiles(
   directory: string,
-  locks: readonly (Pick<ImageLock, 'pid' | 'fd'> & { readonly number: number })[],
+  locks: readonly (Pick<ImageLock, 'pid' | 'fd'> & { readonly ownerId: number })[],
   address: string,
-): HandedFile[] {
-  const files = new Map(locks.map((lock) => [openFile(directory, lock), lock.number]));
+): InheritedFile[] {
+  const files = new Map(locks.map((lock) => [fileIdOf(directory, lock), lock.ownerId]));
   return [...files].flatMap(
-    ([id, number]) => replaceFile(directory, id, { dev: 0, inode: number, path: `@${address}` }) ?? [],
+    ([id, number]) => redirectOpenFile(directory, id, { dev: 0, inode: number, path: `@${address}` }) ?? [],
   );
 }
 
 // Its number in files.img.
-function openFile(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
+function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
   const read = (name: string): Buffer[] =>
     entriesOf(readImage(join(directory, name))).map(({ message }) => message);
   const [ids = Buffer.alloc(0)] = read(`ids-${pid}.img`);
-  const open = read(`fdinfo-${numberIn(ids, IDS_FILES) ?? 0}.img`);
-  return numberIn(open.find((entry) => numberIn(entry, OPEN.fd) === fd) ?? Buffer.alloc(0), OPEN.id) ?? 0;
+  const descriptors = read(`fdinfo-${numberIn(ids, IDS_FILES) ?? 0}.img`);
+  return (
+    numberIn(
+      descriptors.find((entry) => numberIn(entry, FDINFO_FIELD.fd) === fd) ?? Buffer.alloc(0),
+      FDINFO_FIELD.id,
+    ) ?? 0
+  );
 }
 
 function encodeLock({ pid, fd, kind, write, start, length }: ImageLock): Buffer {

@@ -18,7 +18,7 @@ export function pagesFileOf(pagemap: string): string {
  * Makes criu restore everything that is in the images, also with `--lazy-pages`: dump marks all pages it
  * might serve later as lazy, but what is to come later is not in these images at all.
  */
-export function makeEager(directory: string): void {
+export function clearLazyFlags(directory: string): void {
   for (const name of readdirSync(directory))
     if (PAGEMAP.test(name)) changeImage(directory, name, withEagerPages, Infinity);
 }

@@ -32,12 +32,12 @@ const DATA_PIPE_ID = 1; // pipe_data_entry of images/pipe-data.proto; as many ra
 const DATA_BYTES = 2;
 const O_WRONLY = 1;
 const O_RDWR = 2;
-const NO_PLACE = 0xffff_ffff_ffff_ffffn;
+const NO_POSITION = 0xffff_ffff_ffff_ffffn;
 
 // CRIU opens anew what it inherits, by a link.
 const { O_NOFOLLOW } = constants;
 // Marks a pipe that is to be opened anew, for reading and writing (native/preload/both-ways.c).
-const MARK = constants.O_NOATIME;
+const READ_WRITE_MARKER = constants.O_NOATIME;
 
 type Channel = Pick<ChannelPlan, 'kind' | 'key' | 'restoreKey'>;
 
@@ -50,14 +50,15 @@ export function renamePipes(directory: string, channels: readonly Channel[]): vo
   // A named pipe that is open for both becomes a socket, which has no size.
   const sockets = channels.filter(({ kind, key }) => kind === 'sock' && key.startsWith('file['));
   const pipes = [...channels.filter(({ kind }) => kind === 'pipe'), ...sockets];
-  let left: ReadonlySet<number> = new Set();
-  let gone: ReadonlySet<number> = new Set();
+  let emptiedPipes: ReadonlySet<number> = new Set();
+  let removedPipes: ReadonlySet<number> = new Set();
   changeImage(directory, FILES, (image) => {
-    left = namedPipes(image, new Set(pipes.map(({ key }) => key)));
-    gone = namedPipes(image, new Set(sockets.map(({ key }) => key)));
+    emptiedPipes = namedPipes(image, new Set(pipes.map(({ key }) => key)));
+    removedPipes = namedPipes(image, new Set(sockets.map(({ key }) => key)));
     return withRenamedPipes(image, pipes);
   });
-  if (left.size > 0) changeImage(directory, FIFO_DATA, (image) => withoutContents(image, left, gone));
+  if (emptiedPipes.size > 0)
+    changeImage(directory, FIFO_DATA, (image) => withoutContents(image, emptiedPipes, removedPipes));
 }
 
 /** CRIU's numbers of the named pipes in files.img that go by one of these names. */
@@ -81,7 +82,7 @@ function nameOf(file: Buffer): string {
 
 /** files.img with the names that the ends of these pipes have at restore, and those marked that are open both ways. */
 export function withRenamedPipes(image: Buffer, pipes: readonly Channel[]): Buffer {
-  const known = new Set(pipes.map((channel) => channel.key));
+  const channelKeys = new Set(pipes.map((channel) => channel.key));
   const writers = new Map(
     pipes
       .filter((channel) => channel.restoreKey !== channel.key)
@@ -91,39 +92,39 @@ export function withRenamedPipes(image: Buffer, pipes: readonly Channel[]): Buff
     changeField(
       changeField(entry, FILE_PIPE, (pipe) => renamedPipe(pipe, writers)),
       FILE_REG,
-      (file) => (known.has(nameOf(file)) ? renamedFifo(file, writers) : file),
+      (file) => (channelKeys.has(nameOf(file)) ? renamedFifo(file, writers) : file),
     ),
   );
 }
 
-function writes(flags: number | undefined): boolean {
+function isWriteOnly(flags: number | undefined): boolean {
   return ((flags ?? 0) & O_WRONLY) !== 0;
 }
 
 // Of a file that was open for both, only output is a stream: who reads it is told so, and gets nothing of his own.
 function streamFlags(flags: number): number {
-  const isBoth = (flags & O_RDWR) !== 0;
-  return (flags & ~O_NOFOLLOW & ~(isBoth ? O_RDWR : 0)) | (isBoth ? O_WRONLY : 0);
+  const isReadWrite = (flags & O_RDWR) !== 0;
+  return (flags & ~O_NOFOLLOW & ~(isReadWrite ? O_RDWR : 0)) | (isReadWrite ? O_WRONLY : 0);
 }
 
 function renamedPipe(pipe: Buffer, writers: ReadonlyMap<string, string>): Buffer {
   const flags = numberIn(pipe, PIPE_FLAGS) ?? 0;
-  const marked = (flags & O_RDWR) === 0 ? flags & ~MARK : flags | MARK;
+  const marked = (flags & O_RDWR) === 0 ? flags & ~READ_WRITE_MARKER : flags | READ_WRITE_MARKER;
   if (marked !== flags) return withFields(pipe, new Map([[PIPE_FLAGS, marked]]));
   const name = writers.get(`pipe:[${numberIn(pipe, PIPE_ID) ?? 0}]`);
-  if (name === undefined || !writes(flags)) return pipe;
+  if (name === undefined || !isWriteOnly(flags)) return pipe;
   return withFields(pipe, new Map([[PIPE_ID, Number(/\d+/.exec(name)?.[0])]]));
 }
 
 function renamedFifo(file: Buffer, writers: ReadonlyMap<string, string>): Buffer {
   const name = nameOf(file);
-  const renamed = writes(numberIn(file, REG_FLAGS)) ? (writers.get(name) ?? name) : name;
+  const renamed = isWriteOnly(numberIn(file, REG_FLAGS)) ? (writers.get(name) ?? name) : name;
   return withFields(
     file,
     new Map<number, Buffer | number | bigint | undefined>([
       [REG_NAME, Buffer.from(renamed)],
       [REG_FLAGS, streamFlags(numberIn(file, REG_FLAGS) ?? 0)],
-      [REG_POS, NO_PLACE],
+      [REG_POS, NO_POSITION],
       [REG_SIZE, undefined],
       [REG_MODE, undefined],
     ]),
@@ -134,13 +135,13 @@ function renamedFifo(file: Buffer, writers: ReadonlyMap<string, string>): Buffer
 export function withoutContents(
   image: Buffer,
   pipes: ReadonlySet<number>,
-  gone: ReadonlySet<number> = new Set(),
+  removedPipes: ReadonlySet<number> = new Set(),
 ): Buffer {
   const entries = entriesOf(image, (message) => numberIn(message, DATA_BYTES) ?? 0);
-  const kept = entries.filter(({ message }) => !gone.has(numberIn(message, DATA_PIPE_ID) ?? 0));
+  const retained = entries.filter(({ message }) => !removedPipes.has(numberIn(message, DATA_PIPE_ID) ?? 0));
   return imageOf(
     image,
-    kept.map(({ message, raw }) =>
+    retained.map(({ message, raw }) =>
       pipes.has(numberIn(message, DATA_PIPE_ID) ?? 0)
         ? { message: withFields(message, new Map([[DATA_BYTES, 0]])), raw: Buffer.alloc(0) }
         : { message, raw },

@@ -19,15 +19,15 @@ const FIELDS: Readonly<Record<keyof Registers, number>> = {
 const NAMES = Object.entries(FIELDS) as [keyof Registers, number][];
 
 /** What is to stand in a thread's registers instead; undefined when they are right. */
-type Change = (registers: Registers) => Partial<Registers> | undefined;
+type RegisterPatch = (registers: Registers) => Partial<Registers> | undefined;
 
 /** Changes the registers of one thread in a dump; `tid` as CRIU saw it. Without its image nothing happens. */
-export function rewriteRegisters(directory: string, tid: number, change: Change): void {
+export function rewriteRegisters(directory: string, tid: number, change: RegisterPatch): void {
   changeImage(directory, `core-${tid}.img`, (image) => withRegisters(image, change));
 }
 
 /** The same on the bytes of the image; the same buffer when nothing changes. */
-export function withRegisters(image: Buffer, change: Change): Buffer {
+export function withRegisters(image: Buffer, change: RegisterPatch): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD_INFO, (info) =>
       changeField(info, GENERAL_REGISTERS, (entry) => changeRegisters(entry, change)),
@@ -35,7 +35,7 @@ export function withRegisters(image: Buffer, change: Change): Buffer {
   );
 }
 
-function changeRegisters(entry: Buffer, change: Change): Buffer {
+function changeRegisters(entry: Buffer, change: RegisterPatch): Buffer {
   const values = new Map(fieldsOf(entry).map((field) => [field.number, field.value]));
   const registers = Object.fromEntries(
     NAMES.map(([name, number]) => [name, values.get(number) ?? 0n]),

@@ -10,7 +10,7 @@ const THREAD = 5; // core_entry.thread_core
 const SHARED_SIGNALS = [PROCESS, 10, 1, 1]; // signals_s.signals.siginfo
 const THREAD_SIGNALS = [THREAD, 9, 1, 1]; // signals_p.signals.siginfo
 const ACTIONS = [PROCESS, 15]; // of all signals but the two that nobody handles
-const UNHANDLED = [9, 19];
+const UNCATCHABLE_SIGNALS = [9, 19];
 const ACTION_HANDLER = 1;
 const ACTION_FLAGS = 2;
 const SA_RESTART = 0x10000000;
@@ -46,12 +46,12 @@ export function isStopped(core: Buffer): boolean {
  * that came during it, which the stop wipes out.
  */
 export function pendingSignals(core: Buffer): number[] {
-  const all = [...numbersAt(core, THREAD_SIGNALS), ...numbersAt(core, SHARED_SIGNALS)];
+  const all = [...signalNumbersAt(core, THREAD_SIGNALS), ...signalNumbersAt(core, SHARED_SIGNALS)];
   return isStopped(core) ? all.filter((signal) => signal !== SIGCONT) : all;
 }
 
 // A siginfo begins with the number.
-function numbersAt(core: Buffer, path: readonly number[]): number[] {
+function signalNumbersAt(core: Buffer, path: readonly number[]): number[] {
   return messagesAt(core, path).map((siginfo) => siginfo.readInt32LE(0));
 }
 
@@ -60,25 +60,25 @@ function numbersAt(core: Buffer, path: readonly number[]): number[] {
  * `leader`, unless that blocks them.
  */
 export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interruption {
-  const own = numbersAt(thread.core, THREAD_SIGNALS);
-  const shared = numbersAt(leader.core, SHARED_SIGNALS);
-  if (own.length + shared.length === 0) return 'none';
+  const threadSignals = signalNumbersAt(thread.core, THREAD_SIGNALS);
+  const shared = signalNumbersAt(leader.core, SHARED_SIGNALS);
+  if (threadSignals.length + shared.length === 0) return 'none';
   const actions = messagesAt(leader.core, ACTIONS);
   const actionOf = (signal: number): Buffer =>
-    actions[signal - 1 - UNHANDLED.filter((other) => other < signal).length] ?? Buffer.alloc(0);
-  const mine = shared.filter((signal) => thread === leader || blocks(leader, signal));
+    actions[signal - 1 - UNCATCHABLE_SIGNALS.filter((other) => other < signal).length] ?? Buffer.alloc(0);
+  const deliverableShared = shared.filter((signal) => thread === leader || isBlocked(leader, signal));
   // in the kernel's order: the first one decides
-  const first = [...own.sort((a, b) => a - b), ...mine.sort((a, b) => a - b)].find(
+  const first = [...threadSignals.sort((a, b) => a - b), ...deliverableShared.sort((a, b) => a - b)].find(
     (signal) =>
-      !UNHANDLED.includes(signal) &&
-      !blocks(thread, signal) &&
+      !UNCATCHABLE_SIGNALS.includes(signal) &&
+      !isBlocked(thread, signal) &&
       (numberIn(actionOf(signal), ACTION_HANDLER) ?? 0) > 1,
   );
   if (first === undefined) return 'none';
   return ((numberIn(actionOf(first), ACTION_FLAGS) ?? 0) & SA_RESTART) === 0 ? 'ends' : 'restarts';
 }
 
-function blocks({ core, blocked }: ThreadImage, signal: number): boolean {
+function isBlocked({ core, blocked }: ThreadImage, signal: number): boolean {
   const before = maskIn(core, THREAD, 6) ?? maskIn(core, PROCESS, 5) ?? 0n; // blk_sigset
   return (((blocked | before) >> BigInt(signal - 1)) & 1n) !== 0n;
 }

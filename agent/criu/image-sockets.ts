@@ -22,7 +22,7 @@ const PEER = 8;
 const OPTIONS = 10;
 const NAME = 11;
 const SHUTDOWN = 12;
-const WRITES_NO_MORE = 2;
+const SEND_SHUTDOWN = 2;
 const IS_DELETED = 15;
 const DATAGRAM = 2;
 const ESTABLISHED = 1;
@@ -40,14 +40,14 @@ const FLAGS_AND_COUNTS: ReadonlyMap<number, number> = new Map([
 const SEND_BUFFER = { field: 1, option: 7, lock: 1 };
 const RECEIVE_BUFFER = { field: 2, option: 8, lock: 2 };
 const BUFFER_LOCKS = 25; // which of the buffers were set by the program
-const SEND_TIME_OUT = { field: 3, option: 21 };
-const RECEIVE_TIME_OUT = { field: 5, option: 20 };
+const SEND_TIMEOUT = { field: 3, option: 21 };
+const RECEIVE_TIMEOUT = { field: 5, option: 20 };
 
 /**
  * What a server has accepted has the name of the server's socket. CRIU gives it none, but removes the file first, by
  * which others find the server.
  */
-export function forgetAcceptedNames(directory: string): void {
+export function clearAcceptedSocketNames(directory: string): void {
   changeImage(directory, 'files.img', withoutAcceptedNames);
 }
 
@@ -79,7 +79,7 @@ export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buf
   return changeEntries(image, (entry) =>
     changeField(entry, UNIX_SOCKET, (socket) => {
       if (!inodes.has(numberIn(socket, INODE) ?? 0)) return socket;
-      const closed = (numberIn(socket, SHUTDOWN) ?? 0) & WRITES_NO_MORE;
+      const closed = (numberIn(socket, SHUTDOWN) ?? 0) & SEND_SHUTDOWN;
       return withFields(
         socket,
         new Map([
@@ -117,25 +117,25 @@ function optionsOf(entry: Buffer): string[] {
     ...[SEND_BUFFER, RECEIVE_BUFFER]
       .filter(({ lock }) => (locks & lock) !== 0)
       // the kernel doubles what it is told
-      .map(({ field, option }) => `${option}:${integer((numberIn(entry, field) ?? 0) / 2)}`),
-    ...[SEND_TIME_OUT, RECEIVE_TIME_OUT].map(
+      .map(({ field, option }) => `${option}:${encodeIntHex((numberIn(entry, field) ?? 0) / 2)}`),
+    ...[SEND_TIMEOUT, RECEIVE_TIMEOUT].map(
       ({ field, option }) =>
-        `${option}:${time(numberIn(entry, field) ?? 0, numberIn(entry, field + 1) ?? 0)}`,
+        `${option}:${encodeTimevalHex(numberIn(entry, field) ?? 0, numberIn(entry, field + 1) ?? 0)}`,
     ),
     ...[...FLAGS_AND_COUNTS].flatMap(([field, option]) => {
       const value = numberIn(entry, field);
-      return value === undefined ? [] : [`${option}:${integer(value)}`];
+      return value === undefined ? [] : [`${option}:${encodeIntHex(value)}`];
     }),
   ];
 }
 
-function integer(value: number): string {
+function encodeIntHex(value: number): string {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32LE(Math.floor(value));
   return bytes.toString('hex');
 }
 
-function time(seconds: number, microseconds: number): string {
+function encodeTimevalHex(seconds: number, microseconds: number): string {
   const bytes = Buffer.alloc(16);
   bytes.writeBigUInt64LE(BigInt(seconds));
   bytes.writeBigUInt64LE(BigInt(microseconds), 8);

@@ -10,10 +10,10 @@ const TFD_TIMER_ABSTIME = 1;
 const PROCESS = 3; // core_entry.tc
 const TIMERS = 7; // of task_core_entry
 const ALARM = 1; // of task_timers_entry: ITIMER_REAL
-const ALARM_LEFT = [3, 4]; // seconds and microseconds
+const ALARM_REMAINING = [3, 4]; // seconds and microseconds
 const POSIX = 4;
 const POSIX_SIGNAL = 3;
-const POSIX_LEFT = [9, 10]; // seconds and nanoseconds
+const POSIX_REMAINING = [9, 10]; // seconds and nanoseconds
 
 /**
  * Makes the absolute timers of a dump relative: they are due after the same time. CRIU restores an absolute one up to
@@ -44,24 +44,26 @@ export function hasPosixTimers(core: Buffer): boolean {
  * wait, and before it looked at the timers. The program would never hear of them. `late`: the signals that wait now
  * and are not in the images, signal 1 lowest. `tid` as CRIU saw it.
  */
-export function rearmTimers(directory: string, tid: number, late: bigint): void {
-  changeImage(directory, `core-${tid}.img`, (image) => withDueTimers(image, late));
+export function rearmTimers(directory: string, tid: number, lateSignals: bigint): void {
+  changeImage(directory, `core-${tid}.img`, (image) => withDueTimers(image, lateSignals));
 }
 
 /** The same on the bytes of the image. Of several timers with one signal a single one goes off. */
-export function withDueTimers(image: Buffer, late: bigint): Buffer {
-  let left = late;
-  const due = (timer: Buffer, signal: number, parts: readonly number[]): Buffer => {
+export function withDueTimers(image: Buffer, lateSignals: bigint): Buffer {
+  let unmatched = lateSignals;
+  const makeDue = (timer: Buffer, signal: number, parts: readonly number[]): Buffer => {
     const bit = 1n << BigInt(signal - 1);
-    if ((left & bit) === 0n || parts.some((part) => numberIn(timer, part) !== 0)) return timer;
-    left &= ~bit;
+    if ((unmatched & bit) === 0n || parts.some((part) => numberIn(timer, part) !== 0)) return timer;
+    unmatched &= ~bit;
     return withFields(timer, new Map([[parts.at(-1) ?? 0, 1]]));
   };
   const withDue = (timers: Buffer): Buffer =>
     changeField(
-      changeField(timers, POSIX, (timer) => due(timer, numberIn(timer, POSIX_SIGNAL) ?? 1, POSIX_LEFT)),
+      changeField(timers, POSIX, (timer) =>
+        makeDue(timer, numberIn(timer, POSIX_SIGNAL) ?? 1, POSIX_REMAINING),
+      ),
       ALARM, // which every process has, used or not
-      (timer) => due(timer, constants.signals.SIGALRM, ALARM_LEFT),
+      (timer) => makeDue(timer, constants.signals.SIGALRM, ALARM_REMAINING),
     );
   return changeEntries(image, (entry) =>
     changeField(entry, PROCESS, (process) => changeField(process, TIMERS, withDue)),

@@ -41,29 +41,29 @@ const FIELD_GID = 15;
  * shim), CRIU would look for it among the restored tasks and give up; without a session it takes the one the
  * shim is in.
  */
-export function forgetForeignSessions(directory: string, members: readonly number[]): void {
-  changeImage(directory, TTY_INFO, (image) => withoutForeignSessions(image, new Set(members)));
+export function clearForeignSessions(directory: string, pids: readonly number[]): void {
+  changeImage(directory, TTY_INFO, (image) => withoutForeignSessions(image, new Set(pids)));
 }
 
 /** The same on the bytes of the image. */
-export function withoutForeignSessions(image: Buffer, members: ReadonlySet<number>): Buffer {
-  const forgotten = new Map([
+export function withoutForeignSessions(image: Buffer, pids: ReadonlySet<number>): Buffer {
+  const cleared = new Map([
     [FIELD_SID, 0],
     [FIELD_PGRP, 0],
   ]);
   return changeEntries(image, (terminal) =>
-    members.has(numberIn(terminal, FIELD_SID) ?? 0) ? terminal : withFields(terminal, forgotten),
+    pids.has(numberIn(terminal, FIELD_SID) ?? 0) ? terminal : withFields(terminal, cleared),
   );
 }
 
 /** Whose terminals were: a user's CRIU cannot give them to others, and those that it gets are his. */
-export function forgetTerminalOwners(directory: string): void {
-  const forgotten = new Map([
+export function clearTerminalOwners(directory: string): void {
+  const cleared = new Map([
     [FIELD_UID, undefined],
     [FIELD_GID, undefined],
   ]);
   changeImage(directory, TTY_INFO, (image) =>
-    changeEntries(image, (terminal) => withFields(terminal, forgotten)),
+    changeEntries(image, (terminal) => withFields(terminal, cleared)),
   );
 }
 
@@ -94,7 +94,7 @@ export function appendedEnds(image: Buffer): Map<string, number> {
   const ends = new Map<string, number>();
   for (const { message } of entriesOf(image)) {
     const file = bytesIn(message, FILE_REG);
-    if (file === undefined || !appends(numberIn(file, REG_FLAGS) ?? 0)) continue;
+    if (file === undefined || !isAppendMode(numberIn(file, REG_FLAGS) ?? 0)) continue;
     const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
     ends.set(path, Math.max(ends.get(path) ?? 0, numberIn(file, REG_POSITION) ?? 0));
   }
@@ -102,7 +102,7 @@ export function appendedEnds(image: Buffer): Map<string, number> {
 }
 
 /** Whether a file is open to be appended to. */
-export function appends(flags: number): boolean {
+export function isAppendMode(flags: number): boolean {
   return (flags & O_APPEND) !== 0 && (flags & O_ACCMODE) !== 0;
 }
 
@@ -120,20 +120,22 @@ export function writtenFiles(directory: string): WrittenFile[] {
 }
 
 /** Those of them in which it can read what it has written over. */
-export function rewrittenFiles(directory: string): WrittenFile[] {
-  return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) === O_RDWR && !appends(flags));
+export function readWriteFiles(directory: string): WrittenFile[] {
+  return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) === O_RDWR && !isAppendMode(flags));
 }
 
-function filesOpenFor(directory: string, isWanted: (flags: number) => boolean): WrittenFile[] {
+function filesOpenFor(directory: string, matches: (flags: number) => boolean): WrittenFile[] {
   const remaps = join(directory, REMAPS);
-  const nameless = existsSync(remaps)
+  const unlinkedIds = existsSync(remaps)
     ? entriesOf(readImage(remaps)).map(({ message }) => numberIn(message, REMAPPED))
     : [];
   const found = new Map<string, WrittenFile>();
   for (const { message } of entriesOf(readImage(join(directory, FILES)))) {
     const file = bytesIn(message, FILE_REG);
     const written =
-      file === undefined || nameless.includes(numberIn(file, REG_ID)) ? undefined : asWritten(file, isWanted);
+      file === undefined || unlinkedIds.includes(numberIn(file, REG_ID))
+        ? undefined
+        : asWritten(file, matches);
     if (written === undefined) continue;
     const sizeBytes = Math.max(found.get(written.path)?.sizeBytes ?? 0, written.sizeBytes);
     found.set(written.path, { ...written, sizeBytes });
@@ -141,9 +143,9 @@ function filesOpenFor(directory: string, isWanted: (flags: number) => boolean): 
   return [...found.values()];
 }
 
-function asWritten(file: Buffer, isWanted: (flags: number) => boolean): WrittenFile | undefined {
+function asWritten(file: Buffer, matches: (flags: number) => boolean): WrittenFile | undefined {
   const path = textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
-  const isWritten = isWanted(numberIn(file, REG_FLAGS) ?? 0) && path.startsWith('/');
+  const isWritten = matches(numberIn(file, REG_FLAGS) ?? 0) && path.startsWith('/');
   return isWritten
     ? { path, mode: numberIn(file, REG_MODE) ?? 0, sizeBytes: numberIn(file, REG_POSITION) ?? 0 }
     : undefined;
@@ -175,15 +177,15 @@ export function withNamedFiles(image: Buffer, paths: ReadonlyMap<string, string>
  * Files that a program writes others may write as well: CRIU is not to insist on their sizes. What it only reads, or
  * runs, has to be as it was, unless it is the very file there (`areSame`).
  */
-export function forgetSizes(directory: string, areSame: boolean): void {
-  changeImage(directory, FILES, (image) => withoutSizes(image, areSame));
+export function clearFileSizes(directory: string, areSameFiles: boolean): void {
+  changeImage(directory, FILES, (image) => withoutSizes(image, areSameFiles));
 }
 
 /** The same on the bytes of the image. */
-export function withoutSizes(image: Buffer, areSame: boolean): Buffer {
+export function withoutSizes(image: Buffer, areSameFiles: boolean): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) =>
-      !areSame && ((numberIn(file, REG_FLAGS) ?? 0) & O_ACCMODE) === 0
+      !areSameFiles && ((numberIn(file, REG_FLAGS) ?? 0) & O_ACCMODE) === 0
         ? file
         : withFields(file, new Map([[REG_SIZE, undefined]])),
     ),

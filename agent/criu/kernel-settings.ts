@@ -1,17 +1,17 @@
 // What the kernel of this node is set to forbid CRIU. Read when it is asked: it can change at any time.
 import { existsSync, readFileSync } from 'node:fs';
-import { readMostDescriptors } from '../linux/proc/machine';
+import { readMaxDescriptors } from '../linux/proc/machine';
 import { attempt } from '../linux/proc/proc';
 import { refusal, type Refusal } from '../../proto/errors';
 
-const DEVICE = '/dev/userfaultfd'; // Linux 6.1; containers often have none
+const USERFAULTFD_DEVICE = '/dev/userfaultfd'; // Linux 6.1; containers often have none
 // of Yama, a security module: from 2 on only who has CAP_SYS_PTRACE may trace, from 3 on nobody
-const ROOT_ALONE = 2;
-const NOBODY = 3;
-const OWN_DESCRIPTORS = 32; // of CRIU
-const TABLE_PIECE = 128;
+const PTRACE_SCOPE_ADMIN_ONLY = 2;
+const PTRACE_SCOPE_DISABLED = 3;
+const CRIU_DESCRIPTORS = 32; // of CRIU
+const FD_TABLE_STEP = 128;
 
-function readSetting(name: string): number {
+function readSysctl(name: string): number {
   return Number(attempt(() => readFileSync(`/proc/sys/${name}`, 'latin1')) ?? 0);
 }
 
@@ -19,31 +19,37 @@ function readSetting(name: string): number {
  * Why no unit, or none whose CRIU has the rights of a user, can be moved, in a sentence that calls this node
  * "there"; undefined when it can.
  */
-export function tracingReason(
-  isUsers: boolean,
-  scope = readSetting('kernel/yama/ptrace_scope'),
+export function ptraceRefusalReason(
+  isUnprivileged: boolean,
+  scope = readSysctl('kernel/yama/ptrace_scope'),
 ): Refusal | undefined {
-  if (scope >= NOBODY) return refusal('ptrace-disabled', { scope });
-  return scope === ROOT_ALONE && isUsers ? refusal('ptrace-root-only', { scope }) : undefined;
+  if (scope >= PTRACE_SCOPE_DISABLED) return refusal('ptrace-disabled', { scope });
+  return scope === PTRACE_SCOPE_ADMIN_ONLY && isUnprivileged
+    ? refusal('ptrace-root-only', { scope })
+    : undefined;
 }
 
 /**
  * Why CRIU cannot restore a unit that has this descriptor open, in such a sentence: it needs some above all others of
  * the unit, and the table of descriptors grows by whole pieces.
  */
-export function descriptorReason(highest: number, most = readMostDescriptors()): Refusal | undefined {
-  return highest + OWN_DESCRIPTORS > most - (most % TABLE_PIECE)
-    ? refusal('descriptor-number-too-high', { fd: highest, limit: most })
+export function descriptorLimitReason(
+  highest: number,
+  maxDescriptors = readMaxDescriptors(),
+): Refusal | undefined {
+  return highest + CRIU_DESCRIPTORS > maxDescriptors - (maxDescriptors % FD_TABLE_STEP)
+    ? refusal('descriptor-number-too-high', { fd: highest, limit: maxDescriptors })
     : undefined;
 }
 
 /** Why memory cannot come after the images of a unit on the node `name`; empty when it can. */
-export function noLazyReason(
+export function postcopyUnavailableReason(
   name: string,
-  isUsers: boolean,
-  isOpenToAll = existsSync(DEVICE) || readSetting('vm/unprivileged_userfaultfd') === 1,
+  isUnprivileged: boolean,
+  hasUnprivilegedUserfaultfd = existsSync(USERFAULTFD_DEVICE) ||
+    readSysctl('vm/unprivileged_userfaultfd') === 1,
 ): string {
-  return isOpenToAll || !isUsers
+  return hasUnprivilegedUserfaultfd || !isUnprivileged
     ? ''
-    : `${name} has no ${DEVICE}, without which memory of users cannot follow`;
+    : `${name} has no ${USERFAULTFD_DEVICE}, without which memory of users cannot follow`;
 }

@@ -9,13 +9,13 @@ const ROUND = /^[1-9]\d?$/;
 const PAGES = /^pages-\d+\.img$/;
 
 /** Directory of a round. */
-export function roundDirectory(unitDirectory: string, round: number): string {
-  return join(unitDirectory, String(round));
+export function roundDirectory(treeDirectory: string, round: number): string {
+  return join(treeDirectory, String(round));
 }
 
 /** Those that are in the directory of a unit, the first one first. */
-export function roundsIn(unitDirectory: string): number[] {
-  return readdirSync(unitDirectory)
+export function roundsIn(treeDirectory: string): number[] {
+  return readdirSync(treeDirectory)
     .filter((name) => ROUND.test(name))
     .map(Number)
     .sort((one, other) => one - other);
@@ -30,9 +30,9 @@ export function previousRound(round: number): string | undefined {
 }
 
 /** Makes the directory of a round that arrives, and returns it. Throws for a number that no round has. */
-export function openRound(unitDirectory: string, round: number): string {
+export function createRoundDirectory(treeDirectory: string, round: number): string {
   if (!ROUND.test(String(round))) throw new Error(`there is no round ${round}`);
-  const directory = roundDirectory(unitDirectory, round);
+  const directory = roundDirectory(treeDirectory, round);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const previous = previousRound(round);
@@ -44,24 +44,24 @@ export function openRound(unitDirectory: string, round: number): string {
  * Makes the directory for the images of the frozen unit, which build on the last of `ahead` rounds. With 0
  * the rounds were in vain and go.
  */
-export function openFinal(unitDirectory: string, ahead: number): string {
-  mkdirSync(unitDirectory, { recursive: true, mode: 0o700 });
-  rmSync(join(unitDirectory, PARENT), { force: true });
-  if (ahead > 0) symlinkSync(String(ahead), join(unitDirectory, PARENT));
-  else forgetRounds(unitDirectory);
-  return unitDirectory;
+export function createFinalDirectory(treeDirectory: string, precopyRounds: number): string {
+  mkdirSync(treeDirectory, { recursive: true, mode: 0o700 });
+  rmSync(join(treeDirectory, PARENT), { force: true });
+  if (precopyRounds > 0) symlinkSync(String(precopyRounds), join(treeDirectory, PARENT));
+  else removeRounds(treeDirectory);
+  return treeDirectory;
 }
 
 /** Removes what was sent ahead. */
-export function forgetRounds(unitDirectory: string): void {
-  for (const round of roundsIn(unitDirectory))
-    rmSync(roundDirectory(unitDirectory, round), { recursive: true, force: true });
+export function removeRounds(treeDirectory: string): void {
+  for (const round of roundsIn(treeDirectory))
+    rmSync(roundDirectory(treeDirectory, round), { recursive: true, force: true });
 }
 
 /**
  * At the source, once the target has a round: the next one only asks which pages were in it, so their
  * contents need not lie there twice.
  */
-export function emptyPages(directory: string): void {
+export function truncatePages(directory: string): void {
   for (const name of readdirSync(directory)) if (PAGES.test(name)) truncateSync(join(directory, name), 0);
 }

@@ -1,13 +1,13 @@
 // CRIU's pre-dump, a round of memory that is sent ahead: the request, and what CRIU says it did.
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR, READ_LATER } from './rpc';
+import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR, PRE_DUMP_MODE_READ } from './rpc';
 import { bytesIn, entriesOf, numberIn } from './image-format';
 
 const PREDUMP_LOG = 'pre-dump.log';
 const PAGE_BYTES = 4096;
 // A thread that cannot be stopped keeps all the others stopped for as long as CRIU waits for it.
-const STOP_LIMIT_S = 2;
+const STOP_TIMEOUT_S = 2;
 const LEVEL_ERRORS = 1;
 const STATS = 'stats-dump';
 // stats.proto of CRIU's images/: stats_entry.dump is 1; of dump_stats_entry:
@@ -40,10 +40,10 @@ export function preDumpRequest({ pid, directory, freezeCgroup, previous }: PreDu
     pid,
     shell_job: true,
     track_mem: true,
-    pre_dump_mode: READ_LATER,
+    pre_dump_mode: PRE_DUMP_MODE_READ,
     freeze_cgroup: freezeCgroup,
     manage_cgroups_mode: CGROUPS_IGNORED,
-    timeout: STOP_LIMIT_S,
+    timeout: STOP_TIMEOUT_S,
     ...(previous === undefined ? {} : { parent_img: previous }),
   });
 }
@@ -58,7 +58,7 @@ export function preDumpLog(directory: string): string {
  * Whether CRIU has let go of the processes: it opens their memory's images right after that, and reads on
  * while they may run.
  */
-export function hasLetGo(directory: string): boolean {
+export function hasReleasedProcesses(directory: string): boolean {
   return readdirSync(directory).some((name) => PAGEMAP.test(name));
 }
 

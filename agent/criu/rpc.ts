@@ -7,7 +7,7 @@ export const CRIU_REQUEST = { dump: 1, restore: 2, singlePreDump: 13 } as const;
 /** criu_cg_mode: CRIU is to leave cgroups alone. */
 export const CGROUPS_IGNORED = 0;
 /** criu_pre_dump_mode: memory is read when the processes run again. */
-export const READ_LATER = 2;
+export const PRE_DUMP_MODE_READ = 2;
 /** images_dir_fd: no descriptor of a directory. CRIU insists on the field and then takes images_dir. */
 export const NO_DESCRIPTOR = { images_dir_fd: -1 };
 
@@ -75,8 +75,8 @@ function writeField(writer: Writer, number: number, value: Value | undefined): v
   else if (typeof value === 'boolean') writer.uint32(tag(number, 0)).bool(value);
   else if (typeof value === 'string') writer.uint32(tag(number, 2)).bytes(bytesOf(value));
   else
-    for (const one of value ?? [])
-      writer.uint32(tag(number, 2)).bytes(typeof one === 'string' ? bytesOf(one) : encodeInherited(one));
+    for (const item of value ?? [])
+      writer.uint32(tag(number, 2)).bytes(typeof item === 'string' ? bytesOf(item) : encodeInherited(item));
 }
 
 function encodeInherited({ key, fd }: Inherited): Uint8Array {
@@ -91,12 +91,12 @@ function encodeInherited({ key, fd }: Inherited): Uint8Array {
 /** What kind of request was answered, and whether it was done. Throws when these bytes are no answer. */
 export function decodeCriuResponse(message: Buffer): { type: number; success: boolean } {
   const reader = Reader.create(message);
-  const answer = { type: 0, success: false };
+  const response = { type: 0, success: false };
   while (reader.pos < reader.len) {
     const field = reader.uint32();
-    if (field === tag(RESPONSE.type, 0)) answer.type = reader.int32();
-    else if (field === tag(RESPONSE.success, 0)) answer.success = reader.bool();
+    if (field === tag(RESPONSE.type, 0)) response.type = reader.int32();
+    else if (field === tag(RESPONSE.success, 0)) response.success = reader.bool();
     else reader.skipType(field & 7);
   }
-  return answer;
+  return response;
 }

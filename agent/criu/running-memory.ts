@@ -4,85 +4,85 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { startProgram, type Program } from '../linux/child-process';
 
-const ANSWER_LIMIT_MS = 600_000; // a disk may be slow, and they run meanwhile
+const REPLY_TIMEOUT_MS = 600_000; // a disk may be slow, and they run meanwhile
 
 /** A process, and the thread of it that is borrowed to watch its memory; undefined: that is not worth it. */
-export interface RunningMember {
+export interface PrecopyProcess {
   /** Its PID in the images. */
   readonly pid: number;
-  readonly hostPid: number;
+  readonly outerPid: number;
   readonly thread?: { readonly tid: number; readonly asleepMs: number } | undefined;
 }
 
 /** Where rounds go, one in each directory below `directory`, and the file that krg-skip.so will read. */
-export interface RunningPlace {
+export interface PrecopyOutput {
   readonly directory: string;
   readonly skipFile: string;
   /** Number of the directory there that has an earlier save: what is as in that is not written again. */
-  readonly earlier?: number;
+  readonly previousCheckpoint?: number;
 }
 
 /** Nothing was done to the processes that would not end with krg-precopy. */
-export class MemoryFailure extends Error {}
+export class PrecopyHelperError extends Error {}
 
-export class RunningMemory {
-  private text = '';
+export class PrecopyHelper {
+  private unparsed = '';
   private isBusy = false;
-  private answer: (line: string) => void = () => undefined;
+  private resolveReply: (line: string) => void = () => undefined;
   private readonly ended: Promise<string>;
 
   private constructor(
     private readonly program: Program,
     private readonly skipFile: string,
-    readonly members: readonly RunningMember[],
+    readonly processes: readonly PrecopyProcess[],
   ) {
     const closed = new Promise((resolve) => program.stdout.once('close', resolve));
-    program.stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.hear(chunk.toString()));
+    program.stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk.toString()));
     this.ended = closed.then(() => 'failed krg-precopy has ended'); // behind its last words
   }
 
   /** Begins to watch these processes. Rejects with a MemoryFailure where the kernel cannot do that. */
   static async start(
     { nativeDirectory }: { readonly nativeDirectory: string },
-    members: readonly RunningMember[],
-    { directory, skipFile, earlier = 0 }: RunningPlace,
-  ): Promise<RunningMemory> {
-    const words = [directory, skipFile, String(earlier)];
-    const program = await startProgram(join(nativeDirectory, 'krg-precopy'), words, {
+    processes: readonly PrecopyProcess[],
+    { directory, skipFile, previousCheckpoint = 0 }: PrecopyOutput,
+  ): Promise<PrecopyHelper> {
+    const args = [directory, skipFile, String(previousCheckpoint)];
+    const program = await startProgram(join(nativeDirectory, 'krg-precopy'), args, {
       streams: ['stdin', 'stdout'],
     });
-    const memory = new RunningMemory(program, skipFile, members);
+    const helper = new PrecopyHelper(program, skipFile, processes);
     try {
-      for (const { pid, hostPid, thread = { tid: 0, asleepMs: 0 } } of members)
-        await memory.ask(`member ${pid} ${hostPid} ${thread.tid} ${Math.round(thread.asleepMs)}`);
-      return memory;
+      for (const { pid, outerPid, thread = { tid: 0, asleepMs: 0 } } of processes)
+        await helper.request(`member ${pid} ${outerPid} ${thread.tid} ${Math.round(thread.asleepMs)}`);
+      return helper;
     } catch (error) {
-      memory.stop();
+      helper.stop();
       throw error;
     }
   }
 
   /** Copies what was written since the last round. Resolves with the number of bytes. */
-  round(): Promise<number> {
-    return this.ask('round');
+  copyRound(): Promise<number> {
+    return this.request('round');
   }
 
   /** They are about to be frozen. */
-  async look(): Promise<void> {
-    await this.ask('look');
+  async prepareFreeze(): Promise<void> {
+    await this.request('look');
   }
 
   /**
    * They are frozen: from here on CRIU is spared what was copied and is still so, that many bytes. `wipes`: and what only
    * one copy of a program may have, which will be empty.
    */
-  frozen({ wipes }: { readonly wipes: boolean }): Promise<number> {
-    return this.ask(wipes ? 'frozen wipe' : 'frozen');
+  notifyFrozen({ wipes }: { readonly wipes: boolean }): Promise<number> {
+    return this.request(wipes ? 'frozen wipe' : 'frozen');
   }
 
   /** CRIU has written its images: has them refer to the rounds, the last of which is their parent. */
-  async refer(): Promise<void> {
-    await this.ask('refer');
+  async linkToRounds(): Promise<void> {
+    await this.request('refer');
   }
 
   /**
@@ -90,39 +90,39 @@ export class RunningMemory {
    * stay as the first part. Resolves with how many bytes are there or in the earlier save, which is to be their parent.
    */
   complete({ isApart }: { readonly isApart: boolean }): Promise<number> {
-    return this.ask(isApart ? 'complete apart' : 'complete');
+    return this.request(isApart ? 'complete apart' : 'complete');
   }
 
   /** It is not needed any more, whatever has come of it: nothing is watched soon, and CRIU is spared nothing. */
   stop(): void {
     this.program.stdin.end(); // it lets go of the processes in parts, so that they need not stand still for it
     if (this.isBusy) this.program.kill('SIGKILL');
-    for (const file of [this.skipFile, ...this.members.map(({ pid }) => `${this.skipFile}.${pid}`)])
+    for (const file of [this.skipFile, ...this.processes.map(({ pid }) => `${this.skipFile}.${pid}`)])
       rmSync(file, { force: true });
   }
 
-  private async ask(order: string): Promise<number> {
+  private async request(command: string): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     this.isBusy = true;
-    const answered = new Promise<string>((resolve) => {
-      this.answer = resolve;
-      timer = setTimeout(() => resolve('failed krg-precopy does not answer'), ANSWER_LIMIT_MS);
-      this.program.stdin.write(`${order}\n`);
+    const reply = new Promise<string>((resolve) => {
+      this.resolveReply = resolve;
+      timer = setTimeout(() => resolve('failed krg-precopy does not answer'), REPLY_TIMEOUT_MS);
+      this.program.stdin.write(`${command}\n`);
     });
-    const line = await Promise.race([answered, this.ended]);
+    const line = await Promise.race([reply, this.ended]);
     clearTimeout(timer);
     const [, number] = /^ok (\d+)$/.exec(line) ?? [];
-    if (number === undefined) throw new MemoryFailure(line.replace(/^failed /, ''));
+    if (number === undefined) throw new PrecopyHelperError(line.replace(/^failed /, ''));
     this.isBusy = false;
     return Number(number);
   }
 
-  private hear(chunk: string): void {
-    this.text += chunk;
-    const end = this.text.indexOf('\n');
+  private receive(chunk: string): void {
+    this.unparsed += chunk;
+    const end = this.unparsed.indexOf('\n');
     if (end < 0) return;
-    const line = this.text.slice(0, end);
-    this.text = this.text.slice(end + 1);
-    this.answer(line);
+    const line = this.unparsed.slice(0, end);
+    this.unparsed = this.unparsed.slice(end + 1);
+    this.resolveReply(line);
   }
 }

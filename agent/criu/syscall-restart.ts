@@ -21,11 +21,11 @@ export interface FrozenThread {
   /** What the relative sleep it is in was to last, in ms; undefined when it is in none. */
   readonly sleepMs: number | undefined;
   /** Number of the call that it goes on with by restart_syscall; undefined: by none, or nobody knows which. */
-  readonly restarts: number | undefined;
+  readonly restartedSyscall: number | undefined;
 }
 
 /** Numbers of arch/x86/entry/syscalls/syscall_64.tbl. */
-const CALL = {
+const SYSCALL = {
   read: 0n,
   write: 1n,
   open: 2n,
@@ -79,12 +79,12 @@ const EINTR = (1n << 64n) - 4n; // -EINTR
 const INSTRUCTION_BYTES = 2n; // syscall
 const TIMER_ABSTIME = 1n;
 const MAX_INT = 0x7fffffff;
-const FUTEX_TIME_OUT = 3; // which of its arguments
+const FUTEX_TIMEOUT_ARG = 3; // which of its arguments
 const FUTEX_COMMAND = 0x7fn; // without its flags
 const FUTEX_WAIT_BITSET = 9n; // its time out is a point in time
 
 /** A call and its first arguments. */
-interface Call {
+interface Syscall {
   readonly number: number;
   readonly args: readonly bigint[];
 }
@@ -93,53 +93,78 @@ interface Call {
  * Calls for which the kernel keeps in the task how to go on: CRIU, when it leaves a program that goes on,
  * ends them with EINTR.
  */
-const KEPT_IN_TASK: ReadonlySet<bigint> = new Set([
-  CALL.poll,
-  CALL.nanosleep,
-  CALL.clockNanosleep,
-  CALL.restartSyscall,
+const RESTART_BLOCK_SYSCALLS: ReadonlySet<bigint> = new Set([
+  SYSCALL.poll,
+  SYSCALL.nanosleep,
+  SYSCALL.clockNanosleep,
+  SYSCALL.restartSyscall,
 ]);
 
 /** Calls that CRIU itself sets back and that every handler ends (ERESTARTNOHAND). */
-const ENDED_BY_HANDLERS: ReadonlySet<bigint> = new Set([
-  CALL.pause,
-  CALL.select,
-  CALL.pselect,
-  CALL.ppoll,
-  CALL.clockNanosleep,
-  CALL.msgsnd,
-  CALL.msgrcv,
-  CALL.sigsuspend,
+const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
+  SYSCALL.pause,
+  SYSCALL.select,
+  SYSCALL.pselect,
+  SYSCALL.ppoll,
+  SYSCALL.clockNanosleep,
+  SYSCALL.msgsnd,
+  SYSCALL.msgrcv,
+  SYSCALL.sigsuspend,
 ]);
 
 /**
  * Calls that CRIU itself sets back and that a handler without SA_RESTART ends (ERESTARTSYS), signal(7). Not
  * fork and its like, which signals never end (ERESTARTNOINTR).
  */
-const ENDED_WITHOUT_RESTART: ReadonlySet<bigint> = new Set([
-  ...[CALL.read, CALL.write, CALL.pread, CALL.pwrite, CALL.readv, CALL.writev, CALL.preadv, CALL.pwritev],
-  ...[CALL.sendfile, CALL.splice, CALL.tee, CALL.vmsplice, CALL.ioctl, CALL.open, CALL.openat],
-  ...[CALL.connect, CALL.accept, CALL.accept4, CALL.sendto, CALL.recvfrom, CALL.sendmsg, CALL.recvmsg],
-  ...[CALL.recvmmsg, CALL.sendmmsg, CALL.mqTimedsend, CALL.mqTimedreceive],
-  ...[CALL.wait4, CALL.waitid, CALL.futex, CALL.flock, CALL.fcntl],
+const ERESTARTSYS_SYSCALLS: ReadonlySet<bigint> = new Set([
+  ...[
+    SYSCALL.read,
+    SYSCALL.write,
+    SYSCALL.pread,
+    SYSCALL.pwrite,
+    SYSCALL.readv,
+    SYSCALL.writev,
+    SYSCALL.preadv,
+    SYSCALL.pwritev,
+  ],
+  ...[
+    SYSCALL.sendfile,
+    SYSCALL.splice,
+    SYSCALL.tee,
+    SYSCALL.vmsplice,
+    SYSCALL.ioctl,
+    SYSCALL.open,
+    SYSCALL.openat,
+  ],
+  ...[
+    SYSCALL.connect,
+    SYSCALL.accept,
+    SYSCALL.accept4,
+    SYSCALL.sendto,
+    SYSCALL.recvfrom,
+    SYSCALL.sendmsg,
+    SYSCALL.recvmsg,
+  ],
+  ...[SYSCALL.recvmmsg, SYSCALL.sendmmsg, SYSCALL.mqTimedsend, SYSCALL.mqTimedreceive],
+  ...[SYSCALL.wait4, SYSCALL.waitid, SYSCALL.futex, SYSCALL.flock, SYSCALL.fcntl],
 ]);
 
 /** Calls that take their time out by address, and in which register. */
-const WITH_TIME_POINTER: Readonly<Record<string, 'dx' | 'r10'>> = {
-  [String(CALL.sigtimedwait)]: 'dx',
-  [String(CALL.semtimedop)]: 'r10',
-  [String(CALL.epollPwait2)]: 'r10',
+const TIMEOUT_POINTER_REGISTERS: Readonly<Record<string, 'dx' | 'r10'>> = {
+  [String(SYSCALL.sigtimedwait)]: 'dx',
+  [String(SYSCALL.semtimedop)]: 'r10',
+  [String(SYSCALL.epollPwait2)]: 'r10',
 };
 
 /**
  * Whether the call that a frozen main thread is in would fail after CRIU has been in its process. Undefined:
  * it is in none.
  */
-export function wouldEndEarly(call: Call | undefined): boolean {
+export function wouldFailWithEintr(call: Syscall | undefined): boolean {
   if (call === undefined) return false;
   return (
-    KEPT_IN_TASK.has(BigInt(call.number)) ||
-    (BigInt(call.number) === CALL.futex && call.args[FUTEX_TIME_OUT] !== 0n)
+    RESTART_BLOCK_SYSCALLS.has(BigInt(call.number)) ||
+    (BigInt(call.number) === SYSCALL.futex && call.args[FUTEX_TIMEOUT_ARG] !== 0n)
   );
 }
 
@@ -147,14 +172,17 @@ export function wouldEndEarly(call: Call | undefined): boolean {
  * With which call, and which first arguments, a thread that CRIU has left with EINTR in `call` goes on where
  * it is. Undefined: with none.
  */
-export function waitAgain(
-  { number, args }: Call,
+export function syscallToReissue(
+  { number, args }: Syscall,
   thread: FrozenThread,
 ): { readonly number: bigint; readonly args: readonly bigint[] } | undefined {
   const [di = 0n, si = 0n, dx = 0n, r10 = 0n] = args;
-  const registers = restarted({ ax: EINTR, origAx: BigInt(number), ip: 0n, di, si, dx, r10 }, thread);
-  const isUntil = registers.origAx === CALL.futex && (si & FUTEX_COMMAND) === FUTEX_WAIT_BITSET;
-  const changes = isUntil ? {} : waitOn(registers, thread);
+  const registers = withOriginalSyscall(
+    { ax: EINTR, origAx: BigInt(number), ip: 0n, di, si, dx, r10 },
+    thread,
+  );
+  const hasAbsoluteTimeout = registers.origAx === SYSCALL.futex && (si & FUTEX_COMMAND) === FUTEX_WAIT_BITSET;
+  const changes = hasAbsoluteTimeout ? {} : remainingWaitArguments(registers, thread);
   if (changes === undefined) return undefined;
   const next = { ...registers, ax: registers.origAx, ...changes };
   return { number: next.ax, args: [next.di, next.si, next.dx, next.r10] };
@@ -164,51 +192,51 @@ export function waitAgain(
  * The registers to restore instead; undefined when those of the image are right. `interruption`: by the
  * signals that wait there.
  */
-export function resumeCall(
+export function registersToResumeSyscall(
   image: Registers,
   thread: FrozenThread,
   interruption: Interruption,
 ): Partial<Registers> | undefined {
-  const registers = restarted(image, thread);
+  const registers = withOriginalSyscall(image, thread);
   const { ax, origAx, ip } = registers;
   if (ax === origAx && ip + INSTRUCTION_BYTES === thread.ip) {
-    const isEnded =
-      (interruption !== 'none' && ENDED_BY_HANDLERS.has(origAx)) ||
-      (interruption === 'ends' && ENDED_WITHOUT_RESTART.has(origAx));
-    return isEnded ? { ax: EINTR, ip: ip + INSTRUCTION_BYTES } : undefined;
+    const isInterrupted =
+      (interruption !== 'none' && ERESTARTNOHAND_SYSCALLS.has(origAx)) ||
+      (interruption === 'ends' && ERESTARTSYS_SYSCALLS.has(origAx));
+    return isInterrupted ? { ax: EINTR, ip: ip + INSTRUCTION_BYTES } : undefined;
   }
   if (ax !== EINTR || interruption !== 'none') return undefined;
-  const changes = waitOn(registers, thread);
+  const changes = remainingWaitArguments(registers, thread);
   return changes === undefined
     ? undefined
     : { ax: registers.origAx, ip: registers.ip - INSTRUCTION_BYTES, ...changes };
 }
 
 // As they were before the thread was frozen for the first time: the kernel changes the number of the call alone.
-function restarted(registers: Registers, { restarts }: FrozenThread): Registers {
-  return registers.origAx === CALL.restartSyscall && restarts !== undefined
-    ? { ...registers, origAx: BigInt(restarts) }
+function withOriginalSyscall(registers: Registers, { restartedSyscall }: FrozenThread): Registers {
+  return registers.origAx === SYSCALL.restartSyscall && restartedSyscall !== undefined
+    ? { ...registers, origAx: BigInt(restartedSyscall) }
     : registers;
 }
 
 // The arguments of the call with which the wait goes on. A time out that is in memory would begin anew: there
 // EINTR is the lesser evil.
-function waitOn(registers: Registers, thread: FrozenThread): Partial<Registers> | undefined {
+function remainingWaitArguments(registers: Registers, thread: FrozenThread): Partial<Registers> | undefined {
   const { origAx, si, dx, r10 } = registers;
-  const timePointer = WITH_TIME_POINTER[String(origAx)];
+  const timePointer = TIMEOUT_POINTER_REGISTERS[String(origAx)];
   if (timePointer !== undefined) return registers[timePointer] === 0n ? {} : undefined;
   switch (origAx) {
-    case CALL.poll:
-      return { dx: timeLeft(dx, thread.asleepMs) };
-    case CALL.epollWait:
-    case CALL.epollPwait:
-      return { r10: timeLeft(r10, thread.asleepMs) };
-    case CALL.semop:
+    case SYSCALL.poll:
+      return { dx: remainingTimeout(dx, thread.asleepMs) };
+    case SYSCALL.epollWait:
+    case SYSCALL.epollPwait:
+      return { r10: remainingTimeout(r10, thread.asleepMs) };
+    case SYSCALL.semop:
       return {};
-    case CALL.nanosleep:
-      return sleepOn(si, { di: si }, thread);
-    case CALL.clockNanosleep:
-      return (si & TIMER_ABSTIME) !== 0n ? {} : sleepOn(r10, { dx: r10 }, thread);
+    case SYSCALL.nanosleep:
+      return remainingSleepArguments(si, { di: si }, thread);
+    case SYSCALL.clockNanosleep:
+      return (si & TIMER_ABSTIME) !== 0n ? {} : remainingSleepArguments(r10, { dx: r10 }, thread);
     default:
       return undefined;
   }
@@ -216,19 +244,19 @@ function waitOn(registers: Registers, thread: FrozenThread): Partial<Registers> 
 
 // The kernel writes what is left of an interrupted relative sleep to where the caller wants it. A caller
 // without such a place sleeps on in poll, which waits as long, needs no memory and answers alike.
-function sleepOn(
-  rest: bigint,
-  fromRest: Partial<Registers>,
+function remainingSleepArguments(
+  remainderPointer: bigint,
+  remainderArguments: Partial<Registers>,
   { sleepMs, asleepMs }: FrozenThread,
 ): Partial<Registers> | undefined {
-  if (rest !== 0n) return fromRest;
+  if (remainderPointer !== 0n) return remainderArguments;
   if (sleepMs === undefined) return undefined;
-  const leftMs = Math.ceil(Math.max(0, sleepMs - asleepMs));
-  return leftMs > MAX_INT ? {} : { ax: CALL.poll, di: 0n, si: 0n, dx: BigInt(leftMs) };
+  const remainingMs = Math.ceil(Math.max(0, sleepMs - asleepMs));
+  return remainingMs > MAX_INT ? {} : { ax: SYSCALL.poll, di: 0n, si: 0n, dx: BigInt(remainingMs) };
 }
 
 // A C int in a 64-bit register; negative: for ever.
-function timeLeft(register: bigint, asleepMs: number): bigint {
+function remainingTimeout(register: bigint, asleepMs: number): bigint {
   const timeoutMs = Number(BigInt.asIntN(32, register));
   return timeoutMs < 0 ? register : BigInt(Math.ceil(Math.max(0, timeoutMs - asleepMs)));
 }

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { UserRights__Output } from '../../proto';
+import type { UserCredentials__Output } from '../../proto';
 import { decodeSets } from '../../proto/capability-cgroup';
 import type { ClocksUs } from '../linux/proc/clocks';
 import { readAllCapabilities } from '../linux/proc/machine';
@@ -30,9 +30,9 @@ import {
   readImage,
 } from './image-format';
 import { RESTORE_LOG } from './criu';
-import { forgetTerminalOwners } from './images';
+import { clearTerminalOwners } from './images';
 
-const KERNEL_DATA = 'criu.kdat'; // what root's CRIU has found out about the kernel, which takes some 25 ms
+const KERNEL_CACHE_FILE = 'criu.kdat'; // what root's CRIU has found out about the kernel, which takes some 25 ms
 
 // One image for each thread: core_entry of CRIU's images/core.proto, creds_entry of images/creds.proto.
 const CORE = /^core-(\d+)\.img$/;
@@ -52,10 +52,10 @@ const REAL_TIME = new Set([1, 2]); // SCHED_FIFO, SCHED_RR
 const POLICY_FLAGS = 0x40000000; // SCHED_RESET_ON_FORK
 
 /** An argument for such a CRIU: a file with settings could be the user's own. */
-export const NO_SETTINGS = '--no-default-config';
+export const NO_CONFIG_ARGUMENT = '--no-default-config';
 
 /** As native programs read it (native/lib/user-rights.h). */
-export function rightsText({ uid, gid, groups, bounding }: UserRights__Output): string {
+export function formatCredentials({ uid, gid, groups, bounding }: UserCredentials__Output): string {
   return `${uid}:${gid}:${bounding.toString(16)}:${groups.join(',')}`;
 }
 
@@ -63,9 +63,13 @@ export function rightsText({ uid, gid, groups, bounding }: UserRights__Output): 
  * Whose rights it takes, how far the program's clocks are from the kernel's, and whether its record says that it has
  * krgrun's filter: lines of PLAN.
  */
-export function userLines(user: UserRights__Output, clockOffsets: ClocksUs, record: string): string[] {
+export function userPlanLines(
+  user: UserCredentials__Output,
+  clockOffsets: ClocksUs,
+  record: string,
+): string[] {
   return [
-    `user=${rightsText(user)}`,
+    `user=${formatCredentials(user)}`,
     `clocks=${clockOffsets.monotonicUs}:${clockOffsets.boottimeUs}`,
     ...(decodeSets(record)?.filtered === true ? ['filter=1'] : []),
   ];
@@ -76,16 +80,19 @@ export function userLines(user: UserRights__Output, clockOffsets: ClocksUs, reco
  * becomes him; but he can come to what CRIU has. So directories stay root's: what is read and removed by name there
  * he cannot exchange.
  */
-export function giveImages(directory: string, { uid, gid, groups, bounding }: UserRights__Output): void {
-  forgetTerminalOwners(directory);
+export function prepareImagesForUser(
+  directory: string,
+  { uid, gid, groups, bounding }: UserCredentials__Output,
+): void {
+  clearTerminalOwners(directory);
   const all = readAllCapabilities();
   const hasAll = (BigInt(bounding) & all) === all;
   for (const name of readdirSync(directory).filter((name) => CORE.test(name)))
     changeImage(directory, name, (image) =>
-      withoutFilter(withGroups(hasAll ? image : withAllBounds(image), groups)),
+      withoutSeccompFilter(withGroups(hasAll ? image : withFullBoundingSet(image), groups)),
     );
-  const known = join('/run', KERNEL_DATA);
-  if (existsSync(known)) copyFileSync(known, join(directory, KERNEL_DATA));
+  const kernelCache = join('/run', KERNEL_CACHE_FILE);
+  if (existsSync(kernelCache)) copyFileSync(kernelCache, join(directory, KERNEL_CACHE_FILE));
   writeFileSync(join(directory, RESTORE_LOG), ''); // CRIU can make none
   for (const name of ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]) {
     const path = join(directory, name);
@@ -95,7 +102,7 @@ export function giveImages(directory: string, { uid, gid, groups, bounding }: Us
 }
 
 /** The image of a thread without its seccomp filter, which is krgrun's: root has given that to CRIU. */
-export function withoutFilter(image: Buffer): Buffer {
+export function withoutSeccompFilter(image: Buffer): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD.in, (thread) =>
       fieldsOf(thread).some(({ number }) => number === THREAD.seccompMode)
@@ -109,7 +116,7 @@ export function withoutFilter(image: Buffer): Buffer {
 }
 
 /** The image of a thread that has its whole bounding set: CRIU cannot take away from it, and root has before. */
-export function withAllBounds(image: Buffer): Buffer {
+export function withFullBoundingSet(image: Buffer): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD.in, (thread) =>
       changeField(thread, THREAD.creds, (creds) => withFields(creds, new Map([[CREDS.bounding, ALL_BITS]]))),
@@ -119,14 +126,14 @@ export function withAllBounds(image: Buffer): Buffer {
 
 /** The image of a thread without the groups that its user has left since: a user's CRIU can change none. */
 export function withGroups(image: Buffer, groups: readonly number[]): Buffer {
-  const isLeft = ({ number, value }: Field): boolean =>
+  const isStaleGroup = ({ number, value }: Field): boolean =>
     number === CREDS.group && !groups.includes(Number(value));
   return changeEntries(image, (core) =>
     changeField(core, THREAD.in, (thread) =>
       changeField(thread, THREAD.creds, (creds) => {
         const fields = fieldsOf(creds);
-        return fields.some(isLeft)
-          ? Buffer.concat(fields.filter((field) => !isLeft(field)).map(({ raw }) => raw))
+        return fields.some(isStaleGroup)
+          ? Buffer.concat(fields.filter((field) => !isStaleGroup(field)).map(({ raw }) => raw))
           : creds;
       }),
     ),
@@ -137,16 +144,17 @@ export function withGroups(image: Buffer, groups: readonly number[]): Buffer {
  * Priorities in these images that a user's CRIU cannot give: lines of START, "rank=TID:NICE:POLICY:PRIORITY:OOM"
  * (native/lib/user-rights.h).
  */
-export function rankLines(directory: string): string[] {
+export function schedulingAttributeLines(directory: string): string[] {
   return readdirSync(directory).flatMap((name) => {
     const tid = CORE.exec(name)?.[1];
-    const rank = tid === undefined ? undefined : rankIn(readImage(join(directory, name)));
-    return rank === undefined ? [] : [`rank=${tid}:${rank}`];
+    const attributes =
+      tid === undefined ? undefined : privilegedSchedulingIn(readImage(join(directory, name)));
+    return attributes === undefined ? [] : [`rank=${tid}:${attributes}`];
   });
 }
 
 /** The same for one image, without the thread; undefined when a user can give it. */
-export function rankIn(image: Buffer): string | undefined {
+export function privilegedSchedulingIn(image: Buffer): string | undefined {
   const core = entriesOf(image)[0]?.message ?? Buffer.alloc(0);
   const thread = bytesIn(core, THREAD.in) ?? Buffer.alloc(0);
   const [nice = 0, policy = 0, priority = 0] = [THREAD.nice, THREAD.policy, THREAD.priority].map((field) =>
@@ -154,8 +162,8 @@ export function rankIn(image: Buffer): string | undefined {
   );
   const signedNice = nice % 2 === 0 ? nice / 2 : -(nice + 1) / 2; // sint32
   const oomScore = oomScoreIn(core);
-  const isAnybodys = signedNice >= 0 && !REAL_TIME.has(policy & ~POLICY_FLAGS) && oomScore >= 0;
-  return isAnybodys ? undefined : [signedNice, policy, priority, oomScore].join(':');
+  const needsNoPrivilege = signedNice >= 0 && !REAL_TIME.has(policy & ~POLICY_FLAGS) && oomScore >= 0;
+  return needsNoPrivilege ? undefined : [signedNice, policy, priority, oomScore].join(':');
 }
 
 function oomScoreIn(core: Buffer): number {
@@ -165,46 +173,46 @@ function oomScoreIn(core: Buffer): number {
 }
 
 /** Makes the directory where CRIU writes its images in a room; the one above it is closed to their user (null: root). */
-export function makeDumpPlace(place: string, user: UserRights__Output | null): void {
+export function createDumpDirectory(dumpDirectory: string, user: UserCredentials__Output | null): void {
   const { uid, gid } = user ?? { uid: 0, gid: 0 };
-  removeDumpPlace(place);
-  mkdirSync(place, { recursive: true, mode: 0o700 });
-  const known = join('/run', KERNEL_DATA);
-  if (existsSync(known)) {
-    copyFileSync(known, join(place, KERNEL_DATA));
-    lchownSync(join(place, KERNEL_DATA), uid, gid);
+  removeDumpDirectory(dumpDirectory);
+  mkdirSync(dumpDirectory, { recursive: true, mode: 0o700 });
+  const kernelCache = join('/run', KERNEL_CACHE_FILE);
+  if (existsSync(kernelCache)) {
+    copyFileSync(kernelCache, join(dumpDirectory, KERNEL_CACHE_FILE));
+    lchownSync(join(dumpDirectory, KERNEL_CACHE_FILE), uid, gid);
   }
-  lchownSync(place, uid, gid);
+  lchownSync(dumpDirectory, uid, gid);
 }
 
 // From the top on: its user, who may stand in there, can exchange no name any more that root finds.
-function takeDirectory(directory: string): void {
+function reclaimDirectory(directory: string): void {
   lchownSync(directory, 0, 0);
   chmodSync(directory, 0o700);
   for (const entry of readdirSync(directory, { withFileTypes: true }))
-    if (entry.isDirectory()) takeDirectory(join(directory, entry.name));
+    if (entry.isDirectory()) reclaimDirectory(join(directory, entry.name));
 }
 
 /** The same directory when nobody needs it any more, with all that CRIU has left there; if it is there. */
-export function removeDumpPlace(place: string): void {
-  if (!existsSync(place)) return;
-  takeDirectory(place);
-  rmSync(place, { recursive: true });
+export function removeDumpDirectory(dumpDirectory: string): void {
+  if (!existsSync(dumpDirectory)) return;
+  reclaimDirectory(dumpDirectory);
+  rmSync(dumpDirectory, { recursive: true });
 }
 
 /**
  * Puts what CRIU has written there among root's own images, and removes the rest: files alone, for a name could lead
  * elsewhere.
  */
-export async function takeImages(place: string, directory: string): Promise<void> {
-  takeDirectory(place);
-  for (const name of readdirSync(place)) {
-    const path = join(place, name);
-    if (name === KERNEL_DATA || !lstatSync(path).isFile()) continue;
+export async function collectImages(dumpDirectory: string, directory: string): Promise<void> {
+  reclaimDirectory(dumpDirectory);
+  for (const name of readdirSync(dumpDirectory)) {
+    const path = join(dumpDirectory, name);
+    if (name === KERNEL_CACHE_FILE || !lstatSync(path).isFile()) continue;
     await moveFile(path, join(directory, name));
     lchownSync(join(directory, name), 0, 0);
   }
-  rmSync(place, { recursive: true });
+  rmSync(dumpDirectory, { recursive: true });
 }
 
 // A checkpoint may be kept on another disk.

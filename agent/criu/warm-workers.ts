@@ -3,53 +3,54 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Config } from '../config/config';
-import { CriuWorker, type InsideRoom } from './worker';
+import { CriuWorker, type SandboxDumpOptions } from './worker';
 import type { Failpoints } from '../daemon/failpoints';
-import { makeDumpPlace, removeDumpPlace } from './user-images';
+import { createDumpDirectory, removeDumpDirectory } from './user-images';
 import type { GuestNamespace } from '../linux/guest-namespace';
 import { listPids, readArgs, readStatus } from '../linux/proc/proc';
-import { skipFile, type LazyMember } from './lazy-pages';
+import { renderSkipFile, type LazyProcess } from './lazy-pages';
 
-const KEPT_MS = 10_000; // whoever asked does not go on: a refusal elsewhere, or its home is gone
+const IDLE_TIMEOUT_MS = 10_000; // whoever asked does not go on: a refusal elsewhere, or its home is gone
 
 /** What it takes to start a CRIU on this machine. */
-export interface CriuHost {
+export interface CriuContext {
   readonly config: Config;
   readonly failpoints: Failpoints;
-  readonly guest: GuestNamespace;
+  readonly guestNamespace: GuestNamespace;
   readonly nativeDirectory: string;
 }
 
-interface Warm {
+interface WarmWorker {
   readonly worker: CriuWorker;
-  readonly guest: boolean;
+  readonly isGuest: boolean;
   readonly timer: NodeJS.Timeout;
 }
 
 export class WarmWorkers {
-  private readonly warm = new Map<number, Warm>();
+  private readonly warm = new Map<number, WarmWorker>();
 
   /** `insideOf`: where a guest has its files, if not on this node. */
   constructor(
-    private readonly host: CriuHost,
-    private readonly insideOf: (pid: number) => Omit<InsideRoom, 'place'> | undefined,
+    private readonly context: CriuContext,
+    private readonly sandboxOf: (pid: number) => Omit<SandboxDumpOptions, 'place'> | undefined,
   ) {}
 
   /** The unit will probably be dumped soon. `guest`: it lives in the guest namespace. */
-  expect(pid: number, guest: boolean): void {
+  prewarm(pid: number, isGuest: boolean): void {
     this.drop(pid);
-    if (this.host.failpoints.replaces('criu-dump')) return;
-    const timer = setTimeout(() => this.drop(pid), KEPT_MS);
-    this.warm.set(pid, { worker: this.start(pid, guest), guest, timer });
+    if (this.context.failpoints.isOverridden('criu-dump')) return;
+    const timer = setTimeout(() => this.drop(pid), IDLE_TIMEOUT_MS);
+    this.warm.set(pid, { worker: this.start(pid, isGuest), isGuest, timer });
   }
 
   /** A worker for this unit, which is the caller's from now on. */
-  take(pid: number, guest: boolean): CriuWorker {
+  take(pid: number, isGuest: boolean): CriuWorker {
     const warm = this.warm.get(pid);
-    const fits = warm?.guest === guest && warm.worker.usable && !this.host.failpoints.replaces('criu-dump');
-    if (warm === undefined || !fits) {
+    const isReusable =
+      warm?.isGuest === isGuest && warm.worker.isUsable && !this.context.failpoints.isOverridden('criu-dump');
+    if (warm === undefined || !isReusable) {
       this.drop(pid);
-      return this.start(pid, guest);
+      return this.start(pid, isGuest);
     }
     clearTimeout(warm.timer);
     this.warm.delete(pid);
@@ -57,9 +58,9 @@ export class WarmWorkers {
   }
 
   /** The same with these rights, for a unit with files that root may not look at. */
-  takeUsers(pid: number, guest: boolean, whose: Omit<InsideRoom, 'place'>): CriuWorker {
+  takeUnprivileged(pid: number, isGuest: boolean, sandbox: Omit<SandboxDumpOptions, 'place'>): CriuWorker {
     this.drop(pid);
-    return this.start(pid, guest, whose);
+    return this.start(pid, isGuest, sandbox);
   }
 
   /** The unit is not dumped after all. */
@@ -69,14 +70,14 @@ export class WarmWorkers {
     clearTimeout(warm.timer);
     this.warm.delete(pid);
     warm.worker.stop();
-    if (warm.worker.inside !== undefined) removeDumpPlace(warm.worker.inside.place);
+    if (warm.worker.sandbox !== undefined) removeDumpDirectory(warm.worker.sandbox.place);
   }
 
   /** Does what `dump` does while CRIU does not see this memory: krg-pages carries it. */
-  async withSkipped<T>(pid: number, lazy: readonly LazyMember[], dump: () => Promise<T>): Promise<T> {
-    const file = skipFileOf(this.host.config.paths.run, pid);
+  async withSkippedRanges<T>(pid: number, lazy: readonly LazyProcess[], dump: () => Promise<T>): Promise<T> {
+    const file = skipFileOf(this.context.config.paths.run, pid);
     try {
-      if (lazy.length > 0) writeFileSync(file, skipFile(lazy));
+      if (lazy.length > 0) writeFileSync(file, renderSkipFile(lazy));
       return await dump();
     } finally {
       rmSync(file, { force: true });
@@ -84,49 +85,49 @@ export class WarmWorkers {
   }
 
   /** The file that says what CRIU does not see of this unit, for whoever writes it. */
-  skipFile(pid: number): string {
-    return skipFileOf(this.host.config.paths.run, pid);
+  skipFilePath(pid: number): string {
+    return skipFileOf(this.context.config.paths.run, pid);
   }
 
   private start(
     pid: number,
-    guest: boolean,
-    inside: Omit<InsideRoom, 'place'> | undefined = guest ? this.insideOf(pid) : undefined,
+    isGuest: boolean,
+    sandbox: Omit<SandboxDumpOptions, 'place'> | undefined = isGuest ? this.sandboxOf(pid) : undefined,
   ): CriuWorker {
-    const { nativeDirectory, failpoints, config } = this.host;
+    const { nativeDirectory, failpoints, config } = this.context;
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-    forgetSkipped(file); // of a dump whose agent was killed
+    removeSkipFiles(file); // of a dump whose agent was killed
     const environment = [`LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`, skipVariable(file)];
     const place = join(config.paths.run, 'images', `${pid}.dump`);
-    if (inside !== undefined) makeDumpPlace(place, inside.user);
+    if (sandbox !== undefined) createDumpDirectory(place, sandbox.user);
     return new CriuWorker({
-      inside: inside && { ...inside, place },
+      sandbox: sandbox && { ...sandbox, place },
       nativeDirectory,
-      enter: guest ? this.host.guest.enter : [],
+      commandPrefix: isGuest ? this.context.guestNamespace.commandPrefix : [],
       command: failpoints.command('criu-dump', config.criu.command),
       environment,
-      clocksOf: pid,
+      timeNamespacePid: pid,
     });
   }
 }
 
 // With the copies of smaps beside it (native/preload/smaps.c).
-function forgetSkipped(file: string): void {
+function removeSkipFiles(file: string): void {
   const name = basename(file);
   for (const other of readdirSync(dirname(file)))
     if (other === name || other.startsWith(`${name}.`)) rmSync(join(dirname(file), other), { force: true });
 }
 
 /** Whether a CRIU works on this unit, which an earlier agent may have started. `run`: the agent's run directory. */
-export function isDumped(run: string, pid: number): boolean {
-  const variable = skipVariable(skipFileOf(run, pid));
+export function isBeingDumped(runDirectory: string, pid: number): boolean {
+  const variable = skipVariable(skipFileOf(runDirectory, pid));
   return listPids().some((worker) => readStatus(worker)?.uid === 0 && readArgs(worker).includes(variable));
 }
 
 // The worker is told the name before anybody knows what will stand there.
-function skipFileOf(run: string, pid: number): string {
-  return join(run, 'images', `${pid}.skip`);
+function skipFileOf(runDirectory: string, pid: number): string {
+  return join(runDirectory, 'images', `${pid}.skip`);
 }
 
 function skipVariable(file: string): string {

@@ -1,34 +1,34 @@
 // One CRIU at the source that is started before it is needed (native/krg-criu), and its one request.
 import { join } from 'node:path';
-import type { UserRights__Output } from '../../proto';
+import type { UserCredentials__Output } from '../../proto';
 import { startProgram, type Program } from '../linux/child-process';
 import { decodeCriuResponse } from './rpc';
-import { rightsText } from './user-images';
+import { formatCredentials } from './user-images';
 
 const LENGTH_BYTES = 4;
 const DONE = 0;
 const FAILED = 1;
 
-export interface WorkerPlan {
+export interface WorkerOptions {
   readonly nativeDirectory: string;
   /** What to put in front so that it runs where the unit is. */
-  readonly enter: readonly string[];
+  readonly commandPrefix: readonly string[];
   /** The command line that is CRIU. */
   readonly command: readonly string[];
   /** Variables for CRIU, NAME=VALUE. */
   readonly environment?: readonly string[];
   /** A process whose clocks CRIU is to have: it takes others for those of a container. */
-  readonly clocksOf?: number | undefined;
+  readonly timeNamespacePid?: number | undefined;
   /** Undefined: the program sees this node's own files. */
-  readonly inside?: InsideRoom | undefined;
+  readonly sandbox?: SandboxDumpOptions | undefined;
 }
 
 /** What a CRIU needs that dumps a program where that sees its home's files. */
-export interface InsideRoom {
+export interface SandboxDumpOptions {
   /** PID of a process that lives there; undefined: the program has this node's own files, some for its user alone. */
-  readonly room?: number;
+  readonly sandboxPid?: number;
   /** Whose rights CRIU takes, for the room is open to nobody else; null: root's. */
-  readonly user: UserRights__Output | null;
+  readonly user: UserCredentials__Output | null;
   /** The cgroup in which the unit is frozen. */
   readonly freezer: string;
   /** Where it writes the images: its user's, below a directory that is closed to him. */
@@ -39,28 +39,35 @@ export class CriuWorker {
   private readonly program: Promise<Program>;
   private readonly ended: Promise<number | null>;
   private received: Buffer = Buffer.alloc(0);
-  private answer: (status: number) => void = () => undefined;
+  private resolveReply: (status: number) => void = () => undefined;
   private hasEnded = false;
-  private isDone = false;
-  readonly inside: InsideRoom | undefined;
+  private hasSucceeded = false;
+  readonly sandbox: SandboxDumpOptions | undefined;
 
-  constructor({ nativeDirectory, enter, command, environment = [], clocksOf, inside }: WorkerPlan) {
-    this.inside = inside;
+  constructor({
+    nativeDirectory,
+    commandPrefix,
+    command,
+    environment = [],
+    timeNamespacePid,
+    sandbox,
+  }: WorkerOptions) {
+    this.sandbox = sandbox;
     const [program = '', ...args] = [
-      ...enter,
+      ...commandPrefix,
       join(nativeDirectory, 'krg-criu'),
       ...environment.flatMap((variable) => ['--env', variable]),
-      ...(clocksOf === undefined ? [] : ['--clocks-of', String(clocksOf)]),
-      ...(inside === undefined ? [] : insideArguments(inside)),
+      ...(timeNamespacePid === undefined ? [] : ['--clocks-of', String(timeNamespacePid)]),
+      ...(sandbox === undefined ? [] : sandboxArguments(sandbox)),
       '--',
       ...command,
-      ...(inside === undefined ? [] : BY_SIZE),
+      ...(sandbox === undefined ? [] : VALIDATE_BY_SIZE),
     ];
     this.program = startProgram(program, args, { streams: ['stdin', 'stdout'] });
     this.ended = this.program
       .then(async ({ stdout, ended }) => {
         const closed = new Promise((resolve) => stdout.once('close', resolve));
-        stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.take(chunk));
+        stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk));
         const { code } = await ended;
         await closed; // its answer may come behind its end
         return code;
@@ -70,7 +77,7 @@ export class CriuWorker {
   }
 
   /** Whether it can still be asked. */
-  get usable(): boolean {
+  get isUsable(): boolean {
     return !this.hasEnded;
   }
 
@@ -78,27 +85,27 @@ export class CriuWorker {
    * Sends its one request. Resolves with 0 when it was done, else with the exit status of CRIU; null: it was
    * killed, or there is none.
    */
-  async ask(request: Buffer, limitMs: number): Promise<number | null> {
-    const answered = new Promise<number>((resolve) => (this.answer = resolve));
-    const timer = setTimeout(() => this.stop(), limitMs);
+  async request(encoded: Buffer, timeoutMs: number): Promise<number | null> {
+    const reply = new Promise<number>((resolve) => (this.resolveReply = resolve));
+    const timer = setTimeout(() => this.stop(), timeoutMs);
     const length = Buffer.alloc(LENGTH_BYTES);
-    length.writeUInt32LE(request.length);
-    this.write(Buffer.concat([length, request]));
+    length.writeUInt32LE(encoded.length);
+    this.write(Buffer.concat([length, encoded]));
     try {
-      const status = await Promise.race([answered, this.ended]);
-      return status === DONE && !this.isDone ? null : status;
+      const status = await Promise.race([reply, this.ended]);
+      return status === DONE && !this.hasSucceeded ? null : status;
     } finally {
       clearTimeout(timer);
     }
   }
 
-  private take(chunk: Buffer): void {
+  private receive(chunk: Buffer): void {
     this.received = Buffer.concat([this.received, chunk]);
     if (this.received.length < LENGTH_BYTES) return;
     const end = LENGTH_BYTES + this.received.readUInt32LE(0);
     if (this.received.length < end) return;
-    this.isDone = decodeCriuResponse(this.received.subarray(LENGTH_BYTES, end)).success;
-    this.answer(this.isDone ? DONE : FAILED);
+    this.hasSucceeded = decodeCriuResponse(this.received.subarray(LENGTH_BYTES, end)).success;
+    this.resolveReply(this.hasSucceeded ? DONE : FAILED);
   }
 
   // One that did not come up is known by its end.
@@ -114,13 +121,13 @@ export class CriuWorker {
 }
 
 // To read build IDs a user's CRIU would open files anew, also those that root has opened for him.
-const BY_SIZE = ['--file-validation', 'filesize'];
+const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
 
 /** How CRIU finds that cgroup in a room (native/criu/main.c). */
-export const FREEZER_INSIDE = '/proc/self/fd/3000';
+export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
 
-function insideArguments({ user, place, room, freezer }: InsideRoom): string[] {
-  const rights = user === null ? [] : ['--user', rightsText(user)];
-  const entered = room === undefined ? [] : ['--room', String(room)];
-  return ['--place', place, ...entered, '--freezer', freezer, ...rights];
+function sandboxArguments({ user, place, sandboxPid, freezer }: SandboxDumpOptions): string[] {
+  const userArguments = user === null ? [] : ['--user', formatCredentials(user)];
+  const enterArguments = sandboxPid === undefined ? [] : ['--room', String(sandboxPid)];
+  return ['--place', place, ...enterArguments, '--freezer', freezer, ...userArguments];
 }

@@ -1,14 +1,14 @@
 // The agent's clock for how long others have been silent: scheduler/handoff/awake.ts with the time of this
 // process. Nothing else is to be timed by it.
-import { look, wake } from '../../scheduler/handoff/awake';
+import { tickAwakeTime, startAwakeTime } from '../../scheduler/handoff/awake';
 
-let awake = wake(performance.now());
+let awake = startAwakeTime(performance.now());
 
 /**
  * Milliseconds this agent was awake, from any beginning. To be called every second or so, also by whoever has
  * nothing to judge.
  */
 export function awakeMs(): number {
-  awake = look(awake, performance.now());
+  awake = tickAwakeTime(awake, performance.now());
   return awake.ms;
 }

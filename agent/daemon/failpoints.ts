@@ -57,7 +57,7 @@ export class Failpoints {
    * Does what the file `name` says: `pause` until the file is gone, `fail` by an error, `exit` as by kill -9.
    * Without a file, nothing.
    */
-  async pass(name: Failpoint): Promise<void> {
+  async trigger(name: Failpoint): Promise<void> {
     const action = this.read(name);
     if (action === undefined) return;
     if (action === 'fail') throw new Error(`failpoint ${name}`);
@@ -70,9 +70,9 @@ export class Failpoints {
    * program instead of it.
    */
   command(name: ReplaceableProgram, program: string): string[] {
-    const words = (this.read(name) ?? '').split(/\s+/).filter((word) => word !== '');
-    const replaced = words.find((word) => REPLACEMENT.test(word))?.replace(REPLACEMENT, '') ?? program;
-    const environment = words.filter((word) => !REPLACEMENT.test(word));
+    const tokens = (this.read(name) ?? '').split(/\s+/).filter((token) => token !== '');
+    const replaced = tokens.find((token) => REPLACEMENT.test(token))?.replace(REPLACEMENT, '') ?? program;
+    const environment = tokens.filter((token) => !REPLACEMENT.test(token));
     return environment.length > 0 ? ['/usr/bin/env', ...environment, replaced] : [replaced];
   }
 
@@ -80,7 +80,7 @@ export class Failpoints {
    * Whether `command` would say anything but the program itself: then it is started when it is needed, not
    * before.
    */
-  replaces(name: ReplaceableProgram): boolean {
+  isOverridden(name: ReplaceableProgram): boolean {
     return this.read(name) !== undefined;
   }
 

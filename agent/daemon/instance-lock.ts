@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { openSync } from 'node:fs';
 import { join } from 'node:path';
 
-const TAKEN = 1; // exit status of flock(1)
+const FLOCK_CONFLICT_STATUS = 1; // exit status of flock(1)
 
 /**
  * Takes the node's place for an agent with this run directory, until this process ends. Throws when another
@@ -15,7 +15,7 @@ export function acquireInstanceLock(runDirectory: string): void {
   try {
     execFileSync('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'ignore', file] });
   } catch (error) {
-    if ((error as { status?: unknown }).status !== TAKEN) throw error;
+    if ((error as { status?: unknown }).status !== FLOCK_CONFLICT_STATUS) throw error;
     throw new Error(`another krgd is running with ${runDirectory}`);
   }
 }

@@ -1,11 +1,11 @@
 // What must not be done twice at once for the same process: each waits for the one before it.
 
 export class KeyedMutex {
-  private readonly last = new Map<number, Promise<unknown>>();
+  private readonly tails = new Map<number, Promise<unknown>>();
 
   /** Whether something is being done, or waits for it. */
   get isBusy(): boolean {
-    return this.last.size > 0;
+    return this.tails.size > 0;
   }
 
   /**
@@ -13,16 +13,16 @@ export class KeyedMutex {
    * does.
    */
   async runExclusive<T>(pid: number, act: () => Promise<T>): Promise<T> {
-    const turn = (this.last.get(pid) ?? Promise.resolve()).then(act);
-    const over = turn
+    const result = (this.tails.get(pid) ?? Promise.resolve()).then(act);
+    const settled = result
       .then(
         () => undefined,
         () => undefined,
       )
       .then(() => {
-        if (this.last.get(pid) === over) this.last.delete(pid);
+        if (this.tails.get(pid) === settled) this.tails.delete(pid);
       });
-    this.last.set(pid, over);
-    return turn;
+    this.tails.set(pid, settled);
+    return result;
   }
 }

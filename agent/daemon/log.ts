@@ -1,6 +1,6 @@
 // The agent's log on stderr, for the person at 3 a.m., and the journal of events that `krgadm log` shows.
 import { pino, destination, type Logger } from 'pino';
-import type { LoggedMove } from '../../proto';
+import type { LoggedMigration } from '../../proto';
 
 export type { Logger };
 
@@ -9,21 +9,21 @@ export interface JournalEntry {
   readonly node: number;
   readonly kind: 'decision' | 'migration' | 'birth' | 'refused' | 'node' | 'note' | 'error';
   readonly text: string;
-  readonly move?: LoggedMove;
+  readonly migration?: LoggedMigration;
   readonly pid?: number;
   /** Of the attempt to move it. */
   readonly id?: string;
 }
 
 /** Whom a line is about, in which attempt to move it. */
-export interface LoggedUnit {
+export interface LogSubject {
   readonly pid: number;
-  readonly move?: number;
+  readonly migrationId?: number;
 }
 
 // about a day of a busy node; the journal is a window, the log on stderr is the archive
-const KEPT_ENTRIES = 2000;
-const MOST_TEXT = 1000; // users have a say in some of it: names, reasons
+const MAX_ENTRIES = 2000;
+const MAX_TEXT_LENGTH = 1000; // users have a say in some of it: names, reasons
 
 /**
  * Creates the agent's logger; level from KRG_LOG (default info). Synchronous, so that the last line before a
@@ -41,7 +41,7 @@ export class Journal {
   private readonly entries: JournalEntry[] = [];
   private readonly counts = new Map<JournalEntry['kind'], number>();
   /** How many have been written, those included that are forgotten. */
-  written = 0;
+  totalWritten = 0;
 
   constructor(
     private readonly node: number,
@@ -49,25 +49,26 @@ export class Journal {
   ) {}
 
   /** `move` are the figures behind the text of a migration, for programs that draw it. */
-  add(kind: JournalEntry['kind'], whole: string, about?: LoggedUnit, move?: LoggedMove): void {
-    const text = whole.slice(0, MOST_TEXT);
-    const unit = about === undefined ? {} : { pid: about.pid, id: moveId(about.move ?? 0) };
+  add(kind: JournalEntry['kind'], fullText: string, subject?: LogSubject, migration?: LoggedMigration): void {
+    const text = fullText.slice(0, MAX_TEXT_LENGTH);
+    const subjectFields =
+      subject === undefined ? {} : { pid: subject.pid, id: formatMigrationId(subject.migrationId ?? 0) };
     this.entries.push({
       timeMs: Date.now(),
       node: this.node,
       kind,
       text,
-      ...unit,
-      ...(move === undefined ? {} : { move }),
+      ...subjectFields,
+      ...(migration === undefined ? {} : { migration }),
     });
-    this.written += 1;
+    this.totalWritten += 1;
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-    if (this.entries.length > KEPT_ENTRIES) this.forgetOne();
+    if (this.entries.length > MAX_ENTRIES) this.evictOne();
     this.log.info(
       {
         kind,
-        ...(about === undefined ? {} : { pid: about.pid }),
-        ...((about?.move ?? 0) > 0 ? { move: moveId(about?.move ?? 0) } : {}),
+        ...(subject === undefined ? {} : { pid: subject.pid }),
+        ...((subject?.migrationId ?? 0) > 0 ? { move: formatMigrationId(subject?.migrationId ?? 0) } : {}),
       },
       text,
     );
@@ -75,13 +76,13 @@ export class Journal {
 
   // The oldest of the kind that has most: who has much of one written, as by moves that are refused, does not
   // drive out what else he did.
-  private forgetOne(): void {
-    const [most, count] = [...this.counts].reduce((one, other) => (other[1] > one[1] ? other : one));
+  private evictOne(): void {
+    const [commonestKind, count] = [...this.counts].reduce((one, other) => (other[1] > one[1] ? other : one));
     this.entries.splice(
-      this.entries.findIndex(({ kind }) => kind === most),
+      this.entries.findIndex(({ kind }) => kind === commonestKind),
       1,
     );
-    this.counts.set(most, count - 1);
+    this.counts.set(commonestKind, count - 1);
   }
 
   /** The newest `count` entries in order of time; 0 = all that are kept. */
@@ -91,6 +92,6 @@ export class Journal {
 }
 
 /** How the id of an attempt to move is written; empty for what belongs to none. */
-export function moveId(move: number): string {
-  return move > 0 ? `m${move.toString(36)}` : '';
+export function formatMigrationId(migrationId: number): string {
+  return migrationId > 0 ? `m${migrationId.toString(36)}` : '';
 }

@@ -1,32 +1,32 @@
 // One answer for many who ask the same at once.
 
-interface Work<T> {
-  readonly now: Promise<T>;
+interface InFlight<T> {
+  readonly current: Promise<T>;
   /** For all who came after it had begun. */
   next: Promise<T> | undefined;
 }
 
-export class SharedAnswers<T> {
-  private readonly works = new Map<string, Work<T>>();
+export class RequestCoalescer<T> {
+  private readonly inFlight = new Map<string, InFlight<T>>();
 
   /**
    * Works an answer out, or shares one with others. None is of before the question: who comes while one is worked
    * out gets the next. Resolves or rejects as `workOut` does.
    */
-  ask(question: string, workOut: () => Promise<T>): Promise<T> {
-    const work = this.works.get(question);
-    if (work === undefined) return this.begin(question, workOut);
-    const begin = (): Promise<T> => this.begin(question, workOut);
-    return (work.next ??= work.now.then(begin, begin));
+  run(key: string, compute: () => Promise<T>): Promise<T> {
+    const entry = this.inFlight.get(key);
+    if (entry === undefined) return this.start(key, compute);
+    const start = (): Promise<T> => this.start(key, compute);
+    return (entry.next ??= entry.current.then(start, start));
   }
 
-  private begin(question: string, workOut: () => Promise<T>): Promise<T> {
-    const work: Work<T> = { now: workOut(), next: undefined };
-    this.works.set(question, work);
+  private start(key: string, compute: () => Promise<T>): Promise<T> {
+    const entry: InFlight<T> = { current: compute(), next: undefined };
+    this.inFlight.set(key, entry);
     const end = (): void => {
-      if (work.next === undefined) this.works.delete(question);
+      if (entry.next === undefined) this.inFlight.delete(key);
     };
-    work.now.then(end, end);
-    return work.now;
+    entry.current.then(end, end);
+    return entry.current;
   }
 }

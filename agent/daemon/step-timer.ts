@@ -7,11 +7,11 @@ export function msBefore(name: string, steps: readonly Required<Step>[]): number
   const at = steps.findIndex((step) => step.name === name);
   return steps
     .slice(0, at < 0 ? steps.length : at)
-    .reduce((sum, step) => sum + Number(step.ms) - Number(step.besideMs), 0);
+    .reduce((sum, step) => sum + Number(step.ms) - Number(step.overlapMs), 0);
 }
 
 export class StepTimer {
-  readonly list: Required<Step>[] = [];
+  readonly steps: Required<Step>[] = [];
   private sinceMs: number;
 
   constructor(
@@ -24,7 +24,7 @@ export class StepTimer {
   /** The step that ends now began when the one before it ended. `node`: who took it, this one by default. */
   end(name: string, node = this.node): void {
     const nowMs = this.now();
-    this.list.push({ name, node, ms: nowMs - this.sinceMs, besideMs: 0 });
+    this.steps.push({ name, node, ms: nowMs - this.sinceMs, overlapMs: 0 });
     this.sinceMs = nowMs;
   }
 
@@ -32,8 +32,8 @@ export class StepTimer {
    * What another node measured itself; what else passed meanwhile, the way there and back, belongs to no
    * step.
    */
-  take(steps: readonly Required<Step>[]): void {
-    this.list.push(...steps);
+  addRemoteSteps(steps: readonly Required<Step>[]): void {
+    this.steps.push(...steps);
     this.sinceMs = this.now();
   }
 
@@ -41,11 +41,11 @@ export class StepTimer {
    * Two steps that began together when the one before them ended, with their milliseconds: the second is
    * counted where it takes longer.
    */
-  endBoth(
+  endConcurrent(
     first: { name: string; node: number; ms: number },
     second: { name: string; node: number; ms: number },
   ): void {
-    this.list.push({ ...first, besideMs: 0 }, { ...second, besideMs: Math.min(first.ms, second.ms) });
+    this.steps.push({ ...first, overlapMs: 0 }, { ...second, overlapMs: Math.min(first.ms, second.ms) });
     this.sinceMs = this.now();
   }
 }

@@ -2,9 +2,9 @@
 // chance. Waking up costs more than most of the work, and nodes do not fire together.
 import type { Logger } from './log';
 
-const IDLE_MS = 1000;
-const PHASE_MS = Math.random() * IDLE_MS;
-const EARLY_MS = 1; // by which a timer may fire
+const IDLE_INTERVAL_MS = 1000;
+const PHASE_MS = Math.random() * IDLE_INTERVAL_MS;
+const TIMER_SLACK_MS = 1; // by which a timer may fire
 
 interface Loop {
   dueMs: number;
@@ -19,10 +19,10 @@ let timer: NodeJS.Timeout | undefined;
  * Milliseconds until the next tick of this period. A timer may fire a little early or late: half a period at
  * least passes between two ticks.
  */
-export function untilTick(nowMs: number, intervalMs: number, phaseMs: number): number {
+export function msUntilNextTick(nowMs: number, intervalMs: number, phaseMs: number): number {
   const passedMs = (nowMs - phaseMs) % intervalMs;
-  const leftMs = intervalMs - (passedMs < 0 ? passedMs + intervalMs : passedMs);
-  return leftMs < intervalMs / 2 ? leftMs + intervalMs : leftMs;
+  const remainingMs = intervalMs - (passedMs < 0 ? passedMs + intervalMs : passedMs);
+  return remainingMs < intervalMs / 2 ? remainingMs + intervalMs : remainingMs;
 }
 
 /**
@@ -33,7 +33,7 @@ export function every(
   intervalMs: number,
   log: Logger,
   work: () => void | Promise<void>,
-  needed: () => boolean = () => true,
+  isActive: () => boolean = () => true,
 ): () => void {
   let busy = false;
   const tick = async (): Promise<void> => {
@@ -50,33 +50,33 @@ export function every(
   const loop: Loop = {
     dueMs: 0,
     tick,
-    periodMs: () => (needed() ? intervalMs : Math.max(intervalMs, IDLE_MS)),
+    periodMs: () => (isActive() ? intervalMs : Math.max(intervalMs, IDLE_INTERVAL_MS)),
   };
   schedule(loop, performance.now());
   loops.add(loop);
-  arm();
+  armTimer();
   return () => {
     loops.delete(loop);
-    arm();
+    armTimer();
   };
 }
 
 function schedule(loop: Loop, nowMs: number): void {
-  loop.dueMs = nowMs + untilTick(nowMs, loop.periodMs(), PHASE_MS);
+  loop.dueMs = nowMs + msUntilNextTick(nowMs, loop.periodMs(), PHASE_MS);
 }
 
-function arm(): void {
+function armTimer(): void {
   clearTimeout(timer);
   if (loops.size === 0) return;
   const soonestMs = [...loops].reduce((soonest, { dueMs }) => Math.min(soonest, dueMs), Infinity);
-  timer = setTimeout(run, Math.max(1, Math.ceil(soonestMs - performance.now())));
+  timer = setTimeout(runDueLoops, Math.max(1, Math.ceil(soonestMs - performance.now())));
 }
 
-function run(): void {
+function runDueLoops(): void {
   const nowMs = performance.now();
-  const due = [...loops].filter(({ dueMs }) => dueMs <= nowMs + EARLY_MS);
+  const due = [...loops].filter(({ dueMs }) => dueMs <= nowMs + TIMER_SLACK_MS);
   for (const loop of due) schedule(loop, nowMs);
-  arm();
+  armTimer();
   for (const { tick } of due) void tick();
 }
 

@@ -1,21 +1,21 @@
 // Has all processes of this node that run elsewhere come home, several at once: somebody wants them back, or
 // the node leaves the cluster, or all nodes empty themselves of each other's.
 import { setTimeout as pause } from 'node:timers/promises';
-import { homeNode, type ExpelEvent } from '../../proto';
+import { homeNode, type DrainEvent } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
 import type { Balancer } from '../balancing/balancer';
-import type { Agent } from '../tasks/agent';
+import type { RootAgentContext } from '../tasks/agent';
 import type { MigrationRequests } from '../processes/migration-requests';
 
-const AT_ONCE = 4;
-const TRIES = 3;
-const BUSY_LIMIT_MS = 60_000; // a move that is under way, or memory that still follows from the last one
-const TRY_AGAIN_MS = 500;
-const ROUNDS = 60;
-const LOOK_MS = 250; // the others hear within about a second that we take nobody, and we of them
+const CONCURRENCY = 4;
+const MAX_ATTEMPTS = 3;
+const BUSY_TIMEOUT_MS = 60_000; // a move that is under way, or memory that still follows from the last one
+const RETRY_DELAY_MS = 500;
+const MAX_ROUNDS = 60;
+const POLL_INTERVAL_MS = 250; // the others hear within about a second that we take nobody, and we of them
 
-interface Bringing {
-  readonly agent: Agent;
+interface BringHomeDeps {
+  readonly agent: RootAgentContext;
   readonly migrations: MigrationRequests;
 }
 
@@ -24,52 +24,54 @@ interface Bringing {
  * ended. `reason`: for the log.
  */
 export async function bringHome(
-  { agent, migrations }: Bringing,
+  { agent, migrations }: BringHomeDeps,
   reason: string,
-  report: (event: ExpelEvent) => void,
-  stop: AbortSignal,
-  left: ReadonlySet<number> = new Set(),
+  report: (event: DrainEvent) => void,
+  abortSignal: AbortSignal,
+  skippedPids: ReadonlySet<number> = new Set(),
 ): Promise<void> {
-  const bodies = agent.awayUnits
+  const remoteRecords = agent.remoteTrees
     .all()
     .map(({ record }) => record)
-    .filter(({ node, members }) => node !== agent.peers.self.id && members.length > 0);
-  const away = [...bodies, ...agent.tasks.away].filter(({ pid }) => !left.has(pid));
-  if (away.length > 0) report({ units: away.length });
-  const waiting = [...away];
+    .filter(({ node, pids }) => node !== agent.peers.self.id && pids.length > 0);
+  const candidates = [...remoteRecords, ...agent.tasks.remoteTasks].filter(
+    ({ pid }) => !skippedPids.has(pid),
+  );
+  if (candidates.length > 0) report({ treeCount: candidates.length });
+  const queue = [...candidates];
   const worker = async (): Promise<void> => {
-    for (let next = waiting.shift(); next !== undefined && !stop.aborted; next = waiting.shift()) {
+    for (let next = queue.shift(); next !== undefined && !abortSignal.aborted; next = queue.shift()) {
       const { pid, comm } = next;
-      const sentence = await bring(migrations, pid, reason, stop);
+      const failureReason = await migrateHomeWithRetry(migrations, pid, reason, abortSignal);
       // it has ended
-      if (agent.awayUnits.get(pid) === undefined && agent.tasks.nodeOf(pid) === undefined) continue;
+      if (agent.remoteTrees.get(pid) === undefined && agent.tasks.nodeOf(pid) === undefined) continue;
       report(
-        sentence === undefined
+        failureReason === undefined
           ? { pid, comm, target: agent.peers.self.name }
-          : { pid, comm, reason: sentence, movable: true },
+          : { pid, comm, reason: failureReason, migratable: true },
       );
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
-async function bring(
+async function migrateHomeWithRetry(
   migrations: MigrationRequests,
   pid: number,
   reason: string,
-  stop: AbortSignal,
+  abortSignal: AbortSignal,
 ): Promise<string | undefined> {
-  const busyUntilMs = performance.now() + BUSY_LIMIT_MS;
-  for (let tries = 1; ;) {
-    const refusal = await migrations.migrateAsSystem(pid, 'home', reason, { waitMemory: true });
+  const busyUntilMs = performance.now() + BUSY_TIMEOUT_MS;
+  for (let attempt = 1; ;) {
+    const refusal = await migrations.migrateAsSystem(pid, 'home', reason, { awaitMemory: true });
     const isBusy = refusal?.kind === 'busy' && performance.now() < busyUntilMs;
-    if (refusal === undefined || stop.aborted || (!isBusy && tries++ === TRIES))
+    if (refusal === undefined || abortSignal.aborted || (!isBusy && attempt++ === MAX_ATTEMPTS))
       return refusal && formatRefusal(refusal);
-    await pause(TRY_AGAIN_MS);
+    await pause(RETRY_DELAY_MS);
   }
 }
 
-interface Gathering extends Bringing {
+interface GatherHomeDeps extends BringHomeDeps {
   readonly balancer: Balancer;
 }
 
@@ -78,35 +80,41 @@ interface Gathering extends Bringing {
  * and names the guests here whose home does not fetch them.
  */
 export async function gatherHome(
-  parts: Gathering,
-  report: (event: ExpelEvent) => void,
-  stop: AbortSignal,
+  deps: GatherHomeDeps,
+  report: (event: DrainEvent) => void,
+  abortSignal: AbortSignal,
 ): Promise<void> {
-  const stuck = new Set<number>();
-  const hear = (event: ExpelEvent): void => {
-    if (event.reason !== undefined) stuck.add(event.pid ?? 0);
+  const stuckPids = new Set<number>();
+  const onEvent = (event: DrainEvent): void => {
+    if (event.reason !== undefined) stuckPids.add(event.pid ?? 0);
     report(event);
   };
-  for (let round = 0; round < ROUNDS && !stop.aborted; round++) {
-    const wasSettled = isSettled(parts);
-    await bringHome(parts, 'all processes go home', hear, stop, stuck);
+  for (let round = 0; round < MAX_ROUNDS && !abortSignal.aborted; round++) {
+    const wasSettled = isSettled(deps);
+    await bringHome(deps, 'all processes go home', onEvent, abortSignal, stuckPids);
     if (wasSettled) break; // nobody has left since
-    await pause(LOOK_MS);
+    await pause(POLL_INTERVAL_MS);
   }
-  if (!stop.aborted) reportForsaken(parts, report);
+  if (!abortSignal.aborted) reportOrphanedGuests(deps, report);
 }
 
 // Until all nodes have heard of it a process may still leave, by a move that was decided before.
-function isSettled({ agent, balancer }: Gathering): boolean {
+function isSettled({ agent, balancer }: GatherHomeDeps): boolean {
   return (
-    !agent.awayUnits.isMoving &&
+    !agent.remoteTrees.hasActiveMigration &&
     balancer
       .nodes()
-      .every(({ id = 0, state }) => id === agent.peers.self.id || state !== 'online' || !balancer.admits(id))
+      .every(
+        ({ id = 0, state }) =>
+          id === agent.peers.self.id || state !== 'online' || !balancer.acceptsProcesses(id),
+      )
   );
 }
 
-function reportForsaken({ agent, balancer }: Gathering, report: (event: ExpelEvent) => void): void {
+function reportOrphanedGuests(
+  { agent, balancer }: GatherHomeDeps,
+  report: (event: DrainEvent) => void,
+): void {
   const online = new Set(
     balancer
       .nodes()
@@ -115,14 +123,14 @@ function reportForsaken({ agent, balancer }: Gathering, report: (event: ExpelEve
   );
   for (const {
     record: { pid },
-  } of agent.bodies.all()) {
+  } of agent.guests.all()) {
     const home = homeNode(pid) ?? agent.peers.self.id;
     if (!online.has(home))
       report({
         pid,
         comm: agent.table.byPid(pid)?.stat.comm ?? 'process',
         reason: `its home ${agent.peers.name(home)} does not answer`,
-        movable: true,
+        migratable: true,
       });
   }
 }

@@ -4,22 +4,23 @@ import { existsSync, readFileSync } from 'node:fs';
 import { legacyRefuse, type Refusal } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
 
-const LOADER = '/usr/local/sbin/krg-next'; // scripts/image/root
-const VERSION = '/usr/local/lib/krg-image/version';
-const IMAGE = /^[\w.-]+:\d{1,5} [\w.-]+ [0-9a-f]{64}$/;
-const LIMIT_MS = 600_000; // a whole room may fetch it from one machine
+const LOADER_PATH = '/usr/local/sbin/krg-next'; // scripts/image/root
+const VERSION_FILE = '/usr/local/lib/krg-image/version';
+const IMAGE_SPEC_PATTERN = /^[\w.-]+:\d{1,5} [\w.-]+ [0-9a-f]{64}$/;
+const LOAD_TIMEOUT_MS = 600_000; // a whole room may fetch it from one machine
 
 /** Why this node does not start it; `image`: where it is (HOST:PORT), its version, and the SHA-256 of kernel and initramfs. */
-export function whyNoImage(image: string, self: string): Refusal | undefined {
-  if (!IMAGE.test(image)) return legacyRefuse('bad-input', `${JSON.stringify(image)} names no image`).error;
-  if (!existsSync(LOADER)) return legacyRefuse('not-found', `${self} does not run in memory`).error;
-  const version = readFileSync(VERSION, 'utf8').trim();
+export function checkBootImage(image: string, nodeName: string): Refusal | undefined {
+  if (!IMAGE_SPEC_PATTERN.test(image))
+    return legacyRefuse('bad-input', `${JSON.stringify(image)} names no image`).error;
+  if (!existsSync(LOADER_PATH)) return legacyRefuse('not-found', `${nodeName} does not run in memory`).error;
+  const version = readFileSync(VERSION_FILE, 'utf8').trim();
   return image.split(' ')[1] === version
-    ? legacyRefuse('not-found', `${self} runs ${version} already`).error
+    ? legacyRefuse('not-found', `${nodeName} runs ${version} already`).error
     : undefined;
 }
 
 /** Fetches it, and has the next reboot start it. Rejects with what its loader says. */
-export async function loadImage(image: string): Promise<void> {
-  await execFile(LOADER, image.split(' '), { timeout: LIMIT_MS });
+export async function loadBootImage(image: string): Promise<void> {
+  await execFile(LOADER_PATH, image.split(' '), { timeout: LOAD_TIMEOUT_MS });
 }

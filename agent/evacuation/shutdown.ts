@@ -5,47 +5,52 @@ import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
 import { readProcLink, readStat } from '../linux/proc/proc';
 
-export const ENDINGS = ['poweroff', 'reboot'] as const;
-export type Ending = (typeof ENDINGS)[number];
+export const POWER_ACTIONS = ['poweroff', 'reboot'] as const;
+export type PowerAction = (typeof POWER_ACTIONS)[number];
 
 /** The first process, as the agent sees it. */
-export interface First {
+export interface InitProcess {
   readonly name: string;
   /** It is the first one of the agent's own PID namespace, and not of one around it. */
-  readonly isOurs: boolean;
+  readonly isInOwnPidNamespace: boolean;
   /** That namespace is the machine's. */
-  readonly isMachines: boolean;
+  readonly isInitialPidNamespace: boolean;
   /** systemd runs what the agent sees. */
   readonly hasSystemd: boolean;
 }
 
-type Way = 'systemd' | 'lab';
+type ShutdownMethod = 'systemd' | 'lab';
 
 // the kernel's own number for its first PID namespace (PROC_PID_INIT_INO)
-const MACHINES = 'pid:[4026531836]';
-const SYSTEMCTL_LIMIT_MS = 30_000;
+const INITIAL_PID_NAMESPACE = 'pid:[4026531836]';
+const SYSTEMCTL_TIMEOUT_MS = 30_000;
 
-const WAYS: Readonly<Record<Way, (ending: Ending) => Promise<unknown>>> = {
-  systemd: (ending) => execFile('systemctl', [ending], { timeout: SYSTEMCTL_LIMIT_MS }),
+const SHUTDOWN_METHODS: Readonly<Record<ShutdownMethod, (action: PowerAction) => Promise<unknown>>> = {
+  systemd: (action) => execFile('systemctl', [action], { timeout: SYSTEMCTL_TIMEOUT_MS }),
   // krg-init ends, and with it the kernel ends its PID namespace, which is the virtual node. reboot(2) does
   // the same there, but anywhere else it would be the machine that ends; a signal to krg-init cannot be that.
-  lab: async (ending) => process.kill(1, ending === 'reboot' ? 'SIGHUP' : 'SIGTERM'),
+  lab: async (action) => process.kill(1, action === 'reboot' ? 'SIGHUP' : 'SIGTERM'),
 };
 
 /** Pure: the way to end the node, or why there is none. */
-export function wayToEnd({ name, isOurs, isMachines, hasSystemd }: First): Result<Way> {
-  if (isOurs && name === 'krg-init' && !isMachines) return ok('lab');
-  if (isOurs && name === 'systemd' && hasSystemd) return ok('systemd');
+export function chooseShutdownMethod({
+  name,
+  isInOwnPidNamespace,
+  isInitialPidNamespace,
+  hasSystemd,
+}: InitProcess): Result<ShutdownMethod> {
+  if (isInOwnPidNamespace && name === 'krg-init' && !isInitialPidNamespace) return ok('lab');
+  if (isInOwnPidNamespace && name === 'systemd' && hasSystemd) return ok('systemd');
   return legacyRefuse('failed', `krg cannot switch it off: ${name} runs it, and neither systemd nor a lab`);
 }
 
 /** Why the node cannot be ended; nothing is done. */
-export function findWayToEnd(): Result<Way> {
-  const own = readProcLink('self', 'ns/pid');
-  return wayToEnd({
+export function detectShutdownMethod(): Result<ShutdownMethod> {
+  const ownNamespace = readProcLink('self', 'ns/pid');
+  return chooseShutdownMethod({
     name: readStat(1)?.comm ?? 'something unknown',
-    isOurs: own !== undefined && own === readProcLink(1, 'ns/pid'),
-    isMachines: own === MACHINES,
+    isInOwnPidNamespace: ownNamespace !== undefined && ownNamespace === readProcLink(1, 'ns/pid'),
+    isInitialPidNamespace: ownNamespace === INITIAL_PID_NAMESPACE,
     hasSystemd: existsSync('/run/systemd/system'),
   });
 }
@@ -54,8 +59,8 @@ export function findWayToEnd(): Result<Way> {
  * Ends this node with everything on it. Rejects when it cannot; of a lab's node nobody is left to hear that
  * it could.
  */
-export async function endNode(ending: Ending): Promise<void> {
-  const way = findWayToEnd();
-  if (!way.ok) throw new Error(way.error.sentence);
-  await WAYS[way.value](ending);
+export async function shutDownNode(action: PowerAction): Promise<void> {
+  const method = detectShutdownMethod();
+  if (!method.ok) throw new Error(method.error.message);
+  await SHUTDOWN_METHODS[method.value](action);
 }

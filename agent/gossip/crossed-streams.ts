@@ -2,7 +2,7 @@
 // that the other is gone. Pure, and without a clock: a slow machine comes to the same answer as a fast one.
 
 /** The stream a node has to a peer when another one comes in from it. */
-export interface PresentStream {
+export interface ExistingStream {
   /** The peer has said hello on it; always so when the peer opened it. */
   readonly open: boolean;
   /** Of the peer's agent as it said hello; 0 before. */
@@ -12,7 +12,7 @@ export interface PresentStream {
 }
 
 /** What the opener of a stream says of itself. */
-export interface Greeting {
+export interface StreamHello {
   readonly epoch: number;
   readonly dial: number;
 }
@@ -21,13 +21,13 @@ export interface Greeting {
  * Whether the present stream stays and the one that comes in is sent away. Of two that cross, that of the
  * node with the smaller id stays. Who opens another after it has said hello has lost the present one.
  */
-export function presentStays(
-  present: PresentStream,
+export function shouldKeepExisting(
+  existing: ExistingStream,
   selfId: number,
   peerId: number,
-  incoming: Greeting,
+  incoming: StreamHello,
 ): boolean {
-  if (!present.open) return selfId < peerId;
-  if (present.epoch !== incoming.epoch) return present.epoch > incoming.epoch;
-  return present.dial >= incoming.dial;
+  if (!existing.open) return selfId < peerId;
+  if (existing.epoch !== incoming.epoch) return existing.epoch > incoming.epoch;
+  return existing.dial >= incoming.dial;
 }

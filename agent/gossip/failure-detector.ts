@@ -14,41 +14,41 @@ import type { Journal } from '../daemon/log';
 import type { Peers } from '../cluster/peers';
 
 // of a machine that was just given a certificate; on a busy one Node.js takes seconds
-const STARTING_MS = 10_000;
-const SETTLING_MS = 3_000; // in which one that has just come may be late
+const STARTUP_GRACE_MS = 10_000;
+const CONNECT_GRACE_MS = 3_000; // in which one that has just come may be late
 // A bad cable, or its user, can have a member come and go all the time: so much is said of it in so long.
-const MOST_TOLD = 30;
-const TOLD_MS = 600_000;
+const MAX_LOGGED_CHANGES = 30;
+const LOG_WINDOW_MS = 600_000;
 
-type Changed = Extract<MembershipEffect, { kind: 'changed' }>;
+type StatusChange = Extract<MembershipEffect, { kind: 'changed' }>;
 
-interface MembersEvents {
+interface FailureDetectorEvents {
   send: [to: number, message: MembershipMessage];
   changed: [nodeId: number, status: MemberStatus];
   /** Whether this node has reason to mistrust its own timing: it was late lately. */
   degraded: [isSo: boolean];
 }
 
-export class FailureDetector extends EventEmitter<MembersEvents> {
+export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
   nextDueMs: number;
   private state: MembershipState;
   /** Since when there has been a stream to a node. */
-  private readonly known = new Map<number, number>();
+  private readonly firstConnectedMs = new Map<number, number>();
   /** Of whom the journal says that they are not there. */
-  private readonly missed = new Set<number>();
+  private readonly loggedAsMissing = new Set<number>();
   private readonly statuses = new Map<number, MemberStatus>();
   /**
    * Nodes that have joined while we run, and until when their agents may take to start, on the clock of
    * `performance`.
    */
-  private readonly starting = new Map<number, number>();
+  private readonly startupDeadlines = new Map<number, number>();
   /** By node: when the journal was told of its latest changes, on the same clock. */
-  private readonly toldMs = new Map<number, readonly number[]>();
-  private readonly beganMs = performance.now();
+  private readonly loggedAtMs = new Map<number, readonly number[]>();
+  private readonly startedMs = performance.now();
 
   constructor(
     private readonly peers: Peers,
-    run: { readonly epoch: number; readonly bootId: string },
+    agentRun: { readonly epoch: number; readonly bootId: string },
     private readonly journal: Journal,
   ) {
     super();
@@ -56,23 +56,23 @@ export class FailureDetector extends EventEmitter<MembersEvents> {
     this.nextDueMs = nowMs;
     this.state = createMembership(
       DEFAULT_MEMBERSHIP,
-      { nodeId: peers.self.id, bootEpoch: run.epoch, bootId: run.bootId },
+      { nodeId: peers.self.id, bootEpoch: agentRun.epoch, bootId: agentRun.bootId },
       nowMs,
     );
   }
 
   /** The nodes of the configuration count as alive until it turns out otherwise. */
   start(): void {
-    this.lookWhoIs();
+    this.syncRoster();
     this.peers.on('changed', () => {
       for (const { id } of this.peers.otherMembers)
-        if (!this.statuses.has(id)) this.starting.set(id, performance.now() + STARTING_MS);
-      this.lookWhoIs();
+        if (!this.statuses.has(id)) this.startupDeadlines.set(id, performance.now() + STARTUP_GRACE_MS);
+      this.syncRoster();
     });
-    setTimeout(() => this.tellMissing(), STARTING_MS).unref();
+    setTimeout(() => this.logMissingNodes(), STARTUP_GRACE_MS).unref();
   }
 
-  private lookWhoIs(): void {
+  private syncRoster(): void {
     for (const { id } of this.peers.otherMembers) if (!this.statuses.has(id)) this.statuses.set(id, 'alive');
     this.step({ kind: 'known', nodeIds: this.peers.members.map(({ id }) => id) });
   }
@@ -82,7 +82,7 @@ export class FailureDetector extends EventEmitter<MembersEvents> {
     const { state, effects, nextDueMs } = membershipStep(before, event, performance.now(), Math.random);
     this.state = state;
     this.nextDueMs = nextDueMs;
-    for (const effect of effects) this.carryOut(effect);
+    for (const effect of effects) this.applyEffect(effect);
     if (isDegraded(state) !== isDegraded(before)) this.emit('degraded', isDegraded(state));
   }
 
@@ -91,71 +91,71 @@ export class FailureDetector extends EventEmitter<MembersEvents> {
   }
 
   /** Whether a stream to it has been open, and nothing has been heard since that it has gone. */
-  isThere(id: number): boolean {
+  isReachable(id: number): boolean {
     const status = this.statuses.get(id);
-    return this.known.has(id) && (status === 'alive' || status === 'suspect');
+    return this.firstConnectedMs.has(id) && (status === 'alive' || status === 'suspect');
   }
 
   /** A stream to it is open. */
-  met(id: number): void {
-    if (this.known.has(id)) return;
-    this.known.set(id, performance.now());
+  onConnected(id: number): void {
+    if (this.firstConnectedMs.has(id)) return;
+    this.firstConnectedMs.set(id, performance.now());
     this.journal.add('node', `${this.peers.name(id)} is there`);
   }
 
-  private tellMissing(): void {
+  private logMissingNodes(): void {
     for (const { id } of this.peers.otherMembers) {
-      if (this.known.has(id) || this.statuses.get(id) !== 'dead') continue;
-      this.missed.add(id);
+      if (this.firstConnectedMs.has(id) || this.statuses.get(id) !== 'dead') continue;
+      this.loggedAsMissing.add(id);
       this.journal.add('node', `${this.peers.name(id)} has not been there since this node is up`);
     }
   }
 
-  private carryOut(effect: MembershipEffect): void {
+  private applyEffect(effect: MembershipEffect): void {
     if (effect.kind === 'send') return void this.emit('send', effect.to, effect.message);
     if (!this.peers.otherMembers.some(({ id }) => id === effect.nodeId)) return; // not of this cluster
     this.statuses.set(effect.nodeId, effect.status);
-    if (effect.previous !== undefined && !this.isYetToCome(effect)) this.tell(effect);
+    if (effect.previous !== undefined && !this.isStartupNoise(effect)) this.logChange(effect);
     this.emit('changed', effect.nodeId, effect.status);
   }
 
   // Agents of a cluster do not start at one moment, nor at once. Who was not missed is not back either.
-  private isYetToCome({ nodeId, status, previous, rebooted }: Changed): boolean {
+  private isStartupNoise({ nodeId, status, previous, rebooted }: StatusChange): boolean {
     const nowMs = performance.now();
-    if (nowMs < (this.starting.get(nodeId) ?? 0)) return true;
-    if (status === 'alive') return previous !== 'alive' && !rebooted && !this.missed.has(nodeId);
-    const metMs = this.known.get(nodeId);
-    if (status === 'dead') return metMs === undefined && nowMs - this.beganMs < STARTING_MS;
-    return metMs === undefined || (status === 'suspect' && nowMs - metMs < SETTLING_MS);
+    if (nowMs < (this.startupDeadlines.get(nodeId) ?? 0)) return true;
+    if (status === 'alive') return previous !== 'alive' && !rebooted && !this.loggedAsMissing.has(nodeId);
+    const connectedMs = this.firstConnectedMs.get(nodeId);
+    if (status === 'dead') return connectedMs === undefined && nowMs - this.startedMs < STARTUP_GRACE_MS;
+    return connectedMs === undefined || (status === 'suspect' && nowMs - connectedMs < CONNECT_GRACE_MS);
   }
 
-  private tell(effect: Changed): void {
-    if (effect.status === 'alive') this.missed.delete(effect.nodeId);
-    else this.missed.add(effect.nodeId);
+  private logChange(effect: StatusChange): void {
+    if (effect.status === 'alive') this.loggedAsMissing.delete(effect.nodeId);
+    else this.loggedAsMissing.add(effect.nodeId);
     const nowMs = performance.now();
-    const before = (this.toldMs.get(effect.nodeId) ?? []).filter((atMs) => nowMs - atMs < TOLD_MS);
-    if (before.length >= MOST_TOLD) return;
-    this.toldMs.set(effect.nodeId, [...before, nowMs]);
-    const sentence = sentenceOf(effect, (id) => this.peers.name(id));
-    const isLast = before.length === MOST_TOLD - 1;
-    this.journal.add('node', isLast ? `${sentence}; for some minutes no more is said of that` : sentence);
+    const before = (this.loggedAtMs.get(effect.nodeId) ?? []).filter((atMs) => nowMs - atMs < LOG_WINDOW_MS);
+    if (before.length >= MAX_LOGGED_CHANGES) return;
+    this.loggedAtMs.set(effect.nodeId, [...before, nowMs]);
+    const message = describeChange(effect, (id) => this.peers.name(id));
+    const isLast = before.length === MAX_LOGGED_CHANGES - 1;
+    this.journal.add('node', isLast ? `${message}; for some minutes no more is said of that` : message);
   }
 }
 
 /** What the journal says of a change; its reason speaks of "node 3", the journal of names. */
-export function sentenceOf(
-  { nodeId, status, previous, rebooted, reason }: Changed,
+export function describeChange(
+  { nodeId, status, previous, rebooted, reason }: StatusChange,
   nameOf: (id: number) => string,
 ): string {
-  const why = reason.replace(/\bnode (\d+)\b/g, (_, id) => nameOf(Number(id)));
+  const detail = reason.replace(/\bnode (\d+)\b/g, (_, id) => nameOf(Number(id)));
   const name = nameOf(nodeId);
   if (rebooted) return `${name} was rebooted`;
   if (status === 'left') return `${name} has left`;
   if (status === 'alive')
     return previous === 'alive'
       ? `the agent of ${name} was started anew`
-      : `${name} is back, it was ${WORDS[previous ?? 'dead']}`;
-  return `${name} is ${WORDS[status]}: ${why}`;
+      : `${name} is back, it was ${STATUS_LABELS[previous ?? 'dead']}`;
+  return `${name} is ${STATUS_LABELS[status]}: ${detail}`;
 }
 
-const WORDS = { alive: 'alive', suspect: 'suspected', dead: 'taken for dead', left: 'away' } as const;
+const STATUS_LABELS = { alive: 'alive', suspect: 'suspected', dead: 'taken for dead', left: 'away' } as const;

@@ -3,16 +3,16 @@
 import type { GossipMessage__Output } from '../../proto';
 
 // clocks that show local time for UTC differ by less
-const MOST_AHEAD_S = 86_400;
+const MAX_CLOCK_SKEW_S = 86_400;
 
 /** `nowS`: Unix time, by which agents number their runs (daemon/epoch.ts). */
-export function withoutFuture(message: GossipMessage__Output, nowS: number): GossipMessage__Output {
-  const hasBegun = ({ epoch }: { readonly epoch: number }): boolean => epoch <= nowS + MOST_AHEAD_S;
-  const { facts, members, window } = message;
+export function dropFutureEpochs(message: GossipMessage__Output, nowS: number): GossipMessage__Output {
+  const isPlausible = ({ epoch }: { readonly epoch: number }): boolean => epoch <= nowS + MAX_CLOCK_SKEW_S;
+  const { facts, swim, window } = message;
   return {
     ...message,
-    facts: facts.filter(hasBegun),
-    members: members.map((talk) => ({ ...talk, rumours: talk.rumours.filter(hasBegun) })),
-    window: window === null ? null : { ...window, reports: window.reports.filter(hasBegun) },
+    facts: facts.filter(isPlausible),
+    swim: swim.map((swimMessage) => ({ ...swimMessage, rumors: swimMessage.rumors.filter(isPlausible) })),
+    window: window === null ? null : { ...window, reports: window.reports.filter(isPlausible) },
   };
 }

@@ -6,29 +6,29 @@ import type { MembershipMessage, MemberStatus } from '../../scheduler/swim/contr
 import {
   admitPeer,
   createPeerView,
-  losePeer,
+  removePeer,
   reviewPeers,
   type PeerView,
 } from '../../scheduler/swim/peer-view';
-import { fromTalk, toTalk } from './swim-messages';
-import { withoutFuture } from './future-epochs';
-import type { Telling } from './load-reports';
+import { decodeSwimMessage, encodeSwimMessage } from './swim-messages';
+import { dropFutureEpochs } from './future-epochs';
+import type { OutgoingReports } from './load-reports';
 import { GossipStreams } from './streams';
 import type { Journal, Logger } from '../daemon/log';
 import { FailureDetector } from './failure-detector';
 import type { Peers } from '../cluster/peers';
-import { filterRumours } from '../cluster/user-agent-filter';
+import { filterMembershipMessage } from '../cluster/user-agent-filter';
 
 const GOSSIP_INTERVAL_MS = 200; // news older than about half a second costs more than the messages do
-const QUIET_INTERVAL_MS = 1000; // while nobody could decide anything by it
+const IDLE_INTERVAL_MS = 1000; // while nobody could decide anything by it
 const GOSSIP_JITTER = 0.1; // nodes do not fire together
-const RIDES_AFTER = 0.75; // of the interval: then a probe takes the news along
-const UPKEEP_MS = 1250; // so that a node that looks at itself once a second does it then, and no timer has to
-const UPKEEP_EARLY_MS = 300;
-const FIRST_UPKEEPS_MS = 100; // until all are there
-const EARLY_MS = 20; // what is due so soon is done while we are awake
-const GONE: ReadonlySet<MemberStatus | undefined> = new Set(['dead', 'left'] as const);
-const FAREWELL_MS = 50; // for the last messages to get out; nobody waits for who goes
+const PIGGYBACK_AFTER_FRACTION = 0.75; // of the interval: then a probe takes the news along
+const MAINTENANCE_INTERVAL_MS = 1250; // so that a node that looks at itself once a second does it then, and no timer has to
+const MAINTENANCE_SLACK_MS = 300;
+const STARTUP_MAINTENANCE_INTERVAL_MS = 100; // until all are there
+const TIMER_SLACK_MS = 20; // what is due so soon is done while we are awake
+const INACTIVE_STATUSES: ReadonlySet<MemberStatus | undefined> = new Set(['dead', 'left'] as const);
+const LEAVE_FLUSH_MS = 50; // for the last messages to get out; nobody waits for who goes
 
 interface GossipEvents {
   /** Time to gossip, to `peer` if there is one that is written to anyway. */
@@ -41,56 +41,56 @@ interface GossipEvents {
 export class Gossip extends EventEmitter<GossipEvents> {
   readonly streams: GossipStreams;
   readonly failureDetector: FailureDetector;
-  private isQuiet: () => boolean = () => false;
+  private isClusterIdle: () => boolean = () => false;
   private view: PeerView;
   private timer: NodeJS.Timeout | undefined;
   private armedMs = Infinity;
   private isStopped = false;
-  private gossipedMs = -Infinity;
+  private lastGossipMs = -Infinity;
   private gossipDueMs = 0;
-  private upkeepDueMs = 0;
-  private pinged: number | undefined;
+  private maintenanceDueMs = 0;
+  private pingedPeer: number | undefined;
 
   constructor(
-    private readonly parts: { readonly peers: Peers; readonly journal: Journal; readonly log: Logger },
-    private readonly run: { readonly epoch: number; readonly bootId: string },
+    private readonly deps: { readonly peers: Peers; readonly journal: Journal; readonly log: Logger },
+    private readonly agentRun: { readonly epoch: number; readonly bootId: string },
   ) {
     super();
-    this.streams = new GossipStreams(parts.peers, run.epoch);
-    this.view = createPeerView(parts.peers.self.id);
-    this.failureDetector = new FailureDetector(parts.peers, run, parts.journal);
+    this.streams = new GossipStreams(deps.peers, agentRun.epoch);
+    this.view = createPeerView(deps.peers.self.id);
+    this.failureDetector = new FailureDetector(deps.peers, agentRun, deps.journal);
   }
 
   /** `isQuiet`: whether news are in no hurry at this moment. */
-  start(isQuiet: () => boolean): void {
-    this.isQuiet = isQuiet;
-    this.failureDetector.on('send', (to, message) => this.talk(to, message));
+  start(isClusterIdle: () => boolean): void {
+    this.isClusterIdle = isClusterIdle;
+    this.failureDetector.on('send', (to, message) => this.sendSwim(to, message));
     this.failureDetector.on('changed', (nodeId, status) => status === 'dead' && this.streams.drop(nodeId));
-    this.streams.on('message', (peer, message) => this.safely(() => this.hear(peer, message)));
+    this.streams.on('message', (peer, message) => this.runGuarded(() => this.receive(peer, message)));
     this.streams.on('opened', (peer) => {
-      this.parts.peers.heard(peer);
-      this.failureDetector.met(peer);
+      this.deps.peers.resetBackoff(peer);
+      this.failureDetector.onConnected(peer);
       // where there is no room it is one for a probe, and ends when it is not used
       this.view = admitPeer(this.view, peer).view;
-      this.safely(() => this.tellPeers());
+      this.runGuarded(() => this.publishPeers());
     });
-    this.streams.on('closed', (peer, isTrouble) => {
-      if (!isTrouble) this.view = losePeer(this.view, peer);
-      this.safely(() => this.tellPeers());
+    this.streams.on('closed', (peer, isFailure) => {
+      if (!isFailure) this.view = removePeer(this.view, peer);
+      this.runGuarded(() => this.publishPeers());
     });
     this.streams.on('reset', (peer) => {
-      this.safely(() => this.failureDetector.step({ kind: 'reset', nodeId: peer }));
-      this.arm();
+      this.runGuarded(() => this.failureDetector.step({ kind: 'reset', nodeId: peer }));
+      this.armTimer();
     });
     this.failureDetector.start();
-    this.parts.peers.on('changed', () => {
+    this.deps.peers.on('changed', () => {
       for (const peer of this.streams.open)
-        if (!this.parts.peers.otherMembers.some(({ id }) => id === peer)) this.streams.release(peer);
-      this.upkeepDueMs = 0;
-      this.arm();
+        if (!this.deps.peers.otherMembers.some(({ id }) => id === peer)) this.streams.release(peer);
+      this.maintenanceDueMs = 0;
+      this.armTimer();
     });
-    this.streams.begin();
-    this.wake();
+    this.streams.start();
+    this.onTimer();
   }
 
   /**
@@ -102,116 +102,128 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.isStopped = true;
     this.failureDetector.step({ kind: 'leave' });
     this.streams.close();
-    await new Promise((resolve) => setTimeout(resolve, FAREWELL_MS));
+    await new Promise((resolve) => setTimeout(resolve, LEAVE_FLUSH_MS));
   }
 
   /** Sends loads to a peer; `compose` is given what its stream has carried already. */
-  tell(peer: number, wantsReply: boolean, compose: (told: Map<number, number>) => Telling): void {
-    const told = this.streams.toldOn(peer);
-    if (told === undefined) return;
-    const { facts, reports } = compose(told);
+  sendLoads(
+    peer: number,
+    wantsReply: boolean,
+    compose: (sentVersions: Map<number, number>) => OutgoingReports,
+  ): void {
+    const sentVersions = this.streams.sentVersionsFor(peer);
+    if (sentVersions === undefined) return;
+    const { facts, reports } = compose(sentVersions);
     this.streams.send(peer, { facts, window: { wantsReply, reports } });
   }
 
-  private talk(to: number, message: MembershipMessage): void {
+  private sendSwim(to: number, message: MembershipMessage): void {
     // others know of it already, and we shall
-    if (!this.parts.peers.otherMembers.some(({ id }) => id === to)) return;
-    if (message.kind === 'ping') this.pinged = to;
-    this.streams.send(to, { members: [toTalk(message)] });
+    if (!this.deps.peers.otherMembers.some(({ id }) => id === to)) return;
+    if (message.kind === 'ping') this.pingedPeer = to;
+    this.streams.send(to, { swim: [encodeSwimMessage(message)] });
   }
 
-  private hear(from: number, said: GossipMessage__Output): void {
-    const message = withoutFuture(said, Date.now() / 1000);
-    const { peers } = this.parts;
+  private receive(from: number, raw: GossipMessage__Output): void {
+    const message = dropFutureEpochs(raw, Date.now() / 1000);
+    const { peers } = this.deps;
     const { self } = peers;
-    const isBelieved = peers.isBelieved(from);
-    for (const one of message.members) {
-      const talk = fromTalk(one);
-      if (talk !== undefined)
+    const isTrusted = peers.isTrusted(from);
+    for (const encoded of message.swim) {
+      const swimMessage = decodeSwimMessage(encoded);
+      if (swimMessage !== undefined)
         this.failureDetector.step({
           kind: 'message',
           from,
-          message: isBelieved ? talk : filterRumours(from, { id: self.id, epoch: this.run.epoch }, talk),
+          message: isTrusted
+            ? swimMessage
+            : filterMembershipMessage(from, { id: self.id, epoch: this.agentRun.epoch }, swimMessage),
         });
     }
-    if (message.members.length > 0) this.arm();
+    if (message.swim.length > 0) this.armTimer();
     if (message.window === null) return;
     // nobody believes others what they tell of us
-    if (message.window.wantsReply && isBelieved) this.noteTold(performance.now());
+    if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
   }
 
-  private tellPeers(): void {
+  private publishPeers(): void {
     const nodeIds = this.streams.open;
     this.failureDetector.step({ kind: 'peers', nodeIds });
     this.emit('peers', nodeIds);
-    this.arm();
+    this.armTimer();
   }
 
-  private wake(): void {
+  private onTimer(): void {
     const nowMs = performance.now();
     this.armedMs = Infinity;
-    if (nowMs + EARLY_MS < this.dueMs) return this.arm(); // what it was for has been put off
-    this.safely(() => {
-      if (nowMs + EARLY_MS >= this.upkeepDueMs) this.upkeep(nowMs);
-      this.pinged = undefined;
-      if (nowMs + EARLY_MS >= this.failureDetector.nextDueMs) this.failureDetector.step({ kind: 'tick' });
-      this.gossip(nowMs);
+    if (nowMs + TIMER_SLACK_MS < this.dueMs) return this.armTimer(); // what it was for has been put off
+    this.runGuarded(() => {
+      if (nowMs + TIMER_SLACK_MS >= this.maintenanceDueMs) this.maintainStreams(nowMs);
+      this.pingedPeer = undefined;
+      if (nowMs + TIMER_SLACK_MS >= this.failureDetector.nextDueMs)
+        this.failureDetector.step({ kind: 'tick' });
+      this.gossipIfDue(nowMs);
     });
-    this.arm();
+    this.armTimer();
   }
 
   // A probe that is on its way takes the news along, when they are due before long.
-  private gossip(nowMs: number): void {
-    const intervalMs = this.isQuiet() ? QUIET_INTERVAL_MS : GOSSIP_INTERVAL_MS;
-    this.gossipDueMs = Math.min(this.gossipDueMs, this.gossipedMs + intervalMs * (1 + GOSSIP_JITTER));
+  private gossipIfDue(nowMs: number): void {
+    const intervalMs = this.isClusterIdle() ? IDLE_INTERVAL_MS : GOSSIP_INTERVAL_MS;
+    this.gossipDueMs = Math.min(this.gossipDueMs, this.lastGossipMs + intervalMs * (1 + GOSSIP_JITTER));
     if (
       nowMs < this.gossipDueMs &&
-      (this.pinged === undefined || nowMs < this.gossipedMs + RIDES_AFTER * intervalMs)
+      (this.pingedPeer === undefined || nowMs < this.lastGossipMs + PIGGYBACK_AFTER_FRACTION * intervalMs)
     )
       return;
-    this.gossipedMs = nowMs;
+    this.lastGossipMs = nowMs;
     this.gossipDueMs = nowMs + intervalMs * (1 + GOSSIP_JITTER * (2 * Math.random() - 1));
-    this.emit('due', this.pinged);
+    this.emit('due', this.pingedPeer);
   }
 
   // Who was asked has told his news, too: while nothing is in a hurry one exchange a second is enough,
   // whoever began it.
-  private noteTold(nowMs: number): void {
-    if (!this.isQuiet()) return;
-    this.gossipedMs = nowMs;
-    this.gossipDueMs = nowMs + QUIET_INTERVAL_MS * (1 + GOSSIP_JITTER);
-    this.arm();
+  private deferIdleGossip(nowMs: number): void {
+    if (!this.isClusterIdle()) return;
+    this.lastGossipMs = nowMs;
+    this.gossipDueMs = nowMs + IDLE_INTERVAL_MS * (1 + GOSSIP_JITTER);
+    this.armTimer();
   }
 
   /** To be called when news may be in a hurry again. */
-  hurry(): void {
+  reschedule(): void {
     const nowMs = performance.now();
     // we are awake now
-    if (nowMs + UPKEEP_EARLY_MS >= this.upkeepDueMs) this.safely(() => this.upkeep(nowMs));
-    if (this.isQuiet() || this.gossipDueMs <= this.gossipedMs + GOSSIP_INTERVAL_MS * (1 + GOSSIP_JITTER))
+    if (nowMs + MAINTENANCE_SLACK_MS >= this.maintenanceDueMs)
+      this.runGuarded(() => this.maintainStreams(nowMs));
+    if (
+      this.isClusterIdle() ||
+      this.gossipDueMs <= this.lastGossipMs + GOSSIP_INTERVAL_MS * (1 + GOSSIP_JITTER)
+    )
       return;
-    this.gossipDueMs = Math.min(this.gossipDueMs, this.gossipedMs + GOSSIP_INTERVAL_MS);
-    this.arm();
+    this.gossipDueMs = Math.min(this.gossipDueMs, this.lastGossipMs + GOSSIP_INTERVAL_MS);
+    this.armTimer();
   }
 
   // A timer that would fire too early is left as it is: Node.js wakes up for it even when it is cleared.
-  private arm(): void {
+  private armTimer(): void {
     const { dueMs } = this;
     if (this.isStopped || this.armedMs <= dueMs) return;
     clearTimeout(this.timer);
     this.armedMs = dueMs;
-    this.timer = setTimeout(() => this.wake(), Math.max(1, Math.ceil(dueMs - performance.now())));
+    this.timer = setTimeout(() => this.onTimer(), Math.max(1, Math.ceil(dueMs - performance.now())));
   }
 
   private get dueMs(): number {
-    return Math.min(this.gossipDueMs, this.upkeepDueMs, this.failureDetector.nextDueMs);
+    return Math.min(this.gossipDueMs, this.maintenanceDueMs, this.failureDetector.nextDueMs);
   }
 
-  private upkeep(nowMs: number): void {
-    const { members, self } = this.parts.peers;
+  private maintainStreams(nowMs: number): void {
+    const { members, self } = this.deps.peers;
     const isWanted = (id: number): boolean =>
-      id !== self.id && (!GONE.has(this.failureDetector.statusOf(id)) || this.streams.isHeard(id));
+      id !== self.id &&
+      (!INACTIVE_STATUSES.has(this.failureDetector.statusOf(id)) || this.streams.hasRecentTraffic(id));
     const { view, close } = reviewPeers(
       this.view,
       { size: members.length, idAt: (position) => members[position]?.id ?? 0, isWanted },
@@ -220,17 +232,20 @@ export class Gossip extends EventEmitter<GossipEvents> {
     );
     this.view = view;
     for (const peer of close) this.streams.release(peer);
-    this.streams.keep(new Set(view.streams), nowMs);
-    this.upkeepDueMs =
-      nowMs + (view.streams.every((peer) => this.streams.has(peer)) ? UPKEEP_MS : FIRST_UPKEEPS_MS);
+    this.streams.maintain(new Set(view.streams), nowMs);
+    this.maintenanceDueMs =
+      nowMs +
+      (view.streams.every((peer) => this.streams.has(peer))
+        ? MAINTENANCE_INTERVAL_MS
+        : STARTUP_MAINTENANCE_INTERVAL_MS);
   }
 
   // What is wrong with one message or tick must not end the next.
-  private safely(act: () => void): void {
+  private runGuarded(action: () => void): void {
     try {
-      act();
+      action();
     } catch (error) {
-      this.parts.log.error({ error: error instanceof Error ? error.stack : String(error) }, 'gossip failed');
+      this.deps.log.error({ error: error instanceof Error ? error.stack : String(error) }, 'gossip failed');
     }
   }
 }

@@ -7,19 +7,19 @@ import type {
   NodeFacts,
   NodeFacts__Output,
 } from '../../proto';
-import type { Admission, News, WireEntry } from '../../scheduler/gossip/news';
-import { bootIdText } from './boot-id';
+import type { Admission, LoadUpdates, WireEntry } from '../../scheduler/gossip/news';
+import { decodeBootId } from './boot-id';
 
 const MIB = 1 << 20;
-const VERSIONS = 1 << 10; // of facts within one run; as part of one number with the epoch
-const FLAG = { blocked: 1, draining: 2, balance: 4, degraded: 8, person: 16, quiet: 32 } as const;
+const VERSIONS_PER_EPOCH = 1 << 10; // of facts within one run; as part of one number with the epoch
+const FLAG = { blocked: 1, draining: 2, balance: 4, degraded: 8, interactive: 16, quiet: 32 } as const;
 const DECISECOND_MS = 100;
 
 /** What a report says besides what the scheduler reads: for people. */
-export interface Figures {
+export interface NodeMetrics {
   readonly runnable: number;
   readonly guests: number;
-  readonly away: number;
+  readonly remoteCount: number;
   readonly balance: boolean;
   /**
    * Percent of its CPUs that computed, of `runnable` that bodies of other nodes make up, and of its memory
@@ -31,125 +31,132 @@ export interface Figures {
 }
 
 /** All that is known of a node. */
-export interface Known {
+export interface NodeLoadRecord {
   readonly facts: NodeFacts__Output;
   readonly report: { readonly epoch: number; readonly seq: number };
-  readonly figures: Figures;
+  readonly metrics: NodeMetrics;
   readonly freeMemoryBytes: number;
   /** When this was so, on the clock of `now`. */
   readonly sampledAtMs: number;
 }
 
 /** What one exchange carries. */
-export interface Telling {
+export interface OutgoingReports {
   readonly facts: NodeFacts[];
   readonly reports: LoadReport[];
 }
 
-const NO_FIGURES: Figures = {
+const EMPTY_METRICS: NodeMetrics = {
   runnable: 0,
   guests: 0,
-  away: 0,
+  remoteCount: 0,
   balance: false,
   usedPercent: 0,
   guestPercent: 0,
   unusedPercent: 0,
 };
-const NO_REPORT = {
+const EMPTY_REPORT = {
   report: { epoch: 0, seq: -1 },
-  figures: NO_FIGURES,
+  metrics: EMPTY_METRICS,
   freeMemoryBytes: 0,
   sampledAtMs: -Infinity,
 };
 
-export class Reports {
-  private readonly known = new Map<number, Known>();
+export class LoadReportStore {
+  private readonly records = new Map<number, NodeLoadRecord>();
 
   constructor(
     private readonly isNode: (id: number) => boolean,
     private readonly nameOf: (id: number) => string,
   ) {}
 
-  of(id: number): Known | undefined {
-    const known = this.known.get(id);
-    return known === undefined || known.report.seq < 0 ? undefined : known;
+  get(id: number): NodeLoadRecord | undefined {
+    const records = this.records.get(id);
+    return records === undefined || records.report.seq < 0 ? undefined : records;
   }
 
   /** This node itself. */
-  keepOwn(id: number, known: Omit<Known, 'facts'>, facts: Omit<NodeFacts__Output, 'node' | 'version'>): void {
-    const old = this.known.get(id)?.facts;
+  updateSelf(
+    id: number,
+    records: Omit<NodeLoadRecord, 'facts'>,
+    facts: Omit<NodeFacts__Output, 'node' | 'version'>,
+  ): void {
+    const old = this.records.get(id)?.facts;
     const isSame =
       old !== undefined &&
       old.cpus === facts.cpus &&
       old.speed === facts.speed &&
       old.memTotalMib === facts.memTotalMib;
-    this.known.set(id, {
-      ...known,
+    this.records.set(id, {
+      ...records,
       facts: isSame ? old : { ...facts, node: id, version: (old?.version ?? 0) + 1 },
     });
   }
 
   /** `told`: which facts the peer has heard on its stream; what is returned counts as told. */
-  tell(entries: News, told: Map<number, number>): Telling {
-    const telling: Telling = { facts: [], reports: [] };
+  encodeUpdates(entries: LoadUpdates, sentVersions: Map<number, number>): OutgoingReports {
+    const outgoing: OutgoingReports = { facts: [], reports: [] };
     for (const entry of entries) {
-      const known = this.known.get(entry.nodeId);
-      if (known === undefined) continue;
-      const mark = markOf(known.facts);
-      if (told.get(entry.nodeId) !== mark) telling.facts.push(known.facts);
-      told.set(entry.nodeId, mark);
-      telling.reports.push(toReport(entry, known.figures));
+      const records = this.records.get(entry.nodeId);
+      if (records === undefined) continue;
+      const versionKey = versionKeyOf(records.facts);
+      if (sentVersions.get(entry.nodeId) !== versionKey) outgoing.facts.push(records.facts);
+      sentVersions.set(entry.nodeId, versionKey);
+      outgoing.reports.push(toReport(entry, records.metrics));
     }
-    return telling;
+    return outgoing;
   }
 
   /**
    * What a peer told, as the scheduler reads it. Reports of strangers, and those without facts, are passed
    * over.
    */
-  hear(
+  decodeUpdates(
     facts: readonly NodeFacts__Output[],
     { reports }: Pick<LoadWindow__Output, 'reports'>,
     selfId: number,
     nowMs: number,
   ): WireEntry[] {
-    for (const one of facts) if (one.node !== selfId && this.isNode(one.node)) this.learn(one);
-    return reports.filter((report) => report.node !== selfId).flatMap((report) => this.read(report, nowMs));
+    for (const nodeFacts of facts)
+      if (nodeFacts.node !== selfId && this.isNode(nodeFacts.node)) this.storeFacts(nodeFacts);
+    return reports
+      .filter((report) => report.node !== selfId)
+      .flatMap((report) => this.storeReport(report, nowMs));
   }
 
-  private learn(facts: NodeFacts__Output): void {
-    const old = this.known.get(facts.node);
-    if (old !== undefined && markOf(old.facts) >= markOf(facts)) return;
-    this.known.set(facts.node, { ...NO_REPORT, ...old, facts });
+  private storeFacts(facts: NodeFacts__Output): void {
+    const old = this.records.get(facts.node);
+    if (old !== undefined && versionKeyOf(old.facts) >= versionKeyOf(facts)) return;
+    this.records.set(facts.node, { ...EMPTY_REPORT, ...old, facts });
   }
 
-  private read(report: LoadReport__Output, nowMs: number): WireEntry[] {
-    const known = this.known.get(report.node);
-    if (known === undefined || known.facts.epoch < report.epoch) return [];
-    const { epoch, seq } = known.report;
+  private storeReport(report: LoadReport__Output, nowMs: number): WireEntry[] {
+    const records = this.records.get(report.node);
+    if (records === undefined || records.facts.epoch < report.epoch) return [];
+    const { epoch, seq } = records.report;
     if (report.epoch > epoch || (report.epoch === epoch && report.seq > seq))
-      this.known.set(report.node, { ...known, ...readReport(report, nowMs) });
-    return [toEntry(report, known.facts, this.nameOf(report.node))];
+      this.records.set(report.node, { ...records, ...parseReport(report, nowMs) });
+    return [toEntry(report, records.facts, this.nameOf(report.node))];
   }
 }
 
 /** The boot id in a node's facts, as the kernel writes it. */
-export function bootIdOf({ facts }: Known): string {
-  return bootIdText(facts.bootId);
+export function bootIdOf({ facts }: NodeLoadRecord): string {
+  return decodeBootId(facts.bootId);
 }
 
 /** The epoch of facts that were told, by their mark. */
-export function epochTold(mark: number | undefined): number | undefined {
-  return mark === undefined ? undefined : Math.floor(mark / VERSIONS);
+export function epochOfVersionKey(versionKey: number | undefined): number | undefined {
+  return versionKey === undefined ? undefined : Math.floor(versionKey / VERSIONS_PER_EPOCH);
 }
 
-function markOf({ epoch, version }: NodeFacts__Output): number {
-  return epoch * VERSIONS + (version % VERSIONS);
+function versionKeyOf({ epoch, version }: NodeFacts__Output): number {
+  return epoch * VERSIONS_PER_EPOCH + (version % VERSIONS_PER_EPOCH);
 }
 
 function toReport(
   entry: WireEntry,
-  { guests, away, balance, usedPercent, guestPercent, unusedPercent }: Figures,
+  { guests, remoteCount, balance, usedPercent, guestPercent, unusedPercent }: NodeMetrics,
 ): LoadReport {
   return {
     node: entry.nodeId,
@@ -157,11 +164,11 @@ function toReport(
     seq: entry.seq,
     ageMs: Math.max(0, Math.round(entry.ageMs)),
     guests,
-    away,
+    remoteCount,
     flags: flagsOf(entry, balance),
-    upperCenti: centi(entry.upperRunnable),
-    runnableCenti: centi(entry.runnable),
-    reservedCenti: centi(entry.reserved),
+    upperCenti: toHundredths(entry.upperRunnable),
+    runnableCenti: toHundredths(entry.runnable),
+    reservedCenti: toHundredths(entry.reserved),
     exportAgeDs: Math.ceil(entry.exportAgeMs / DECISECOND_MS),
     memFreeMib: Math.floor(entry.freeMemoryBytes / MIB),
     // Last: V8 makes new hidden classes for each object that has more fields behind a leading spread, and only a
@@ -170,7 +177,7 @@ function toReport(
   };
 }
 
-function flagsOf({ admission, degraded, person }: WireEntry, balance: boolean): number {
+function flagsOf({ admission, degraded, interactive }: WireEntry, balance: boolean): number {
   // One that is quiet is blocked as well for an agent that does not know the word: nothing goes there by
   // itself.
   const set = {
@@ -179,7 +186,7 @@ function flagsOf({ admission, degraded, person }: WireEntry, balance: boolean): 
     draining: admission === 'draining',
     balance,
     degraded,
-    person,
+    interactive,
   };
   return (Object.keys(FLAG) as (keyof typeof FLAG)[]).reduce(
     (flags, name) => flags | (set[name] ? FLAG[name] : 0),
@@ -187,14 +194,14 @@ function flagsOf({ admission, degraded, person }: WireEntry, balance: boolean): 
   );
 }
 
-function readReport(
+function parseReport(
   {
     epoch,
     seq,
     ageMs,
     runnableCenti,
     guests,
-    away,
+    remoteCount,
     flags,
     memFreeMib,
     usedPercent,
@@ -202,17 +209,17 @@ function readReport(
     unusedPercent,
   }: LoadReport__Output,
   nowMs: number,
-): Omit<Known, 'facts'> {
-  const figures = {
+): Omit<NodeLoadRecord, 'facts'> {
+  const metrics = {
     runnable: runnableCenti / 100,
     guests,
-    away,
+    remoteCount,
     balance: (flags & FLAG.balance) !== 0,
     usedPercent,
     guestPercent,
     unusedPercent,
   };
-  return { report: { epoch, seq }, figures, freeMemoryBytes: memFreeMib * MIB, sampledAtMs: nowMs - ageMs };
+  return { report: { epoch, seq }, metrics, freeMemoryBytes: memFreeMib * MIB, sampledAtMs: nowMs - ageMs };
 }
 
 function toEntry(
@@ -236,7 +243,7 @@ function toEntry(
     freeMemoryBytes: report.memFreeMib * MIB,
     totalMemoryBytes: memTotalMib * MIB,
     degraded: (flags & FLAG.degraded) !== 0,
-    person: (flags & FLAG.person) !== 0,
+    interactive: (flags & FLAG.interactive) !== 0,
     admission: admissionOf(flags),
   };
 }
@@ -247,6 +254,6 @@ function admissionOf(flags: number): Admission {
   return (flags & FLAG.blocked) !== 0 ? 'blocked' : 'open';
 }
 
-function centi(value: number): number {
+function toHundredths(value: number): number {
   return Math.max(0, Math.round(100 * value));
 }

@@ -23,27 +23,30 @@ const COLUMNS = [
   'exportAgeDs',
   'memFreeMib',
   'guests',
-  'away',
+  'remoteCount',
   'flags',
   'guestPercent',
   'usedPercent',
   'unusedPercent',
 ] as const satisfies readonly (keyof LoadReport)[];
-const MOST_ROWS = 1024; // more than any peer sends
+const MAX_ROWS = 1024; // more than any peer sends
 
 /**
  * A window with its reports as rows. `epochOf`: that of the facts about a node which the peer was told, if
  * any; a report of another life of a node stays as it is.
  */
-export function withRows(
+export function packRows(
   { wantsReply, reports = [] }: LoadWindow,
   epochOf: (node: number) => number | undefined,
 ): LoadWindow {
-  const isOfFacts = ({ node, epoch }: LoadReport): boolean => node !== undefined && epochOf(node) === epoch;
-  const rows = reports.filter(isOfFacts).flatMap((report) => COLUMNS.map((column) => report[column] ?? 0));
+  const matchesSentEpoch = ({ node, epoch }: LoadReport): boolean =>
+    node !== undefined && epochOf(node) === epoch;
+  const rows = reports
+    .filter(matchesSentEpoch)
+    .flatMap((report) => COLUMNS.map((column) => report[column] ?? 0));
   return {
     wantsReply,
-    reports: reports.filter((report) => !isOfFacts(report)),
+    reports: reports.filter((report) => !matchesSentEpoch(report)),
     rows,
     columns: COLUMNS.length,
   };
@@ -53,7 +56,7 @@ export function withRows(
  * A message with all its reports one by one. `epochs`: of the facts heard on its stream so far, by node, to
  * which those in the message are added.
  */
-export function withoutRows(
+export function unpackRows(
   message: GossipMessage__Output,
   epochs: Map<number, number>,
 ): GossipMessage__Output {
@@ -62,32 +65,32 @@ export function withoutRows(
   if (window === null || window.rows.length === 0) return message;
   return {
     ...message,
-    window: { ...window, reports: [...window.reports, ...reportsIn(window, epochs)], rows: [], columns: 0 },
+    window: { ...window, reports: [...window.reports, ...parseRows(window, epochs)], rows: [], columns: 0 },
   };
 }
 
-function reportsIn(
+function parseRows(
   { rows, columns }: LoadWindow__Output,
   epochs: ReadonlyMap<number, number>,
 ): LoadReport__Output[] {
   const reports: LoadReport__Output[] = [];
   for (
-    let from = 0;
-    columns > 0 && from + columns <= rows.length && reports.length < MOST_ROWS;
-    from += columns
+    let offset = 0;
+    columns > 0 && offset + columns <= rows.length && reports.length < MAX_ROWS;
+    offset += columns
   ) {
-    const figures = figuresOf(rows.slice(from, from + columns));
-    const epoch = epochs.get(figures.node);
-    if (epoch !== undefined) reports.push({ epoch, ...figures });
+    const fields = parseRow(rows.slice(offset, offset + columns));
+    const epoch = epochs.get(fields.node);
+    if (epoch !== undefined) reports.push({ epoch, ...fields });
   }
   return reports;
 }
 
 // That nothing of a report is missing among the columns is what the type of the result says.
-function figuresOf(row: readonly number[]): Omit<LoadReport__Output, 'epoch'> {
-  const figures = {} as Record<(typeof COLUMNS)[number], number>;
-  COLUMNS.forEach((column, at) => {
-    figures[column] = row[at] ?? 0;
+function parseRow(row: readonly number[]): Omit<LoadReport__Output, 'epoch'> {
+  const fields = {} as Record<(typeof COLUMNS)[number], number>;
+  COLUMNS.forEach((column, index) => {
+    fields[column] = row[index] ?? 0;
   });
-  return figures;
+  return fields;
 }

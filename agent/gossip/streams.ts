@@ -3,22 +3,22 @@
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { GossipHello__Output, GossipMessage, GossipMessage__Output } from '../../proto';
-import { presentStays, type Greeting } from './crossed-streams';
-import { GossipStream, type Ending, type StreamOwner } from './stream';
+import { shouldKeepExisting, type StreamHello } from './crossed-streams';
+import { GossipStream, type StreamEndReason, type StreamOwner } from './stream';
 import type { Peers } from '../cluster/peers';
 
 // a SYN lost in a cut is sent again by the kernel after up to a minute: begin anew instead
-const DIAL_LIMIT_MS = 2000;
-const HELLO_LIMIT_MS = 5000; // once connected: a slow machine takes its time
-const FIRST_PAUSE_MS = 100;
-const LONGEST_PAUSE_MS = 1000;
-const UNUSED_MS = 10_000; // a stream that is not in view and was opened for a probe
-const PATIENCE_MS = 500; // the node with the larger id dials; this long the other one waits for it
-const HEARD_MS = 1500; // about three rounds of probes
+const DIAL_TIMEOUT_MS = 2000;
+const HELLO_TIMEOUT_MS = 5000; // once connected: a slow machine takes its time
+const INITIAL_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 1000;
+const IDLE_TIMEOUT_MS = 10_000; // a stream that is not in view and was opened for a probe
+const DIAL_DELAY_MS = 500; // the node with the larger id dials; this long the other one waits for it
+const RECENT_TRAFFIC_MS = 1500; // about three rounds of probes
 // Its connection is cut, or hears nothing: a new one is there sooner than TCP tries again, whose pauses
 // double. Whoever stalls two seconds is not cut.
-const UNANSWERED_MS = 2000;
-const DUPLICATE_PAUSE_MS = 1000;
+const PING_TIMEOUT_MS = 2000;
+const DUPLICATE_BACKOFF_MS = 1000;
 
 interface StreamsEvents {
   message: [peer: number, message: GossipMessage__Output];
@@ -32,18 +32,18 @@ interface StreamsEvents {
   reset: [peer: number];
 }
 
-interface Dialling {
-  pauseMs: number;
+interface DialBackoff {
+  backoffMs: number;
   notBeforeMs: number;
 }
 
 export class GossipStreams extends EventEmitter<StreamsEvents> implements StreamOwner {
   private readonly streams = new Map<number, GossipStream>();
-  private readonly unknown = new Set<GossipStream>(); // came in and have not said hello
-  private readonly dialling = new Map<number, Dialling>();
-  private sinceMs: number | undefined;
-  private dials = 0;
-  private early: (() => void)[] | undefined = [];
+  private readonly awaitingHello = new Set<GossipStream>(); // came in and have not said hello
+  private readonly dialBackoffs = new Map<number, DialBackoff>();
+  private startedMs: number | undefined;
+  private dialCount = 0;
+  private earlyAccepts: (() => void)[] | undefined = [];
   private isClosed = false;
 
   constructor(
@@ -57,18 +57,19 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
    * Somebody hears what this tells now: streams that came in before, while the agent was starting, are read
    * from here on.
    */
-  begin(): void {
-    const { early = [] } = this;
-    this.early = undefined;
-    for (const accept of early) accept();
+  start(): void {
+    const { earlyAccepts = [] } = this;
+    this.earlyAccepts = undefined;
+    for (const accept of earlyAccepts) accept();
   }
 
   /** A peer opened a stream to us; `certified`: the node in its certificate, 0 for none. */
-  accept(call: ServerDuplexStream<GossipMessage__Output, GossipMessage>, certified: number): void {
-    if (this.early !== undefined) return void this.early.push(() => this.accept(call, certified));
+  accept(call: ServerDuplexStream<GossipMessage__Output, GossipMessage>, certifiedNodeId: number): void {
+    if (this.earlyAccepts !== undefined)
+      return void this.earlyAccepts.push(() => this.accept(call, certifiedNodeId));
     const stream = new GossipStream(call, undefined, this, performance.now());
-    stream.certified = certified;
-    this.unknown.add(stream);
+    stream.certifiedNodeId = certifiedNodeId;
+    this.awaitingHello.add(stream);
   }
 
   /** Those with an open stream. */
@@ -77,8 +78,8 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   }
 
   /** Which facts a peer has heard on the present stream; what is written into it counts as told. */
-  toldOn(peer: number): Map<number, number> | undefined {
-    return this.streams.get(peer)?.told;
+  sentVersionsFor(peer: number): Map<number, number> | undefined {
+    return this.streams.get(peer)?.sentVersions;
   }
 
   /**
@@ -88,7 +89,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   send(peer: number, message: GossipMessage): boolean {
     const stream = this.streams.get(peer) ?? this.dial(peer, performance.now());
     if (stream === undefined) return false;
-    stream.usedMs = performance.now();
+    stream.lastUsedMs = performance.now();
     return stream.send(message);
   }
 
@@ -98,9 +99,9 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   }
 
   /** Whether something came over an open stream lately: whatever others say of that node, it lives. */
-  isHeard(peer: number): boolean {
+  hasRecentTraffic(peer: number): boolean {
     const stream = this.streams.get(peer);
-    return stream !== undefined && stream.open && stream.silentMs(performance.now()) < HEARD_MS;
+    return stream !== undefined && stream.open && stream.silentMs(performance.now()) < RECENT_TRAFFIC_MS;
   }
 
   /**
@@ -108,7 +109,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
    * stream. If it lives after all, a new connection is there sooner than the old one heals.
    */
   drop(peer: number): void {
-    if (this.isHeard(peer)) return;
+    if (this.hasRecentTraffic(peer)) return;
     const stream = this.streams.get(peer);
     this.streams.delete(peer);
     stream?.abandon();
@@ -124,99 +125,104 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   }
 
   /** Opens streams to the nodes in view, ends those that nobody uses or answers on. Periodic. */
-  keep(view: ReadonlySet<number>, nowMs: number): void {
-    this.sinceMs ??= nowMs;
-    for (const stream of [...this.streams.values(), ...this.unknown]) {
-      if (stream.open) this.review(stream, view.has(stream.peer), nowMs);
-      else if (stream.silentMs(nowMs) > this.limitMs(stream)) stream.abandon();
+  maintain(view: ReadonlySet<number>, nowMs: number): void {
+    this.startedMs ??= nowMs;
+    for (const stream of [...this.streams.values(), ...this.awaitingHello]) {
+      if (stream.open) this.checkOpenStream(stream, view.has(stream.peer), nowMs);
+      else if (stream.silentMs(nowMs) > this.handshakeTimeoutMs(stream)) stream.abandon();
     }
     for (const peer of view) {
-      if (!this.streams.has(peer) && (peer < this.peers.self.id || nowMs - this.sinceMs > PATIENCE_MS))
+      if (!this.streams.has(peer) && (peer < this.peers.self.id || nowMs - this.startedMs > DIAL_DELAY_MS))
         this.dial(peer, nowMs);
     }
   }
 
   // What was in vain may have been too short for a slow machine: a little longer each time.
-  private limitMs({ isConnected, peer }: GossipStream): number {
-    return isConnected ? HELLO_LIMIT_MS : DIAL_LIMIT_MS + 2 * (this.dialling.get(peer)?.pauseMs ?? 0);
+  private handshakeTimeoutMs({ isConnected, peer }: GossipStream): number {
+    return isConnected
+      ? HELLO_TIMEOUT_MS
+      : DIAL_TIMEOUT_MS + 2 * (this.dialBackoffs.get(peer)?.backoffMs ?? 0);
   }
 
-  private review(stream: GossipStream, isInView: boolean, nowMs: number): void {
-    if (stream.unansweredMs(nowMs) > UNANSWERED_MS) stream.breakOff();
-    else if (!isInView && nowMs - stream.usedMs > UNUSED_MS) this.release(stream.peer);
+  private checkOpenStream(stream: GossipStream, isInView: boolean, nowMs: number): void {
+    if (stream.unansweredMs(nowMs) > PING_TIMEOUT_MS) stream.fail();
+    else if (!isInView && nowMs - stream.lastUsedMs > IDLE_TIMEOUT_MS) this.release(stream.peer);
   }
 
   /** Takes leave of all; `accept` and `send` do nothing any more. */
   close(): void {
     this.isClosed = true;
-    for (const stream of [...this.streams.values(), ...this.unknown]) stream.close();
+    for (const stream of [...this.streams.values(), ...this.awaitingHello]) stream.close();
     this.streams.clear();
-    this.unknown.clear();
+    this.awaitingHello.clear();
   }
 
-  hello(stream: GossipStream, { from, epoch, dial }: GossipHello__Output): void {
+  onHello(stream: GossipStream, { from, epoch, dialCount }: GossipHello__Output): void {
     if (stream.open) return;
     if (
       !this.peers.otherMembers.some((node) => node.id === from) ||
       epoch === 0 ||
       this.isClosed ||
-      from !== (stream.certified ?? stream.peer)
+      from !== (stream.certifiedNodeId ?? stream.peer)
     )
       return stream.abandon();
-    if (!stream.outgoing && !this.welcome(stream, from, { epoch, dial })) return;
+    if (!stream.outgoing && !this.adoptIncoming(stream, from, { epoch, dial: dialCount })) return;
     stream.epoch = epoch;
-    stream.dial = dial;
-    this.dialling.delete(from);
+    stream.dial = dialCount;
+    this.dialBackoffs.delete(from);
     this.emit('opened', from);
   }
 
   message(stream: GossipStream, message: GossipMessage__Output): void {
-    stream.usedMs = Math.max(stream.usedMs, performance.now());
+    stream.lastUsedMs = Math.max(stream.lastUsedMs, performance.now());
     if (this.streams.get(stream.peer) === stream) this.emit('message', stream.peer, message);
   }
 
-  ended(stream: GossipStream, ending: Ending): void {
-    this.unknown.delete(stream);
+  onEnded(stream: GossipStream, endReason: StreamEndReason): void {
+    this.awaitingHello.delete(stream);
     if (this.streams.get(stream.peer) !== stream) return;
     this.streams.delete(stream.peer);
-    if (ending === 'farewell')
-      this.dialling.set(stream.peer, {
-        pauseMs: FIRST_PAUSE_MS,
-        notBeforeMs: performance.now() + DUPLICATE_PAUSE_MS,
+    if (endReason === 'farewell')
+      this.dialBackoffs.set(stream.peer, {
+        backoffMs: INITIAL_BACKOFF_MS,
+        notBeforeMs: performance.now() + DUPLICATE_BACKOFF_MS,
       });
-    else if (!stream.open) this.pause(stream.peer, performance.now());
-    if (stream.open) this.emit('closed', stream.peer, ending !== 'farewell');
-    if (ending === 'broken') this.emit('reset', stream.peer);
+    else if (!stream.open) this.backOff(stream.peer, performance.now());
+    if (stream.open) this.emit('closed', stream.peer, endReason !== 'farewell');
+    if (endReason === 'broken') this.emit('reset', stream.peer);
   }
 
   // An incoming stream whose peer is known now: it stays, or the one that is there already does.
-  private welcome(stream: GossipStream, from: number, greeting: Greeting): boolean {
-    const present = this.streams.get(from);
-    this.unknown.delete(stream);
-    if (present !== undefined && presentStays(present, this.peers.self.id, from, greeting)) {
+  private adoptIncoming(stream: GossipStream, from: number, peerHello: StreamHello): boolean {
+    const existing = this.streams.get(from);
+    this.awaitingHello.delete(stream);
+    if (existing !== undefined && shouldKeepExisting(existing, this.peers.self.id, from, peerHello)) {
       stream.close();
       return false;
     }
-    present?.close();
+    existing?.close();
     stream.peer = from;
     this.streams.set(from, stream);
-    stream.greet(this.peers.self.id, this.epoch, this.dials);
+    stream.sendHello(this.peers.self.id, this.epoch, this.dialCount);
     return true;
   }
 
   private dial(peer: number, nowMs: number): GossipStream | undefined {
-    if (this.isClosed || nowMs < (this.dialling.get(peer)?.notBeforeMs ?? 0)) return undefined;
+    if (this.isClosed || nowMs < (this.dialBackoffs.get(peer)?.notBeforeMs ?? 0)) return undefined;
     const client = this.peers.gossipClient(peer);
     const stream = new GossipStream(client.gossip(), client, this, nowMs);
     stream.peer = peer;
-    this.dials += 1;
+    this.dialCount += 1;
     this.streams.set(peer, stream);
-    stream.greet(this.peers.self.id, this.epoch, this.dials);
+    stream.sendHello(this.peers.self.id, this.epoch, this.dialCount);
     return stream;
   }
 
-  private pause(peer: number, nowMs: number): void {
-    const pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * (this.dialling.get(peer)?.pauseMs ?? FIRST_PAUSE_MS / 2));
-    this.dialling.set(peer, { pauseMs, notBeforeMs: nowMs + pauseMs });
+  private backOff(peer: number, nowMs: number): void {
+    const backoffMs = Math.min(
+      MAX_BACKOFF_MS,
+      2 * (this.dialBackoffs.get(peer)?.backoffMs ?? INITIAL_BACKOFF_MS / 2),
+    );
+    this.dialBackoffs.set(peer, { backoffMs, notBeforeMs: nowMs + backoffMs });
   }
 }

@@ -14,21 +14,21 @@ export type Controller = keyof typeof LIMIT_FILES;
 export type LimitTexts = Readonly<Partial<Record<Controller, string | undefined>>>;
 
 const UNLIMITED = { cpus: 0, memoryBytes: 0, pids: 0 };
-const MOST_LEVELS = 8; // of cgroups with limits above each other
+const MAX_LEVELS = 8; // of cgroups with limits above each other
 const PERIOD_US = 100_000; // the kernel's own
-const LEAST_QUOTA_US = 1000; // it takes no less
+const MIN_QUOTA_US = 1000; // it takes no less
 
 /** What holds for a process in the first of these cgroups, the others being those above it; undefined: nothing. */
-export function jointLimits(cgroups: readonly LimitTexts[]): CgroupLimits | undefined {
-  const least = (read: (texts: LimitTexts) => number): number => Math.min(...cgroups.map(read), Infinity);
-  const cpus = least(({ cpu = '' }) => {
+export function effectiveLimits(cgroups: readonly LimitTexts[]): CgroupLimits | undefined {
+  const minimum = (read: (texts: LimitTexts) => number): number => Math.min(...cgroups.map(read), Infinity);
+  const cpus = minimum(({ cpu = '' }) => {
     const [quota, period = ''] = cpu.split(' ');
-    return numberIn(quota) / Number.parseInt(period, 10) || Infinity;
+    return parseLimit(quota) / Number.parseInt(period, 10) || Infinity;
   });
   const found = {
     cpus,
-    memoryBytes: least(({ memory }) => numberIn(memory)),
-    pids: least(({ pids }) => Math.max(1, numberIn(pids))), // 0 says that there is none
+    memoryBytes: minimum(({ memory }) => parseLimit(memory)),
+    pids: minimum(({ pids }) => Math.max(1, parseLimit(pids))), // 0 says that there is none
   };
   const limits = Object.entries(found).filter(([, limit]) => Number.isFinite(limit));
   return limits.length === 0 ? undefined : Object.fromEntries(limits);
@@ -38,19 +38,19 @@ export function jointLimits(cgroups: readonly LimitTexts[]): CgroupLimits | unde
 export function sharedLimits(
   cgroups: readonly (LimitTexts & { readonly path: string })[],
 ): CgroupLimits__Output | undefined {
-  const joint = jointLimits(cgroups);
-  if (joint === undefined) return undefined;
+  const effective = effectiveLimits(cgroups);
+  if (effective === undefined) return undefined;
   const shared = cgroups.flatMap((cgroup, at) => {
-    if (jointLimits([cgroup]) === undefined) return [];
+    if (effectiveLimits([cgroup]) === undefined) return [];
     const name = createHash('sha256').update(cgroup.path).digest('hex').slice(0, 16);
-    return { ...UNLIMITED, ...jointLimits(cgroups.slice(at)), cgroup: name };
+    return { ...UNLIMITED, ...effectiveLimits(cgroups.slice(at)), cgroup: name };
   });
-  return { ...UNLIMITED, ...joint, shared: shared.reverse() };
+  return { ...UNLIMITED, ...effective, shared: shared.reverse() };
 }
 
 /** The limits of each cgroup that has any, from the outermost on; none where nobody says whose they are. */
 export function limitLevels({ shared = [] }: CgroupLimits): readonly SharedLimits__Output[] {
-  return shared.slice(0, MOST_LEVELS).filter(({ cgroup }) => /^[0-9a-f]{16}$/.test(cgroup));
+  return shared.slice(0, MAX_LEVELS).filter(({ cgroup }) => /^[0-9a-f]{16}$/.test(cgroup));
 }
 
 /**
@@ -62,13 +62,13 @@ export function limitTexts(
   usedBytes: number,
 ): Readonly<Partial<Record<Controller, string>>> {
   return {
-    ...(cpus > 0 ? { cpu: `${Math.max(LEAST_QUOTA_US, Math.round(cpus * PERIOD_US))} ${PERIOD_US}` } : {}),
+    ...(cpus > 0 ? { cpu: `${Math.max(MIN_QUOTA_US, Math.round(cpus * PERIOD_US))} ${PERIOD_US}` } : {}),
     ...(memoryBytes > 0 ? { memory: String(Math.max(memoryBytes, usedBytes)) } : {}),
     ...(pids > 0 ? { pids: String(pids) } : {}),
   };
 }
 
 // `max` is no limit, and neither is a file that is not there.
-function numberIn(text = ''): number {
+function parseLimit(text = ''): number {
   return /^\d+/.test(text) ? Number.parseInt(text, 10) : Infinity;
 }

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { decodeSets } from '../../proto/capability-cgroup';
-import { bytesOf, isPlain } from '../../proto/byte-text';
+import { bytesOf, isValidUtf8 } from '../../proto/byte-text';
 import { homeNode } from '../../proto/pid';
 import {
   limitLevels,
@@ -27,23 +27,23 @@ import {
 import { attempt, findCgroup2Mount, readCgroupPath } from './proc/proc';
 
 // a task in uninterruptible sleep can hold a freeze up; longer than this and the move is given up
-const FREEZE_LIMIT_MS = 5000;
+const FREEZE_TIMEOUT_MS = 5000;
 
 // begins the name of one for all bodies here of one cgroup at home, whose limits they use together
-const TOGETHER = '@';
-const BETWEEN = /(?<=\/)@[^/]*\//g;
+const SHARED_PREFIX = '@';
+const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
 /** The cgroups of one agent. Names are relative to the agent's root `krg`; paths are absolute directories. */
 export class Cgroups {
   private readonly mount: string;
   /** Those with capability records below others' cgroups, as far as somebody was seen in them. */
-  private readonly scattered = new Set<string>();
+  private readonly externalRecordPaths = new Set<string>();
   /** Of `bodies/<pid>.<incarnation>`: the cgroups between these two. */
-  private readonly together = new Map<string, string>();
+  private readonly sharedLevelsByGuest = new Map<string, string>();
   /** What bodies bring along that are counted and not limited yet, in bytes. */
-  private readonly coming = new Map<string, number>();
+  private readonly incomingBytes = new Map<string, number>();
   /** What the memory was limited to where that was raised for them, by path. */
-  private readonly before = new Map<string, number>();
+  private readonly originalMemoryLimits = new Map<string, number>();
 
   /** Throws when the machine has no cgroup v2: nothing of krg works then. */
   constructor() {
@@ -51,23 +51,24 @@ export class Cgroups {
     if (mount === undefined)
       throw new Error('cgroup v2 is not mounted; mount it with: mount -t cgroup2 none /sys/fs/cgroup');
     this.mount = mount;
-    for (const unit of unitsIn(this.path('bodies')))
-      if (unit.includes('/')) this.together.set(`bodies/${basename(unit)}`, dirname(unit));
+    for (const guestPath of listLeafCgroups(this.path('bodies')))
+      if (guestPath.includes('/'))
+        this.sharedLevelsByGuest.set(`bodies/${basename(guestPath)}`, dirname(guestPath));
   }
 
   path(name: string): string {
-    const [body = ''] = /^bodies\/[^/]+/.exec(name) ?? [];
-    const between = this.together.get(body);
+    const [guest = ''] = /^bodies\/[^/]+/.exec(name) ?? [];
+    const sharedLevels = this.sharedLevelsByGuest.get(guest);
     return join(
       this.mount,
       'krg',
-      between === undefined ? name : join('bodies', between, relative('bodies', name)),
+      sharedLevels === undefined ? name : join('bodies', sharedLevels, relative('bodies', name)),
     );
   }
 
   make(name: string): string {
     const path = this.path(name);
-    mkdirSync(at(path), { recursive: true });
+    mkdirSync(cgroupFile(path), { recursive: true });
     return path;
   }
 
@@ -78,16 +79,18 @@ export class Cgroups {
   }
 
   /** The nearest one around a process that every program can be told, or undefined when the process is gone. */
-  tellablePathOf(pid: number): string | undefined {
+  plainPathOf(pid: number): string | undefined {
     let path = this.pathOf(pid);
-    while (path !== undefined && !isPlain(path)) path = dirname(path);
+    while (path !== undefined && !isValidUtf8(path)) path = dirname(path);
     return path;
   }
 
   /** Name below `krg` of the cgroup a process is in, or undefined when it is in somebody else's. */
   nameOf(pid: number): string | undefined {
     const path = readCgroupPath(pid);
-    return path?.startsWith('/krg/') ? path.slice('/krg/'.length).replace(BETWEEN, '') : undefined;
+    return path?.startsWith('/krg/')
+      ? path.slice('/krg/'.length).replace(SHARED_LEVELS_PATTERN, '')
+      : undefined;
   }
 
   /**
@@ -97,38 +100,41 @@ export class Cgroups {
   recordAt(path: string | undefined): string {
     const name = basename(path ?? '');
     if (path === undefined || decodeSets(name) === undefined) return '';
-    if (attempt(() => statSync(at(path)).uid) !== 0) return '';
-    if (dirname(path) !== this.path('cap') && !path.startsWith(this.path('bodies'))) this.scattered.add(path);
+    if (attempt(() => statSync(cgroupFile(path)).uid) !== 0) return '';
+    if (dirname(path) !== this.path('cap') && !path.startsWith(this.path('bodies')))
+      this.externalRecordPaths.add(path);
     return name;
   }
 
   /** The directories of all cgroups with capability records that are not of bodies. */
-  recorded(): string[] {
-    return [...this.names('cap').map((name) => this.path(`cap/${name}`)), ...this.scattered];
+  recordPaths(): string[] {
+    return [...this.childNames('cap').map((name) => this.path(`cap/${name}`)), ...this.externalRecordPaths];
   }
 
   /**
    * Gives a process a capability record, below the cgroup it is in: what limits or ends that holds for it as
    * before. Where that is refused (EBUSY, EOPNOTSUPP, a user's own limits) it is below the next one above.
    */
-  record(name: string, pid: number): void {
-    const body = /^bodies\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
-    const entered = this.around(pid).find((parent) => enterNew(join(parent, name), pid));
-    if (entered !== undefined) return void this.scattered.add(join(entered, name));
-    const path = this.make(`${body ?? 'cap'}/${name}`);
-    const before = this.pathOf(pid);
-    if (body !== undefined && before !== undefined) Cgroups.freezeAs(path, before); // by its shim: native/shim/lease.c
+  assignRecord(name: string, pid: number): void {
+    const guest = /^bodies\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
+    const entered = this.foreignAncestorsOf(pid).find((parent) => createAndEnter(join(parent, name), pid));
+    if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
+    const path = this.make(`${guest ?? 'cap'}/${name}`);
+    const previousPath = this.pathOf(pid);
+    if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath); // by its shim: native/shim/lease.c
     Cgroups.add(path, pid);
   }
 
   /** Makes one with a capability record for a program to come, below that of a process (undefined: of nobody's). */
-  makeRecord(name: string, pid?: number): string {
+  createRecordCgroup(name: string, pid?: number): string {
     const parent =
-      pid === undefined ? undefined : this.around(pid).find((path) => isPlain(path) && isDomain(path));
+      pid === undefined
+        ? undefined
+        : this.foreignAncestorsOf(pid).find((path) => isValidUtf8(path) && isDomain(path));
     if (parent === undefined) return this.make(`cap/${name}`);
     const path = join(parent, name);
-    mkdirSync(at(path), { recursive: true });
-    this.scattered.add(path);
+    mkdirSync(cgroupFile(path), { recursive: true });
+    this.externalRecordPaths.add(path);
     return path;
   }
 
@@ -136,9 +142,9 @@ export class Cgroups {
    * Name of the nearest cgroup around a process below which it can be frozen, so that what limits or ends that
    * holds on, and it does not look empty; undefined when that is ours. From below a user's own he could take it.
    */
-  frozenBelow(pid: number): string | undefined {
-    const found = this.around(pid).find(
-      (path) => isDomain(path) && attempt(() => statSync(at(path)).uid) === 0,
+  freezerParentOf(pid: number): string | undefined {
+    const found = this.foreignAncestorsOf(pid).find(
+      (path) => isDomain(path) && attempt(() => statSync(cgroupFile(path)).uid) === 0,
     );
     return found === undefined ? undefined : relative(this.path(''), found);
   }
@@ -147,18 +153,21 @@ export class Cgroups {
    * Whether nothing runs any more in the cgroup of others that a process was in, such as a batch job's, by the path
    * that it had: then whoever ends such a one has.
    */
-  isOver(path: string): boolean {
+  isJobCgroupEmpty(path: string): boolean {
     const last = resolve(join(this.mount, path));
     const job = decodeSets(basename(last)) === undefined ? last : dirname(last);
     if (!job.startsWith(`${this.mount}/`) || `${job}/`.startsWith(this.path(''))) return false;
-    return attempt(() => readFileSync(at(job, 'cgroup.events'), 'latin1'))?.includes('populated 1') !== true;
+    return (
+      attempt(() => readFileSync(cgroupFile(job, 'cgroup.events'), 'latin1'))?.includes('populated 1') !==
+      true
+    );
   }
 
   /** What a cgroup and those above it let a process use; undefined: nothing is limited. */
   limitsAt(cgroup = ''): CgroupLimits | undefined {
     const found: (LimitTexts & { path: string })[] = [];
     const read = (path: string, controller: Controller): string | undefined =>
-      attempt(() => readFileSync(at(path, LIMIT_FILES[controller]), 'latin1'));
+      attempt(() => readFileSync(cgroupFile(path, LIMIT_FILES[controller]), 'latin1'));
     for (let path = cgroup; path.startsWith(`${this.mount}/`); path = dirname(path))
       found.push({ path, cpu: read(path, 'cpu'), memory: read(path, 'memory'), pids: read(path, 'pids') });
     return sharedLimits(found);
@@ -169,30 +178,30 @@ export class Cgroups {
    * As far as the machine hands out the controllers for that. A new one is put together with those that share limits
    * with it, who must not be killed for the `bytes` that it brings along.
    */
-  count(name: string, limits: CgroupLimits, bytes = 0): void {
+  enableAccounting(name: string, limits: CgroupLimits, bytes = 0): void {
     if (!existsSync(this.path(name))) {
       const home = homeNode(Number(name.split(/[/.]/)[1]));
-      const between = limitLevels(limits).map(({ cgroup }) => `${TOGETHER}${home}.${cgroup}`);
-      this.together.delete(name);
-      if (between.length > 0) this.together.set(name, join(...between));
+      const sharedLevels = limitLevels(limits).map(({ cgroup }) => `${SHARED_PREFIX}${home}.${cgroup}`);
+      this.sharedLevelsByGuest.delete(name);
+      if (sharedLevels.length > 0) this.sharedLevelsByGuest.set(name, join(...sharedLevels));
       mkdirSync(dirname(this.path(name)), { recursive: true });
     }
     for (const controller of Object.keys(limitTexts(limits, 0)))
-      this.handOut(dirname(this.path(name)), controller);
-    this.coming.set(name, bytes);
-    for (const path of this.aroundBody(name)) this.makeRoom(path);
+      this.enableController(dirname(this.path(name)), controller);
+    this.incomingBytes.set(name, bytes);
+    for (const path of this.sharedAncestorsOf(name)) this.raiseMemoryLimit(path);
   }
 
-  private makeRoom(path: string): void {
-    const most = Number(readLimit(path, 'memory.max') ?? NaN); // NaN: as much as there is
-    const wanted = usedIn(path) + this.comingTo(path);
-    if (!(most < wanted)) return;
-    if (!this.before.has(path)) this.before.set(path, most);
+  private raiseMemoryLimit(path: string): void {
+    const currentLimit = Number(readLimit(path, 'memory.max') ?? NaN); // NaN: as much as there is
+    const wanted = memoryUsedIn(path) + this.incomingBytesUnder(path);
+    if (!(currentLimit < wanted)) return;
+    if (!this.originalMemoryLimits.has(path)) this.originalMemoryLimits.set(path, currentLimit);
     writeLimit(path, 'memory.max', String(wanted));
   }
 
-  private comingTo(path: string): number {
-    const all = [...this.coming].filter(([name]) => this.path(name).startsWith(`${path}/`));
+  private incomingBytesUnder(path: string): number {
+    const all = [...this.incomingBytes].filter(([name]) => this.path(name).startsWith(`${path}/`));
     return all.reduce((sum, [, bytes]) => sum + bytes, 0);
   }
 
@@ -200,80 +209,80 @@ export class Cgroups {
    * Limits a body in which all was counted, to these alone, and with those that share them. `bytes`: of its memory that
    * follow.
    */
-  limit(name: string, limits: CgroupLimits, bytes = 0): void {
+  applyLimits(name: string, limits: CgroupLimits, bytes = 0): void {
     const levels = limitLevels(limits);
     const set = (path: string, allowed: CgroupLimits = {}): void => {
-      const texts = limitTexts(allowed, usedIn(path) + bytes);
+      const texts = limitTexts(allowed, memoryUsedIn(path) + bytes);
       for (const [controller, file] of Object.entries(LIMIT_FILES))
         writeLimit(path, file, texts[controller as Controller] ?? 'max');
     };
-    this.coming.delete(name);
+    this.incomingBytes.delete(name);
     set(this.path(name), limits);
-    for (const path of this.aroundBody(name)) {
-      this.before.delete(path);
+    for (const path of this.sharedAncestorsOf(name)) {
+      this.originalMemoryLimits.delete(path);
       set(
         path,
         levels.find(({ cgroup }) => path.endsWith(`.${cgroup}`)),
       );
-      this.makeRoom(path); // for those who still come
+      this.raiseMemoryLimit(path); // for those who still come
     }
   }
 
   // Where it is together with others, from the innermost on.
-  private aroundBody(name: string): string[] {
+  private sharedAncestorsOf(name: string): string[] {
     const found: string[] = [];
-    for (let path = dirname(this.path(name)); basename(path).startsWith(TOGETHER); path = dirname(path))
+    for (let path = dirname(this.path(name)); basename(path).startsWith(SHARED_PREFIX); path = dirname(path))
       found.push(path);
     return found;
   }
 
   // To what is below one of ours. What the machine hands out to all of krg is not ours to change.
-  private handOut(path: string, controller: string): void {
-    if (path !== this.path('')) this.handOut(dirname(path), controller);
+  private enableController(path: string, controller: string): void {
+    if (path !== this.path('')) this.enableController(dirname(path), controller);
     writeLimit(path, 'cgroup.subtree_control', `+${controller}`);
   }
 
   /** Whether somebody has frozen the one a process is in. */
   isFrozen(pid: number): boolean {
-    const events = attempt(() => readFileSync(at(this.pathOf(pid) ?? '', 'cgroup.events'), 'latin1'));
+    const events = attempt(() => readFileSync(cgroupFile(this.pathOf(pid) ?? '', 'cgroup.events'), 'latin1'));
     return events?.includes('frozen 1') === true;
   }
 
   /** Whether somebody has frozen this one, or one above it. */
-  isHeld(path: string): boolean {
+  isFrozenOrUnderFrozen(path: string): boolean {
     if (!path.startsWith(`${this.mount}/`)) return false;
-    return Cgroups.isFrozenItself(path) || this.isHeld(dirname(path));
+    return Cgroups.isFrozenItself(path) || this.isFrozenOrUnderFrozen(dirname(path));
   }
 
   /** Whether this very one is to be frozen. */
   static isFrozenItself(path: string): boolean {
-    return attempt(() => readFileSync(at(path, 'cgroup.freeze'), 'latin1')) === '1\n';
+    return attempt(() => readFileSync(cgroupFile(path, 'cgroup.freeze'), 'latin1')) === '1\n';
   }
 
   /** Whether one belongs to a user or is below one that does, who can freeze it. */
-  isUsers(path: string): boolean {
+  isUserControlled(path: string): boolean {
     if (!path.startsWith(`${this.mount}/`)) return false;
-    return (attempt(() => statSync(at(path)).uid) ?? 0) !== 0 || this.isUsers(dirname(path));
+    return (attempt(() => statSync(cgroupFile(path)).uid) ?? 0) !== 0 || this.isUserControlled(dirname(path));
   }
 
   // The cgroups of others that a process is in, from the innermost on, without the root.
-  private around(pid: number): string[] {
-    const now = this.pathOf(pid);
-    if (now === undefined || this.nameOf(pid) !== undefined) return [];
+  private foreignAncestorsOf(pid: number): string[] {
+    const current = this.pathOf(pid);
+    if (current === undefined || this.nameOf(pid) !== undefined) return [];
     const found: string[] = [];
-    const first = this.recordAt(now) === '' ? now : dirname(now);
+    const first = this.recordAt(current) === '' ? current : dirname(current);
     for (let path = first; path.startsWith(`${this.mount}/`); path = dirname(path)) found.push(path);
     return found;
   }
 
   /** Removes one with a record when nobody is in it any more. */
-  collect(path: string): void {
-    if (Cgroups.members(path).length === 0 && (Cgroups.remove(path) || !existsSync(at(path))))
-      this.scattered.delete(path);
+  removeRecordIfEmpty(path: string): void {
+    if (Cgroups.pidsIn(path).length === 0 && (Cgroups.remove(path) || !existsSync(cgroupFile(path))))
+      this.externalRecordPaths.delete(path);
   }
 
-  names(parent: string): string[] {
-    return unitsIn(this.path(parent)).map((name) => basename(name));
+  childNames(parent: string): string[] {
+    return listLeafCgroups(this.path(parent)).map((name) => basename(name));
   }
 
   /**
@@ -281,15 +290,15 @@ export class Cgroups {
    * the user whose part of the hierarchy it is in. What is in his is his: its name must not count as root's.
    */
   static ensure(path: string): void {
-    if (existsSync(at(path))) return;
+    if (existsSync(cgroupFile(path))) return;
     Cgroups.ensure(dirname(path));
-    mkdirSync(at(path));
-    const { uid, gid } = statSync(at(dirname(path)));
-    if (uid !== 0) chownSync(at(path), uid, gid);
+    mkdirSync(cgroupFile(path));
+    const { uid, gid } = statSync(cgroupFile(dirname(path)));
+    if (uid !== 0) chownSync(cgroupFile(path), uid, gid);
   }
 
   static add(path: string, pid: number): void {
-    writeFileSync(at(path, 'cgroup.procs'), String(pid));
+    writeFileSync(cgroupFile(path, 'cgroup.procs'), String(pid));
   }
 
   /** The same for a process that may have ended meanwhile; false when it has. */
@@ -303,9 +312,9 @@ export class Cgroups {
     }
   }
 
-  static members(path: string): number[] {
+  static pidsIn(path: string): number[] {
     try {
-      return readFileSync(at(path, 'cgroup.procs'), 'latin1')
+      return readFileSync(cgroupFile(path, 'cgroup.procs'), 'latin1')
         .split('\n')
         .filter((line) => line !== '')
         .map(Number);
@@ -315,53 +324,57 @@ export class Cgroups {
   }
 
   /** Members of a cgroup of ours and of those right below it. */
-  membersBelow(name: string): number[] {
-    return [name, ...this.names(name).map((child) => `${name}/${child}`)].flatMap((cgroup) =>
-      Cgroups.members(this.path(cgroup)),
+  pidsBelow(name: string): number[] {
+    return [name, ...this.childNames(name).map((child) => `${name}/${child}`)].flatMap((cgroup) =>
+      Cgroups.pidsIn(this.path(cgroup)),
     );
   }
 
   /** Kills whatever is in it and removes it with those right below. */
-  async clear(name: string): Promise<void> {
-    if (this.membersBelow(name).length > 0) await Cgroups.kill(this.path(name));
-    this.discard(name);
+  async killAndRemove(name: string): Promise<void> {
+    if (this.pidsBelow(name).length > 0) await Cgroups.kill(this.path(name));
+    this.removeWithChildren(name);
   }
 
   /** Removes an empty one with those right below. */
-  discard(name: string): void {
-    for (const child of this.names(name)) Cgroups.remove(this.path(`${name}/${child}`));
-    const around = this.aroundBody(name);
+  removeWithChildren(name: string): void {
+    for (const child of this.childNames(name)) Cgroups.remove(this.path(`${name}/${child}`));
+    const ancestors = this.sharedAncestorsOf(name);
     if (!Cgroups.remove(this.path(name)) && existsSync(this.path(name))) return;
-    this.coming.delete(name);
-    this.together.delete(name);
-    for (const path of around) {
-      const before = this.before.get(path);
-      if (Cgroups.remove(path)) this.before.delete(path);
-      else if (before !== undefined)
-        writeLimit(path, 'memory.max', String(Math.max(usedIn(path), before + this.comingTo(path)))); // others are in it
+    this.incomingBytes.delete(name);
+    this.sharedLevelsByGuest.delete(name);
+    for (const path of ancestors) {
+      const originalLimit = this.originalMemoryLimits.get(path);
+      if (Cgroups.remove(path)) this.originalMemoryLimits.delete(path);
+      else if (originalLimit !== undefined)
+        writeLimit(
+          path,
+          'memory.max',
+          String(Math.max(memoryUsedIn(path), originalLimit + this.incomingBytesUnder(path))),
+        ); // others are in it
     }
   }
 
   /** Freezes all members and resolves when the kernel says that they are; rejects after 5 s. */
   static async freeze(path: string): Promise<void> {
-    await order(path, 'cgroup.freeze', 'frozen 1');
+    await writeAndAwaitEvent(path, 'cgroup.freeze', 'frozen 1');
   }
 
   /** Has one be frozen, or not, as another one of ours is that may have gone. */
-  static freezeAs(path: string, other: string): void {
-    const state = attempt(() => readFileSync(at(other, 'cgroup.freeze'), 'latin1'));
-    if (state !== undefined) writeFileSync(at(path, 'cgroup.freeze'), state);
+  static copyFreezeState(path: string, other: string): void {
+    const state = attempt(() => readFileSync(cgroupFile(other, 'cgroup.freeze'), 'latin1'));
+    if (state !== undefined) writeFileSync(cgroupFile(path, 'cgroup.freeze'), state);
   }
 
   /** Lets a user see to it that his own program is frozen, or (0) root alone. */
-  static letFreeze(path: string, uid: number): void {
-    chownSync(at(path, 'cgroup.freeze'), uid, -1);
+  static chownFreezer(path: string, uid: number): void {
+    chownSync(cgroupFile(path, 'cgroup.freeze'), uid, -1);
   }
 
   /** Lets all members run again. A cgroup that is gone has none: what was in it was killed. */
   static thaw(path: string): void {
     try {
-      writeFileSync(at(path, 'cgroup.freeze'), '0');
+      writeFileSync(cgroupFile(path, 'cgroup.freeze'), '0');
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
@@ -369,7 +382,7 @@ export class Cgroups {
 
   /** SIGKILLs every member, frozen or not, and resolves when none is left, as in a cgroup that is gone. */
   static async kill(path: string): Promise<void> {
-    await order(path, 'cgroup.kill', 'populated 0').catch((error: unknown) => {
+    await writeAndAwaitEvent(path, 'cgroup.kill', 'populated 0').catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     });
   }
@@ -377,7 +390,7 @@ export class Cgroups {
   /** Removes an empty cgroup; one that is not empty or already gone stays as it is. */
   static remove(path: string): boolean {
     try {
-      rmdirSync(at(path));
+      rmdirSync(cgroupFile(path));
       return true;
     } catch {
       return false; // still populated: the collector tries again later
@@ -385,42 +398,44 @@ export class Cgroups {
   }
 }
 
-function at(path: string, file = ''): Buffer {
+function cgroupFile(path: string, file = ''): Buffer {
   return bytesOf(join(path, file));
 }
 
 // What is right below a directory, and in its place what is in those for several bodies together.
-function unitsIn(directory: string): string[] {
+function listLeafCgroups(directory: string): string[] {
   const entries = attempt(() => readdirSync(directory, { withFileTypes: true })) ?? []; // never made yet
   return entries
     .filter((entry) => entry.isDirectory())
     .flatMap(({ name }) =>
-      name.startsWith(TOGETHER) ? unitsIn(join(directory, name)).map((unit) => join(name, unit)) : [name],
+      name.startsWith(SHARED_PREFIX)
+        ? listLeafCgroups(join(directory, name)).map((guestPath) => join(name, guestPath))
+        : [name],
     );
 }
 
 function readLimit(path: string, file: string): string | undefined {
-  return attempt(() => readFileSync(at(path, file), 'latin1'));
+  return attempt(() => readFileSync(cgroupFile(path, file), 'latin1'));
 }
 
 // A controller that the machine does not hand out has no files.
 function writeLimit(path: string, file: string, text: string): void {
-  attempt(() => writeFileSync(at(path, file), text));
+  attempt(() => writeFileSync(cgroupFile(path, file), text));
 }
 
-function usedIn(path: string): number {
+function memoryUsedIn(path: string): number {
   return Number(readLimit(path, 'memory.current') ?? 0);
 }
 
 // What is below it can have processes of its own.
 function isDomain(path: string): boolean {
-  return attempt(() => readFileSync(at(path, 'cgroup.type'), 'latin1')) === 'domain\n';
+  return attempt(() => readFileSync(cgroupFile(path, 'cgroup.type'), 'latin1')) === 'domain\n';
 }
 
 // The process ends up in it, or nothing has changed.
-function enterNew(path: string, pid: number): boolean {
+function createAndEnter(path: string, pid: number): boolean {
   try {
-    mkdirSync(at(path));
+    mkdirSync(cgroupFile(path));
     Cgroups.add(path, pid);
     return true;
   } catch {
@@ -433,19 +448,19 @@ function enterNew(path: string, pid: number): boolean {
  * Switches something on for a cgroup, and resolves when its events say so. When the cgroup vanishes both
  * parts fail, and one that nobody waits for ends the agent.
  */
-async function order(path: string, file: string, line: string): Promise<void> {
+async function writeAndAwaitEvent(path: string, file: string, line: string): Promise<void> {
   await Promise.all([
-    waitForEvent(path, line, FREEZE_LIMIT_MS),
+    waitForEvent(path, line, FREEZE_TIMEOUT_MS),
     Promise.resolve().then(() => {
-      writeFileSync(at(path, file), '1');
+      writeFileSync(cgroupFile(path, file), '1');
     }),
   ]);
 }
 
 /** Resolves when cgroup.events contains the line; the kernel reports changes of that file to inotify. */
-function waitForEvent(path: string, line: string, limitMs: number): Promise<void> {
+function waitForEvent(path: string, line: string, timeoutMs: number): Promise<void> {
   const file = join(path, 'cgroup.events');
-  const isSo = (): boolean => readFileSync(at(file), 'latin1').split('\n').includes(line);
+  const hasEvent = (): boolean => readFileSync(cgroupFile(file), 'latin1').split('\n').includes(line);
   return new Promise((resolve, reject) => {
     const finish = (error?: Error): void => {
       watcher.close();
@@ -456,15 +471,15 @@ function waitForEvent(path: string, line: string, limitMs: number): Promise<void
     };
     const check = (): void => {
       try {
-        if (isSo()) finish();
+        if (hasEvent()) finish();
       } catch (error) {
         finish(error as Error); // the cgroup vanished
       }
     };
-    const watcher = watch(at(file), check);
+    const watcher = watch(cgroupFile(file), check);
     const timer = setTimeout(
-      () => finish(new Error(`cgroup ${path} did not reach "${line}" within ${limitMs} ms`)),
-      limitMs,
+      () => finish(new Error(`cgroup ${path} did not reach "${line}" within ${timeoutMs} ms`)),
+      timeoutMs,
     );
     // an event between the write and the watch's start would be lost otherwise
     const poll = setInterval(check, 20);

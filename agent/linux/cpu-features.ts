@@ -5,7 +5,7 @@ import { readCpuFeatures } from './proc/machine';
 
 // Names as in arch/x86/include/asm/cpufeatures.h. What only concerns the kernel is left out (errata,
 // virtualization, power, performance counters): it differs between equal CPUs by version and settings.
-const PROGRAM = new RegExp(
+const USER_VISIBLE_FLAGS = new RegExp(
   `^(${[
     'fpu',
     'tsc',
@@ -90,24 +90,27 @@ const PROGRAM = new RegExp(
 );
 
 /** Those flags that a program needs once it has seen them. */
-export function programFeatures(flags: readonly string[]): string[] {
-  return flags.filter((flag) => PROGRAM.test(flag));
+export function userVisibleFeatures(flags: readonly string[]): string[] {
+  return flags.filter((flag) => USER_VISIBLE_FLAGS.test(flag));
 }
 
-const NAMED = 5; // of the missing ones; more does not help a person
+const MAX_LISTED = 5; // of the missing ones; more does not help a person
 
 /** That a CPU has not all that is needed, in words that follow "its"; undefined: it has. */
-export function lackingText(needed: readonly string[], present: readonly string[]): string | undefined {
-  const known = new Set(present);
-  const missing = needed.filter((feature) => !known.has(feature));
-  return missing.length > 0 ? `CPU lacks ${missing.slice(0, NAMED).join(', ')}` : undefined;
+export function describeMissingFeatures(
+  needed: readonly string[],
+  present: readonly string[],
+): string | undefined {
+  const available = new Set(present);
+  const missing = needed.filter((feature) => !available.has(feature));
+  return missing.length > 0 ? `CPU lacks ${missing.slice(0, MAX_LISTED).join(', ')}` : undefined;
 }
 
 // The instructions of this machine's CPU. They do not change while the agent runs, so they are read once.
 
-let known: string[] | undefined;
+let cachedFeatures: string[] | undefined;
 
 /** What programs here may have come to rely on. */
-export function ownFeatures(): string[] {
-  return (known ??= programFeatures(readCpuFeatures()));
+export function localCpuFeatures(): string[] {
+  return (cachedFeatures ??= userVisibleFeatures(readCpuFeatures()));
 }

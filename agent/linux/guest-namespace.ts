@@ -15,7 +15,7 @@ export interface GuestNamespace {
   /** Link text of ns/pid, by which members are recognised. */
   readonly pidNamespace: string;
   /** What to put in front of a command line so that it runs inside. */
-  readonly enter: readonly string[];
+  readonly commandPrefix: readonly string[];
 }
 
 /** Finds the running guest namespace or starts one. Rejects with what went wrong when it does not come up. */
@@ -25,12 +25,12 @@ export async function openGuestNamespace(
   node: number,
 ): Promise<GuestNamespace> {
   const pidFile = join(runDirectory, 'guest.pid');
-  const running = describe(readPid(pidFile), nativeDirectory);
+  const running = inspectNamespace(readPid(pidFile), nativeDirectory);
   if (running !== undefined) return running;
   rmSync(pidFile, { force: true });
   startInit(pidFile, join(nativeDirectory, 'krg-init'), node);
-  for (let left = START_TRIES; left > 0; left--) {
-    const started = describe(readPid(pidFile), nativeDirectory);
+  for (let attemptsLeft = START_TRIES; attemptsLeft > 0; attemptsLeft--) {
+    const started = inspectNamespace(readPid(pidFile), nativeDirectory);
     if (started !== undefined) return started;
     await delay(20);
   }
@@ -65,11 +65,11 @@ function readPid(file: string): number {
   }
 }
 
-function describe(initPid: number, nativeDirectory: string): GuestNamespace | undefined {
+function inspectNamespace(initPid: number, nativeDirectory: string): GuestNamespace | undefined {
   if (!(initPid > 0) || readStat(initPid)?.state === 'Z') return undefined;
   // the number was given to somebody else
   if (!/\/krg-init/.test(readProcLink(initPid, 'exe') ?? '')) return undefined;
   const pidNamespace = readProcLink(initPid, 'ns/pid');
   if (pidNamespace === undefined || pidNamespace === readProcLink('self', 'ns/pid')) return undefined;
-  return { initPid, pidNamespace, enter: [join(nativeDirectory, 'krg-guest'), String(initPid)] };
+  return { initPid, pidNamespace, commandPrefix: [join(nativeDirectory, 'krg-guest'), String(initPid)] };
 }

@@ -7,47 +7,47 @@ import { Cgroups } from './cgroups';
 import type { Logger } from '../daemon/log';
 import { findCgroup2Mount, readCgroupPath } from './proc/proc';
 
-const GROUP = 'krgd';
+const AGENT_CGROUP = 'krgd';
 const HIGHEST_WEIGHT = '10000'; // of 1 to 10000; everybody else has 100
 const PROTECTED_BYTES = 128 << 20; // what it has resident at most, and half as much again
-const NEVER_KILLED = '-1000';
+const OOM_SCORE_EXEMPT = '-1000';
 const OOM_FILE = '/proc/self/oom_score_adj';
-const CHRT_LIMIT_MS = 2000;
+const CHRT_TIMEOUT_MS = 2000;
 
 /** Runs what begins a process. */
 type Starter = <T>(start: () => T) => T;
 
-let asOrdinary: Starter = (start) => start();
-let original: string | undefined;
+let runWithOriginalOomScore: Starter = (start) => start();
+let originalProcsFile: string | undefined;
 
 /** cgroup.procs of where the agent was started; undefined while it is still there. */
-export function originalGroup(): string | undefined {
-  return original;
+export function originalCgroupProcsFile(): string | undefined {
+  return originalProcsFile;
 }
 
 /**
  * Runs `start`, which begins a process, while the agent is as likely to be killed for want of memory as it
  * was when it started.
  */
-export function withOrdinaryOom<T>(start: () => T): T {
-  return asOrdinary(start);
+export function withOriginalOomScore<T>(start: () => T): T {
+  return runWithOriginalOomScore(start);
 }
 
 /**
  * Makes `file`, an oom_score_adj, say that it is never killed, and returns what runs something as it was
  * before. Throws when that is not allowed (CAP_SYS_RESOURCE).
  */
-export function neverKilled(file: string): Starter {
+export function exemptFromOomKiller(file: string): Starter {
   const before = readFileSync(file, 'latin1').trim();
   // a service manager may have given it to the agent alone
-  const ordinary = before === NEVER_KILLED ? '0' : before;
-  writeFileSync(file, NEVER_KILLED);
+  const ordinary = before === OOM_SCORE_EXEMPT ? '0' : before;
+  writeFileSync(file, OOM_SCORE_EXEMPT);
   return (start) => {
     writeFileSync(file, ordinary);
     try {
       return start();
     } finally {
-      writeFileSync(file, NEVER_KILLED);
+      writeFileSync(file, OOM_SCORE_EXEMPT);
     }
   };
 }
@@ -56,32 +56,35 @@ export function neverKilled(file: string): Starter {
  * Whether systemd looks after this cgroup: a service's weight and protection are its unit's
  * (systemd/krgd.service), and leaving it would hide the agent from systemctl.
  */
-export function isOfService(cgroup: string): boolean {
+export function isSystemdServiceCgroup(cgroup: string): boolean {
   return /\.service(\/|$)/.test(cgroup);
 }
 
 /**
  * To be called once, before anything is started. What the machine does not allow is logged and done without.
  */
-export function takePrecedence(log: Logger): void {
-  const attempt = (what: string, act: () => void): void => {
+export function raiseAgentPriority(log: Logger): void {
+  const attempt = (feature: string, act: () => void): void => {
     try {
       act();
     } catch (error) {
       log.warn(
         { error: error instanceof Error ? error.message : String(error) },
-        `the agent goes without ${what}`,
+        `the agent goes without ${feature}`,
       );
     }
   };
   attempt('a cgroup of its own', () => {
     const mount = findCgroup2Mount();
-    const own = readCgroupPath('self') ?? '';
-    original = mount === undefined || isOfService(own) ? undefined : enterGroup(mount, join(mount, own));
+    const currentCgroup = readCgroupPath('self') ?? '';
+    originalProcsFile =
+      mount === undefined || isSystemdServiceCgroup(currentCgroup)
+        ? undefined
+        : enterAgentCgroup(mount, join(mount, currentCgroup));
   });
-  attempt('precedence over busy programs', beScheduledFirst);
+  attempt('precedence over busy programs', useRealtimePolicy);
   attempt('protection from the out-of-memory killer', () => {
-    asOrdinary = neverKilled(OOM_FILE);
+    runWithOriginalOomScore = exemptFromOomKiller(OOM_FILE);
   });
 }
 
@@ -90,7 +93,7 @@ export function takePrecedence(log: Logger): void {
  * memory; returns the cgroup.procs of `from`, where it was, or undefined when there is nothing to gain. Which
  * controllers are handed out is not ours to change: it would concern every process.
  */
-export function enterGroup(mount: string, from: string): string | undefined {
+export function enterAgentCgroup(mount: string, from: string): string | undefined {
   const controllers = readFileSync(join(mount, 'cgroup.subtree_control'), 'latin1').trim().split(' ');
   const wanted = [
     ['cpu', 'cpu.weight', HIGHEST_WEIGHT],
@@ -98,7 +101,7 @@ export function enterGroup(mount: string, from: string): string | undefined {
   ] as const;
   const found = wanted.filter(([controller]) => controllers.includes(controller));
   if (found.length === 0) return undefined;
-  const group = join(mount, GROUP);
+  const group = join(mount, AGENT_CGROUP);
   Cgroups.ensure(group);
   for (const [, file, value] of found) writeFileSync(join(group, file), value);
   Cgroups.add(group, process.pid);
@@ -107,9 +110,9 @@ export function enterGroup(mount: string, from: string): string | undefined {
 
 // A weight does nothing without the cpu controller, and autogroup weighs each session alike. A real-time
 // policy comes first, leaves others a part of each second (sched_rt_runtime_us), and is not inherited.
-function beScheduledFirst(): void {
+function useRealtimePolicy(): void {
   execFileSync('chrt', ['--reset-on-fork', '--rr', '--pid', '1', String(process.pid)], {
-    timeout: CHRT_LIMIT_MS,
+    timeout: CHRT_TIMEOUT_MS,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
 }

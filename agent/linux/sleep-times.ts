@@ -1,6 +1,6 @@
 // Since when threads have been asleep, which the kernel does not tell: each is looked at once a second. A
 // start is known too late by a second at most, and never too early.
-import type { ThreadCall, ThreadTimes } from './proc/threads';
+import type { ThreadSyscall, ThreadTimes } from './proc/threads';
 
 const RESTART_SYSCALL = 219;
 
@@ -12,8 +12,8 @@ interface Sleep {
 
 /** A call that a thread waited in when it was frozen, and goes on with. */
 export interface InterruptedCall {
-  readonly call: ThreadCall;
-  readonly sinceMs: number;
+  readonly call: ThreadSyscall;
+  readonly startMs: number;
 }
 
 export class SleepTimes {
@@ -22,7 +22,7 @@ export class SleepTimes {
   private readonly interrupted = new Map<number, InterruptedCall>();
 
   /** One look at one process, on performance.now()'s clock. Thread ids as the agent sees them. */
-  note(threads: readonly ThreadTimes[], nowMs: number): void {
+  record(threads: readonly ThreadTimes[], nowMs: number): void {
     for (const { tid, runs } of threads) {
       const before = this.threads.get(tid);
       this.seen.set(tid, before?.runs === runs ? before : { runs, sinceMs: nowMs });
@@ -37,7 +37,7 @@ export class SleepTimes {
   }
 
   /** A frozen thread is let go on with its call. */
-  noteInterrupted(tid: number, interrupted: InterruptedCall): void {
+  recordInterrupted(tid: number, interrupted: InterruptedCall): void {
     this.interrupted.set(tid, interrupted);
   }
 
@@ -45,7 +45,7 @@ export class SleepTimes {
    * The call of a thread that is frozen once more, if the kernel calls it restart_syscall: all else of it is as it
    * was. Undefined: it is another one, or nobody has seen what it was.
    */
-  interruptedCall(tid: number, { number, args }: ThreadCall): InterruptedCall | undefined {
+  interruptedCall(tid: number, { number, args }: ThreadSyscall): InterruptedCall | undefined {
     const earlier = this.interrupted.get(tid);
     return number === RESTART_SYSCALL && args.every((arg, at) => arg === earlier?.call.args[at])
       ? earlier

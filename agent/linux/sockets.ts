@@ -11,9 +11,9 @@ const INODE_COLUMN: Readonly<Record<SocketFamily, number>> = {
   netlink: 9,
 };
 /** What is at the other end of such a connection, in a sentence. */
-export const SERVICE = 'a connection to a service of its home';
-const PING = 'a ping socket';
-export const NETLINK = 'a netlink socket';
+export const SERVICE_DESCRIPTION = 'a connection to a service of its home';
+const PING_DESCRIPTION = 'a ping socket';
+export const NETLINK_DESCRIPTION = 'a netlink socket';
 const PACKET_TYPES = new Map([
   ['2', 'datagram'],
   ['5', 'seqpacket'],
@@ -29,14 +29,14 @@ export function formatAddress(hex: string): string {
 }
 
 /** Whether it leads to a service by a Unix socket. */
-export function isToService({ local }: Pick<NetworkSocket, 'local'>): boolean {
+export function isServiceConnection({ local }: Pick<NetworkSocket, 'local'>): boolean {
   return local === '';
 }
 
 /** Names one in a sentence. */
-export function socketText({ local, remote, state }: Record<keyof NetworkSocket, string>): string {
-  if (isToService({ local })) return SERVICE;
-  if (state === 'ping') return PING;
+export function describeSocket({ local, remote, state }: Record<keyof NetworkSocket, string>): string {
+  if (isServiceConnection({ local })) return SERVICE_DESCRIPTION;
+  if (state === 'ping') return PING_DESCRIPTION;
   return remote === '' ? `a socket on ${local}` : `a connection from ${local} to ${remote}`;
 }
 
@@ -48,7 +48,7 @@ const STATES = new Map<string, NetworkSocket['state']>([
 ]);
 
 /** Of the words by which krg-files tells of one: its protocol, its state and its addresses. */
-export function internetSocket([
+export function parseInternetSocket([
   protocol,
   state = '',
   local = '',
@@ -60,20 +60,20 @@ export function internetSocket([
     local,
     remote,
     state: STATES.get(state) ?? '',
-    text: protocol === 'tcp' ? `a TCP ${connection}` : `a UDP socket on ${local}`,
+    description: protocol === 'tcp' ? `a TCP ${connection}` : `a UDP socket on ${local}`,
   };
 }
 
 /** Sockets of a network namespace that are neither Unix sockets nor of TCP or UDP, by inode. */
 export interface OtherSockets {
   /** What each is, in a sentence. */
-  readonly texts: ReadonlyMap<number, string>;
+  readonly descriptions: ReadonlyMap<number, string>;
   readonly pings: ReadonlyMap<number, NetworkSocket>;
 }
 
 /** Of the network that this process has. */
-export function otherSockets(pid: number): OtherSockets {
-  const texts = new Map<number, string>();
+export function readOtherSockets(pid: number): OtherSockets {
+  const descriptions = new Map<number, string>();
   const pings = new Map<number, NetworkSocket>();
   for (const [family, column] of Object.entries(INODE_COLUMN) as [SocketFamily, number][])
     for (const line of readSocketTable(pid, family)) {
@@ -81,7 +81,7 @@ export function otherSockets(pid: number): OtherSockets {
       const [, local = '', remote = ''] = columns;
       const inode = Number(columns[column]);
       const isPing = family.startsWith('icmp');
-      texts.set(inode, isPing ? PING : `a ${family.replace('6', '')} socket`);
+      descriptions.set(inode, isPing ? PING_DESCRIPTION : `a ${family.replace('6', '')} socket`);
       if (!isPing) continue;
       const isConnected = !/^0+:/.test(remote);
       pings.set(inode, {
@@ -90,7 +90,7 @@ export function otherSockets(pid: number): OtherSockets {
         state: 'ping',
       });
     }
-  return { texts, pings };
+  return { descriptions, pings };
 }
 
 /** A Unix socket. */
@@ -100,12 +100,12 @@ export interface UnixSocket {
   readonly peer: number;
   readonly isListening: boolean;
   /** How many have connected to it and are not accepted yet. */
-  readonly waiting: number;
+  readonly pendingConnections: number;
   /**
    * "datagram" or "seqpacket": messages, which a stream of bytes between nodes cannot carry; undefined for
    * streams.
    */
-  readonly packets: string | undefined;
+  readonly packetType: string | undefined;
   /** Empty, or as it was bound; an abstract one begins with "@". */
   readonly path: string;
 }
@@ -117,15 +117,15 @@ export type UnixSockets = ReadonlyMap<number, UnixSocket>;
 export function parseUnixSockets(records: readonly string[]): UnixSockets {
   return new Map(
     records.map((record) => {
-      const [inode, peer, type = '', listening, waiting, name = ''] = record.split(' ');
+      const [inode, peer, type = '', listening, pendingConnections, name = ''] = record.split(' ');
       const isAbstract = name.startsWith('00');
       const path = Buffer.from(isAbstract ? name.slice(2) : name.replace(/00$/, ''), 'hex').toString();
       const socket = {
         inode: Number(inode),
         peer: Number(peer),
         isListening: listening === '1',
-        waiting: Number(waiting),
-        packets: PACKET_TYPES.get(type),
+        pendingConnections: Number(pendingConnections),
+        packetType: PACKET_TYPES.get(type),
         path: isAbstract ? `@${path}` : path,
       };
       return [socket.inode, socket];
@@ -134,31 +134,39 @@ export function parseUnixSockets(records: readonly string[]): UnixSockets {
 }
 
 /** Why it cannot move: others reach it by its name, on this machine only. */
-export function fixedUnixText({ isListening, packets, path }: UnixSocket): string | undefined {
+export function describeUnmigratableUnixSocket({
+  isListening,
+  packetType,
+  path,
+}: UnixSocket): string | undefined {
   if (isListening) return `a Unix socket listening on ${path || 'no name'}`;
-  return packets === 'datagram' && path !== '' ? `a Unix datagram socket (${path})` : undefined;
+  return packetType === 'datagram' && path !== '' ? `a Unix datagram socket (${path})` : undefined;
 }
 
 // krg-network hears in a room's /run by names that begin there, and where programs come with their connections.
-const OF_ROOM = /^(?![@/]).|^@krg-network$/;
+const NETPROXY_SOCKET_PATTERN = /^(?![@/]).|^@krg-network$/;
 
 /** Whether krg-network stands there for a service of the room's home, as this name says of the other end. */
-export function isRoomsService(path: string): boolean {
-  return OF_ROOM.test(path);
+export function isNetproxySocket(path: string): boolean {
+  return NETPROXY_SOCKET_PATTERN.test(path);
 }
 
-const LOG_PLACES = new Set(['/dev/log', '/run/systemd/journal/dev-log']);
+const SYSLOG_PATHS = new Set(['/dev/log', '/run/systemd/journal/dev-log']);
 
 /** Whether programs write to the system's log by it. In a room it is krg-network that hears there, out of sight. */
-export function isLogSocket({ packets, peer }: UnixSocket, all: UnixSockets, inRoom: boolean): boolean {
+export function isLogSocket({ packetType, peer }: UnixSocket, all: UnixSockets, inSandbox: boolean): boolean {
   const other = all.get(peer);
-  return packets === 'datagram' && peer !== 0 && (other === undefined ? inRoom : LOG_PLACES.has(other.path));
+  return (
+    packetType === 'datagram' &&
+    peer !== 0 &&
+    (other === undefined ? inSandbox : SYSLOG_PATHS.has(other.path))
+  );
 }
 
 // Those of X and Wayland, and of ssh -X, which passes them on.
-const SCREEN = /^@?\/tmp\/\.X11-unix\/|\/wayland-\d+$|^(127\.0\.0\.1|\[::1\]):60\d\d$/;
+const DISPLAY_SERVER_PATTERN = /^@?\/tmp\/\.X11-unix\/|\/wayland-\d+$|^(127\.0\.0\.1|\[::1\]):60\d\d$/;
 
 /** Whether whoever is connected to this path or address shows something on a screen. */
-export function isScreen(peer: string): boolean {
-  return SCREEN.test(peer);
+export function isDisplayServer(peer: string): boolean {
+  return DISPLAY_SERVER_PATTERN.test(peer);
 }

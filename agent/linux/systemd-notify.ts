@@ -21,15 +21,15 @@ export function takeServiceEnvironment(environment: NodeJS.ProcessEnv, pid: numb
   const { NOTIFY_SOCKET: socket, WATCHDOG_USEC: usec, WATCHDOG_PID: watched } = environment;
   for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete environment[name];
   const watchdogMs = Number(usec ?? 0) / 1000;
-  const isMeant = watched === undefined || Number(watched) === pid;
+  const isForThisProcess = watched === undefined || Number(watched) === pid;
   return {
     socket: socket === '' ? undefined : socket,
-    watchdogMs: isMeant && watchdogMs > 0 ? watchdogMs : undefined,
+    watchdogMs: isForThisProcess && watchdogMs > 0 ? watchdogMs : undefined,
   };
 }
 
 export class SystemdNotify {
-  private teller: ChildProcess | undefined;
+  private notifier: ChildProcess | undefined;
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -41,43 +41,43 @@ export class SystemdNotify {
    * The agent serves; from now on the manager hears three times within its limit that the event loop turns.
    */
   ready(status: string): void {
-    this.tell(`READY=1\tSTATUS=${oneLine(status)}`);
+    this.notify(`READY=1\tSTATUS=${oneLine(status)}`);
     const { watchdogMs } = this.environment;
     if (watchdogMs !== undefined)
-      this.timer ??= setInterval(() => this.tell('WATCHDOG=1'), watchdogMs / 3).unref();
+      this.timer ??= setInterval(() => this.notify('WATCHDOG=1'), watchdogMs / 3).unref();
   }
 
   /**
    * `nowUs`: of CLOCK_MONOTONIC, by which a Type=notify-reload unit tells this reload from the one before.
    */
   reloading(nowUs: bigint): void {
-    this.tell(`RELOADING=1\tMONOTONIC_USEC=${nowUs}`);
+    this.notify(`RELOADING=1\tMONOTONIC_USEC=${nowUs}`);
   }
 
   stopping(): void {
     clearInterval(this.timer);
     // krg-notify ends after us: of one that is gone the manager would not know whose word it was
-    this.tell('STOPPING=1');
+    this.notify('STOPPING=1');
   }
 
-  private tell(message: string): void {
+  private notify(message: string): void {
     if (this.environment.socket === undefined) return;
-    if (this.teller === undefined || this.teller.exitCode !== null || this.teller.signalCode !== null)
-      this.teller = this.startTeller(this.environment.socket);
-    this.teller.stdin?.write(`${message}\n`);
+    if (this.notifier === undefined || this.notifier.exitCode !== null || this.notifier.signalCode !== null)
+      this.notifier = this.startNotifier(this.environment.socket);
+    this.notifier.stdin?.write(`${message}\n`);
   }
 
   // It must not keep the agent from ending.
-  private startTeller(socket: string): ChildProcess {
-    const teller = spawn(join(this.nativeDirectory, 'krg-notify'), [], {
+  private startNotifier(socket: string): ChildProcess {
+    const notifier = spawn(join(this.nativeDirectory, 'krg-notify'), [], {
       stdio: ['pipe', 'ignore', 'inherit'],
       env: { ...process.env, NOTIFY_SOCKET: socket },
     });
-    teller.on('error', () => undefined); // the manager ends an agent that does not speak, and starts the next
-    teller.stdin?.on('error', () => undefined);
-    teller.unref();
-    (teller.stdin as unknown as { unref?: () => void } | null)?.unref?.();
-    return teller;
+    notifier.on('error', () => undefined); // the manager ends an agent that does not speak, and starts the next
+    notifier.stdin?.on('error', () => undefined);
+    notifier.unref();
+    (notifier.stdin as unknown as { unref?: () => void } | null)?.unref?.();
+    return notifier;
   }
 }
 

@@ -6,8 +6,8 @@ const NOBODY = '65534';
  * Words that become the command after them: as `user`, a name or a number, without groups and without any capability but
  * those that are `kept`.
  */
-export function withoutRights(user = NOBODY, kept: readonly string[] = []): string[] {
-  const capabilities = ['-all', ...kept.map((name) => `+${name}`)].join(',');
+export function dropPrivilegesPrefix(user = NOBODY, keptCapabilities: readonly string[] = []): string[] {
+  const capabilities = ['-all', ...keptCapabilities.map((name) => `+${name}`)].join(',');
   return [
     ...['setpriv', '--reuid', user, '--regid', NOBODY, '--clear-groups', '--no-new-privs', '--reset-env'],
     ...[`--inh-caps=${capabilities}`, `--ambient-caps=${capabilities}`],

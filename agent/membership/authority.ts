@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JoinReply } from '../../proto';
 import { legacyRefusal, ok, legacyRefuse, type Refusal, type Refused, type Result } from '../../proto/errors';
-import { mostNodes } from '../../proto/pid';
-import type { ClusterAgent } from './cluster-agent';
+import { maxNodes } from '../../proto/pid';
+import type { ClusterContext } from './cluster-agent';
 import { JoinTokens } from './join-tokens';
 import { fingerprintOf, isMemberAddress, isMemberName } from '../cluster/member-certificate';
 import { kindOf, type ClusterNode, type MemberKind, type Owner } from '../cluster/member-names';
@@ -16,11 +16,11 @@ import type { Roster } from '../cluster/roster';
 import type { JoinClaim } from './token-text';
 
 /** What a machine or an agent says of itself when it joins. */
-export interface Claim extends JoinClaim {
+export interface AdmissionClaim extends JoinClaim {
   /** It is the agent of a user, to host his tasks in a cluster of machines. */
   readonly tasks: boolean;
   /** It is the machine of this node, which has come back with nothing, and becomes that again. */
-  readonly before?: number;
+  readonly previousId?: number;
 }
 
 /** What a machine is told whose token is not good; the same whatever is wrong with it. */
@@ -30,7 +30,7 @@ export const TOKEN_REFUSED: Refusal = legacyRefusal(
 );
 
 // Loaded late: its libraries take memory that most agents never need.
-function makers(): typeof import('../cluster/certificates') {
+function loadCertificateModule(): typeof import('../cluster/certificates') {
   // oxlint-disable-next-line typescript/no-require-imports
   return require('../cluster/certificates') as typeof import('../cluster/certificates');
 }
@@ -39,10 +39,10 @@ export class Authority {
   readonly tokens: JoinTokens;
   private readonly certPem: string;
   private readonly ids: RecordStore<number>;
-  private last: Promise<unknown> = Promise.resolve();
+  private admissionQueue: Promise<unknown> = Promise.resolve();
 
   constructor(
-    private readonly agent: ClusterAgent,
+    private readonly agent: ClusterContext,
     private readonly roster: Roster,
     private readonly keyFile: string,
   ) {
@@ -57,14 +57,14 @@ export class Authority {
    * Takes a machine into the cluster that has proved that it knows the token. One after the other: an id is
    * given out once.
    */
-  admit(tokenId: string, claim: Claim, now: Date): Promise<Result<JoinReply>> {
-    const admitted = this.last.then(() => this.admitNow(tokenId, claim, now));
-    this.last = admitted.catch(() => undefined);
+  admit(tokenId: string, claim: AdmissionClaim, now: Date): Promise<Result<JoinReply>> {
+    const admitted = this.admissionQueue.then(() => this.admitNow(tokenId, claim, now));
+    this.admissionQueue = admitted.catch(() => undefined);
     return admitted;
   }
 
   /** The authority's word that a node does not belong to the cluster any more; nobody has heard it yet. */
-  removal(node: number): SignedRemoval {
+  createRemoval(node: number): SignedRemoval {
     return signRemoval(node, new X509Certificate(this.certPem), readFileSync(this.keyFile, 'utf8'));
   }
 
@@ -76,8 +76,8 @@ export class Authority {
     const member = this.roster.nodes.find(({ id }) => id === node);
     if (member === undefined)
       return legacyRefuse('not-permitted', `node ${node} does not belong to the cluster`);
-    const { certifyNode, readRequest } = makers();
-    const request = await readRequest(requestPem);
+    const { certifyNode, parseSigningRequest } = loadCertificateModule();
+    const request = await parseSigningRequest(requestPem);
     if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
     const certPem = await certifyNode(
       this.signer(),
@@ -91,7 +91,7 @@ export class Authority {
       request.key,
       now,
     );
-    this.roster.meet(certPem);
+    this.roster.addCertificate(certPem);
     return ok(certPem);
   }
 
@@ -99,74 +99,77 @@ export class Authority {
     return { certPem: this.certPem, keyPem: readFileSync(this.keyFile, 'utf8') };
   }
 
-  private async admitNow(tokenId: string, claim: Claim, now: Date): Promise<Result<JoinReply>> {
-    const { certifyNode, readRequest } = makers();
-    const request = await readRequest(claim.requestPem);
+  private async admitNow(tokenId: string, claim: AdmissionClaim, now: Date): Promise<Result<JoinReply>> {
+    const { certifyNode, parseSigningRequest } = loadCertificateModule();
+    const request = await parseSigningRequest(claim.requestPem);
     if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
-    const known = this.roster.nodes.find(({ certPem }) =>
+    const existing = this.roster.nodes.find(({ certPem }) =>
       new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(request.spki),
     );
     // the answer was lost, and it asks again
-    if (known !== undefined && claim.before === undefined) return ok(this.replyOf(known.id, known.certPem));
+    if (existing !== undefined && claim.previousId === undefined)
+      return ok(this.joinReply(existing.id, existing.certPem));
     const kind = this.tokens.kindOf(tokenId, now.getTime());
-    const obstacle = kindObstacle(claim, kind.owner) ?? this.obstacle(claim);
-    if (obstacle !== undefined) return obstacle;
-    const id = claim.before ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
-    if (id > mostNodes())
+    const checkClaim = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
+    if (checkClaim !== undefined) return checkClaim;
+    const id = claim.previousId ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
+    if (id > maxNodes())
       return legacyRefuse(
         'no-room',
-        `all ${mostNodes()} ids of the cluster have been given out; each is given once`,
+        `all ${maxNodes()} ids of the cluster have been given out; each is given once`,
       );
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
       return { ok: false, error: TOKEN_REFUSED };
-    if (claim.before === undefined) this.ids.write(1, id); // before anybody hears of it
+    if (claim.previousId === undefined) this.ids.write(1, id); // before anybody hears of it
     const certPem = await certifyNode(
       this.signer(),
       { nodeId: id, nodeName: claim.name, address: claim.address, port: claim.port, kind },
       request.key,
       now,
     );
-    this.roster.meet(certPem);
+    this.roster.addCertificate(certPem);
     this.agent.journal.add(
       'node',
-      `${claim.name} (${claim.address}:${claim.port}) has joined as ${titleOf(id, kind)}, with token ${tokenId}`,
+      `${claim.name} (${claim.address}:${claim.port}) has joined as ${describeMember(id, kind)}, with token ${tokenId}`,
     );
-    return ok(this.replyOf(id, certPem));
+    return ok(this.joinReply(id, certPem));
   }
 
-  private obstacle(claim: Claim): Result<never> | undefined {
-    const obstacle = claimObstacle(claim);
-    if (obstacle !== undefined) return obstacle;
+  private checkClaim(claim: AdmissionClaim): Result<never> | undefined {
+    const checkClaim = validateClaim(claim);
+    if (checkClaim !== undefined) return checkClaim;
     const { name, address, port } = claim;
-    const members = this.agent.peers.members.filter(({ id }) => id !== claim.before);
+    const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name))
       return legacyRefuse(
         'bad-input',
         `there is a node called ${name} already: give another name with --name, or remove that node (krgadm nodes del)`,
       );
-    const there = members.find(
-      (node) => node.address === address && node.port === port && !this.isAwayHost(node),
+    const addressOwner = members.find(
+      (node) => node.address === address && node.port === port && !this.isOfflineUntrusted(node),
     );
-    return there === undefined
+    return addressOwner === undefined
       ? undefined
       : legacyRefuse(
           'bad-input',
-          `${address}:${port} is that of ${there.name}: remove it (krgadm nodes del), or give another one with --address or --port`,
+          `${address}:${port} is that of ${addressOwner.name}: remove it (krgadm nodes del), or give another one with --address or --port`,
         );
   }
 
   // Its address may have been given to another machine meanwhile, and it gets a certificate for its next one.
-  private isAwayHost({ id, isHost }: ClusterNode): boolean {
-    return isHost === true && ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '');
+  private isOfflineUntrusted({ id, isUntrusted }: ClusterNode): boolean {
+    return (
+      isUntrusted === true && ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '')
+    );
   }
 
-  private replyOf(id: number, certificate: string): JoinReply {
-    return { id, certificate, roster: this.roster.tell() };
+  private joinReply(id: number, certificate: string): JoinReply {
+    return { id, certificate, roster: this.roster.toMessage() };
   }
 }
 
 /** Why a machine cannot be called so, or be there; undefined: it can. */
-export function claimObstacle({ name, address, port }: Omit<JoinClaim, 'requestPem'>): Refused | undefined {
+export function validateClaim({ name, address, port }: Omit<JoinClaim, 'requestPem'>): Refused | undefined {
   if (!isMemberName(name))
     return legacyRefuse(
       'bad-input',
@@ -180,14 +183,14 @@ export function claimObstacle({ name, address, port }: Omit<JoinClaim, 'requestP
   return undefined;
 }
 
-function titleOf(id: number, { owner, isHost }: MemberKind): string {
+function describeMember(id: number, { owner, isUntrusted }: MemberKind): string {
   if (owner !== undefined) return `node ${id} for the tasks of user ${owner.uid}`;
-  return isHost === true ? `node ${id}, a host` : `node ${id}`;
+  return isUntrusted === true ? `node ${id}, a host` : `node ${id}`;
 }
 
 // A token says what it takes in, and the certificate what its holder is believed; the wrong one would make a
 // machine that hosts nothing.
-function kindObstacle({ tasks }: Claim, owner: Owner | undefined): Result<never> | undefined {
+function checkTokenKind({ tasks }: AdmissionClaim, owner: Owner | undefined): Result<never> | undefined {
   if (tasks === (owner !== undefined)) return undefined;
   if (tasks)
     return legacyRefuse(

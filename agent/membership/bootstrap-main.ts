@@ -4,12 +4,12 @@ import { createInterface } from 'node:readline';
 import type { Result } from '../../proto/errors';
 import type { ClusterSize } from '../../proto/pid';
 import type { Config } from '../config/config';
-import { askCluster, setSystemTime } from './ask-cluster';
-import { foundCluster } from './init-cluster';
+import { requestJoin, setSystemTime } from './ask-cluster';
+import { initCluster } from './init-cluster';
 import { joinCluster } from './join-cluster';
-import { machinePlaces, userPlaces } from './node-files';
+import { systemPaths, rootlessPaths } from './node-files';
 
-interface Wish {
+interface BootstrapRequest {
   readonly name: string;
   readonly port: number;
   readonly address?: string;
@@ -24,21 +24,21 @@ interface Wish {
   readonly user?: boolean;
 }
 
-const say = (said: object): boolean => process.stdout.write(`${JSON.stringify(said)}\n`);
+const writeJson = (value: object): boolean => process.stdout.write(`${JSON.stringify(value)}\n`);
 
-async function make(wish: Wish): Promise<Result<Config['node']>> {
-  const { seed, token, asking, name, port, address, user, size = 63 } = wish;
-  const places = user === true ? userPlaces(process.env) : machinePlaces;
+async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node']>> {
+  const { seed, token, asking, name, port, address, user, size = 63 } = request;
+  const places = user === true ? rootlessPaths(process.env) : systemPaths;
   if (seed === undefined)
-    return foundCluster(places, { name, port, address: address ?? '', size }, new Date());
+    return initCluster(places, { name, port, address: address ?? '', size }, new Date());
   if (asking !== undefined)
-    return askCluster(
+    return requestJoin(
       places,
       seed,
       asking.authority,
       { name, port, address },
       {
-        show: (number) => say({ number }),
+        showCode: (number) => writeJson({ number }),
         setTime: asking.setClock ? setSystemTime : undefined,
         registers: asking.registers,
       },
@@ -47,7 +47,7 @@ async function make(wish: Wish): Promise<Result<Config['node']>> {
 }
 
 // Nobody else would end it while it waits for an answer.
-const orders = createInterface({ input: process.stdin }).once('close', () => process.exit());
-orders.once('line', (line) => {
-  void make(JSON.parse(line) as Wish).then(say);
+const input = createInterface({ input: process.stdin }).once('close', () => process.exit());
+input.once('line', (line) => {
+  void bootstrap(JSON.parse(line) as BootstrapRequest).then(writeJson);
 });

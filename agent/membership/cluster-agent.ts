@@ -7,7 +7,7 @@ import type { Journal, Logger } from '../daemon/log';
 import type { Peers } from '../cluster/peers';
 import type { Roster } from '../cluster/roster';
 
-export interface ClusterAgent {
+export interface ClusterContext {
   readonly config: Config;
   readonly log: Logger;
   readonly journal: Journal;

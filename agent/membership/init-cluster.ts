@@ -5,45 +5,53 @@ import type { ClusterSize } from '../../proto/pid';
 import { createAuthority, issueNodeCertificate } from '../cluster/certificates';
 import type { Config } from '../config/config';
 import { isMemberAddress, isMemberName } from '../cluster/member-certificate';
-import { alreadyNode, USERS_AUTHORITY, writeNode, type NodePlaces } from './node-files';
+import { checkCanBecomeNode, ROOTLESS_AUTHORITY_PREFIX, writeNode, type NodePaths } from './node-files';
 
 /** What an administrator says of the machine. */
-export interface NodeWish {
+export interface NodeOptions {
   readonly name: string;
   readonly address: string;
   readonly port: number;
 }
 
 /** What is said of the cluster. */
-export interface ClusterWish extends NodeWish {
+export interface ClusterOptions extends NodeOptions {
   readonly size: ClusterSize;
 }
 
 /** Writes the authority, the certificate and the configuration of node 1; the node as it was written. */
-export async function foundCluster(
-  places: NodePlaces,
-  { size, ...wish }: ClusterWish,
+export async function initCluster(
+  places: NodePaths,
+  { size, ...options }: ClusterOptions,
   now: Date,
 ): Promise<Result<Config['node']>> {
-  const obstacle = alreadyNode(places) ?? obstacleIn(wish);
-  if (obstacle !== undefined) return { ok: false, error: obstacle };
+  const problem = checkCanBecomeNode(places) ?? validateNodeOptions(options);
+  if (problem !== undefined) return { ok: false, error: problem };
   const authority = await createAuthority(
-    `${places.isMachines ? 'krg' : USERS_AUTHORITY} ${wish.name} ${randomBytes(4).toString('hex')}`,
+    `${places.isSystemWide ? 'krg' : ROOTLESS_AUTHORITY_PREFIX} ${options.name} ${randomBytes(4).toString('hex')}`,
     now,
     size,
   );
-  const node = { id: 1, ...wish };
-  const own = await issueNodeCertificate(
+  const node = { id: 1, ...options };
+  const nodeCertificate = await issueNodeCertificate(
     authority,
-    { nodeId: 1, nodeName: wish.name, address: wish.address, port: wish.port },
+    { nodeId: 1, nodeName: options.name, address: options.address, port: options.port },
     now,
   );
-  writeNode(places, node, { caPem: authority.certPem, ...own, authorityKeyPem: authority.keyPem });
+  writeNode(places, node, {
+    caPem: authority.certPem,
+    ...nodeCertificate,
+    authorityKeyPem: authority.keyPem,
+  });
   return ok(node);
 }
 
 /** What is wrong with what was said of the machine. */
-export function obstacleIn({ name, address, port }: NodeWish): ReturnType<typeof alreadyNode> {
+export function validateNodeOptions({
+  name,
+  address,
+  port,
+}: NodeOptions): ReturnType<typeof checkCanBecomeNode> {
   if (!isMemberName(name))
     return legacyRefuse(
       'bad-input',

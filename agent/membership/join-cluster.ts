@@ -7,25 +7,25 @@ import { join } from 'node:path';
 import { connect as connectTls, type DetailedPeerCertificate, type PeerCertificate } from 'node:tls';
 import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../proto';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
-import { requestCertificate } from '../cluster/certificates';
+import { createSigningRequest } from '../cluster/certificates';
 import type { Config } from '../config/config';
-import { obstacleIn, type NodeWish } from './init-cluster';
-import { fingerprintOf, readMember } from '../cluster/member-certificate';
+import { validateNodeOptions, type NodeOptions } from './init-cluster';
+import { fingerprintOf, parseMemberCertificate } from '../cluster/member-certificate';
 import {
-  alreadyNode,
-  isOfUsers,
-  type NodePlaces,
-  readIfThere,
+  checkCanBecomeNode,
+  isRootlessAuthority,
+  type NodePaths,
+  readIfExists,
   writeNode,
-  writePrivately,
+  writePrivateFile,
 } from './node-files';
-import { nodeIdOf } from '../cluster/member-names';
+import { trustedNodeIdOf } from '../cluster/member-names';
 import { RecordStore } from '../daemon/record-store';
-import { call, refusalIn } from '../cluster/peer-client';
-import { keyOf, proofOf, readToken, type Token } from './token-text';
+import { callWithDeadline, refusalIn } from '../cluster/peer-client';
+import { deriveTokenKey, computeProof, parseToken, type Token } from './token-text';
 
-const CONNECT_LIMIT_MS = 5000;
-const JOIN_LIMIT_MS = 15_000;
+const CONNECT_TIMEOUT_MS = 5000;
+const JOIN_TIMEOUT_MS = 15_000;
 
 /** The seed: who is asked. */
 export interface Seed {
@@ -34,7 +34,7 @@ export interface Seed {
 }
 
 /** The server as it was recognised. */
-interface Recognised {
+interface IdentifiedServer {
   readonly caPem: string;
   /** Its own certificate, which nobody has checked yet. */
   readonly certificate: X509Certificate;
@@ -47,54 +47,55 @@ interface Recognised {
  * by which it reaches the seed.
  */
 export async function joinCluster(
-  places: NodePlaces,
+  places: NodePaths,
   seed: Seed,
   tokenText: string,
-  wish: Omit<NodeWish, 'address'> & { readonly address: string | undefined },
+  options: Omit<NodeOptions, 'address'> & { readonly address: string | undefined },
 ): Promise<Result<Config['node']>> {
-  const obstacle = alreadyNode(places) ?? obstacleIn({ ...wish, address: wish.address ?? 'unknown' });
-  if (obstacle !== undefined) return { ok: false, error: obstacle };
-  const token = readToken(tokenText);
+  const problem =
+    checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
+  if (problem !== undefined) return { ok: false, error: problem };
+  const token = parseToken(tokenText);
   if (token === undefined)
     return legacyRefuse(
       'bad-input',
       'that is no token: it begins with krg1. and is printed by krgadm init and krgadm token create',
     );
-  const server = await recognise(seed, token.authority, 'the token is for');
+  const server = await identifyServer(seed, token.authority, 'the token is for');
   if (!server.ok) return server;
-  const areUsers = isOfUsers(server.value.caPem);
-  if (areUsers && places.isMachines)
+  const isRootlessCluster = isRootlessAuthority(server.value.caPem);
+  if (isRootlessCluster && places.isSystemWide)
     return legacyRefuse(
       'bad-input',
       'that is a cluster of agents without root, which takes in no machine: krgadm join --user takes part in it',
     );
-  const asked = {
-    ...wish,
-    address: wish.address ?? server.value.localAddress,
-    tasks: !areUsers && !places.isMachines,
+  const resolved = {
+    ...options,
+    address: options.address ?? server.value.localAddress,
+    tasks: !isRootlessCluster && !places.isSystemWide,
   };
-  const { requestPem, keyPem } = await requestCertificate(readIfThere(places.joiningKey));
-  writePrivately(places.joiningKey, keyPem);
-  const reply = await ask(seed, server.value.caPem, token, { ...asked, requestPem });
-  return reply.ok ? settle(places, reply.value, asked, server.value.caPem, keyPem) : reply;
+  const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
+  writePrivateFile(places.joiningKey, keyPem);
+  const reply = await sendJoinRequest(seed, server.value.caPem, token, { ...resolved, requestPem });
+  return reply.ok ? installJoinReply(places, reply.value, resolved, server.value.caPem, keyPem) : reply;
 }
 
 /**
  * Looks at the server's certificates without believing them: is this authority among them? `named`: by what it
  * was asked for, in a sentence.
  */
-export async function recognise(
+export async function identifyServer(
   { host, port }: Seed,
   authority: Buffer,
-  named: string,
-): Promise<Result<Recognised>> {
+  authoritySource: string,
+): Promise<Result<IdentifiedServer>> {
   const socket = connectTls({
     host,
     port,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.3',
     ALPNProtocols: ['h2'],
-    timeout: CONNECT_LIMIT_MS,
+    timeout: CONNECT_TIMEOUT_MS,
   });
   socket.once('timeout', () => socket.destroy(new Error('it does not answer')));
   try {
@@ -102,12 +103,12 @@ export async function recognise(
     const localAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
     const chain = chainOf(socket.getPeerCertificate(true)).map((der) => new X509Certificate(der));
     const [certificate] = chain;
-    const found = chain.find((one) => fingerprintOf(one).equals(authority));
+    const found = chain.find((candidate) => fingerprintOf(candidate).equals(authority));
     if (certificate !== undefined && found !== undefined)
       return ok({ caPem: found.toString(), certificate, localAddress });
     return legacyRefuse(
       'not-permitted',
-      `${host}:${port} is not of the cluster that ${named}: nothing was told to it`,
+      `${host}:${port} is not of the cluster that ${authoritySource}: nothing was told to it`,
     );
   } catch (error) {
     return legacyRefuse(
@@ -131,7 +132,7 @@ function chainOf(leaf: DetailedPeerCertificate): Buffer[] {
 }
 
 /** From here on OpenSSL believes nobody whose certificate that authority has not issued. */
-export function dial(
+export function createJoinClient(
   { host, port }: Seed,
   caPem: string,
   checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined,
@@ -150,45 +151,45 @@ export function dial(
   );
 }
 
-async function ask(
+async function sendJoinRequest(
   seed: Seed,
   caPem: string,
   token: Token,
-  claim: NodeWish & { readonly requestPem: string; readonly tasks: boolean },
+  claim: NodeOptions & { readonly requestPem: string; readonly tasks: boolean },
 ): Promise<Result<JoinReply__Output>> {
-  let server: Buffer = Buffer.alloc(0);
+  let serverFingerprint: Buffer = Buffer.alloc(0);
   const checkServerIdentity = (_host: string, certificate: PeerCertificate): Error | undefined => {
-    server = fingerprintOf(new X509Certificate(certificate.raw));
-    return nodeIdOf(certificate.subject.CN) === undefined ? new Error('that is no node') : undefined;
+    serverFingerprint = fingerprintOf(new X509Certificate(certificate.raw));
+    return trustedNodeIdOf(certificate.subject.CN) === undefined ? new Error('that is no node') : undefined;
   };
-  const client = dial(seed, caPem, checkServerIdentity);
-  const where = `${seed.host}:${seed.port}`;
+  const client = createJoinClient(seed, caPem, checkServerIdentity);
+  const endpoint = `${seed.host}:${seed.port}`;
   try {
     // The proof is for the very certificate that was seen, so the connection comes first.
     await new Promise<void>((resolve, reject) =>
-      client.waitForReady(Date.now() + CONNECT_LIMIT_MS, (error) =>
+      client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) =>
         error === undefined ? resolve() : reject(error),
       ),
     );
-    const proof = proofOf(keyOf(token.secret), server, claim);
-    const { requestPem, name, address, port: ownPort, tasks } = claim;
-    const answer = await call<JoinReply__Output>(
+    const proof = computeProof(deriveTokenKey(token.secret), serverFingerprint, claim);
+    const { requestPem, name, address, port: ownPort, tasks: rootless } = claim;
+    const reply = await callWithDeadline<JoinReply__Output>(
       (options, done) =>
         client.join(
-          { token: token.id, proof, request: requestPem, name, address, port: ownPort, tasks },
+          { token: token.id, proof, csr: requestPem, name, address, port: ownPort, rootless },
           options,
           done,
         ),
-      JOIN_LIMIT_MS,
-      where,
+      JOIN_TIMEOUT_MS,
+      endpoint,
     );
-    if (!answer.ok) return answer;
-    const refusal = refusalIn(answer.value);
-    return refusal === undefined ? answer : { ok: false, error: refusal };
+    if (!reply.ok) return reply;
+    const refusal = refusalIn(reply.value);
+    return refusal === undefined ? reply : { ok: false, error: refusal };
   } catch {
     return legacyRefuse(
       'unreachable',
-      `${where} cannot be spoken to: its certificate was not issued by the cluster's authority, or it is gone`,
+      `${endpoint} cannot be spoken to: its certificate was not issued by the cluster's authority, or it is gone`,
     );
   } finally {
     client.close();
@@ -196,26 +197,26 @@ async function ask(
 }
 
 /** The answer is looked at as well: what is written makes this machine obey. */
-export function settle(
-  places: NodePlaces,
+export function installJoinReply(
+  places: NodePaths,
   { id, certificate, roster }: JoinReply__Output,
-  wish: NodeWish & { readonly tasks: boolean },
+  options: NodeOptions & { readonly tasks: boolean },
   caPem: string,
   keyPem: string,
 ): Result<Config['node']> {
   const authority = new X509Certificate(caPem);
-  const member = readMember(certificate, authority);
+  const member = parseMemberCertificate(certificate, authority);
   if (
     member?.id !== id ||
-    wish.tasks !== (member.owner !== undefined) ||
+    options.tasks !== (member.owner !== undefined) ||
     !new X509Certificate(certificate).checkPrivateKey(createPrivateKey(keyPem))
   )
     return legacyRefuse('failed', 'the answer is not a certificate for this machine');
-  const node = { id, name: wish.name, address: wish.address, port: wish.port };
+  const node = { id, name: options.name, address: options.address, port: options.port };
   writeNode(places, node, { caPem, certPem: certificate, keyPem });
   const members = new RecordStore<{ certPem: string }>(join(places.lib, 'members'), 'power');
   for (const certPem of roster?.certificates ?? []) {
-    const other = readMember(certPem, authority);
+    const other = parseMemberCertificate(certPem, authority);
     if (other !== undefined) members.write(other.id, { certPem });
   }
   return ok(node);

@@ -10,46 +10,46 @@ import {
   type JoinReply,
   type JoinRequest__Output,
 } from '../../proto';
-import type { AskingMachines } from './asking-machines';
-import type { ClusterAgent } from './cluster-agent';
+import type { JoinRequests } from './asking-machines';
+import type { ClusterContext } from './cluster-agent';
 import { Announcement } from './mdns-announcement';
 import { TOKEN_REFUSED, type Authority } from './authority';
 import { fingerprintOf } from '../cluster/member-certificate';
 import { guardMessages } from '../cluster/message-validation';
-import { toMessage, type TlsFiles } from '../cluster/peer-client';
-import { HANDSHAKE_MS } from '../cluster/peer-listener';
-import { Strangers } from '../cluster/strangers';
-import { isProof } from './token-text';
+import { toRefusalMessage, type TlsFiles } from '../cluster/peer-client';
+import { HANDSHAKE_TIMEOUT_MS } from '../cluster/peer-listener';
+import { HandshakeLimiter } from '../cluster/strangers';
+import { verifyProof } from './token-text';
 import { addServices, unary, type MethodsOf } from '../cluster/handlers';
 
 /** The port for joining is this much above that of the nodes. */
-export const JOIN_PORT_ABOVE = 1;
+export const JOIN_PORT_OFFSET = 1;
 
 const MAX_MESSAGE_BYTES = 64 << 10; // a request has about one kilobyte
 const MAX_STREAMS = 16;
 const MAX_CONNECTIONS = 512; // all machines of a cluster, those that wait and those that come back to ask again
 /** Who asks may wait for hours, and be switched off meanwhile. */
-const LOOK_AFTER = { 'grpc.keepalive_time_ms': 4000, 'grpc.keepalive_timeout_ms': 3000 };
+const KEEPALIVE_OPTIONS = { 'grpc.keepalive_time_ms': 4000, 'grpc.keepalive_timeout_ms': 3000 };
 const PROOF_BYTES = 32;
-const REFUSED_SPACING_MS = 10_000;
+const REJECTION_LOG_INTERVAL_MS = 10_000;
 
 export class JoinServer {
   private server: Server | undefined;
   private listener: TlsServer | undefined;
-  private refusedMs = -Infinity;
+  private lastRejectionLogMs = -Infinity;
   private readonly announcement: Announcement;
   /**
    * By which it is known on the port that is open, which a renewal does not change until that is opened anew.
    */
-  private certificate: Buffer = Buffer.alloc(0);
+  private certificateFingerprint: Buffer = Buffer.alloc(0);
 
   /** `admitted` is called when another machine was taken in. */
   constructor(
-    private readonly agent: ClusterAgent,
+    private readonly agent: ClusterContext,
     private readonly authority: Authority,
-    private readonly asking: AskingMachines,
+    private readonly joinRequests: JoinRequests,
     private readonly tls: TlsFiles,
-    private readonly admitted: () => void,
+    private readonly onAdmitted: () => void,
   ) {
     this.announcement = new Announcement(
       { address: agent.peers.self.address, joinPort: this.port, authorityPem: tls.ca.toString() },
@@ -58,7 +58,7 @@ export class JoinServer {
   }
 
   get port(): number {
-    return this.agent.peers.self.port + JOIN_PORT_ABOVE;
+    return this.agent.peers.self.port + JOIN_PORT_OFFSET;
   }
 
   /** What machines are told to dial. */
@@ -70,12 +70,12 @@ export class JoinServer {
    * Opens or closes the port, as there are tokens and machines may ask. Periodic, and to be called when that changes.
    * Rejects when the port is somebody else's.
    */
-  async look(): Promise<void> {
-    const isWanted = this.asking.isAllowed || this.authority.tokens.isAnyOpen(Date.now());
-    if (!this.certificate.equals(fingerprintOf(this.tls.cert.toString()))) this.close(); // it was renewed
-    if (isWanted && this.server === undefined) await this.open();
-    else if (!isWanted) this.close();
-    this.announcement.set(isWanted && this.agent.config.join.announce);
+  async syncPort(): Promise<void> {
+    const shouldListen = this.joinRequests.isAllowed || this.authority.tokens.hasValidToken(Date.now());
+    if (!this.certificateFingerprint.equals(fingerprintOf(this.tls.cert.toString()))) this.close(); // it was renewed
+    if (shouldListen && this.server === undefined) await this.open();
+    else if (!shouldListen) this.close();
+    this.announcement.setEnabled(shouldListen && this.agent.config.join.announce);
   }
 
   close(): void {
@@ -90,29 +90,29 @@ export class JoinServer {
       interceptors: [guardMessages('Join')],
       'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
       'grpc.max_concurrent_streams': MAX_STREAMS,
-      ...LOOK_AFTER,
+      ...KEEPALIVE_OPTIONS,
     });
     this.server = server;
-    this.certificate = fingerprintOf(this.tls.cert.toString());
+    this.certificateFingerprint = fingerprintOf(this.tls.cert.toString());
     const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
-    const handlers: MethodsOf<JoinHandlers> = {
+    const createPeerHandlers: MethodsOf<JoinHandlers> = {
       Join: unary((request) => this.join(request)),
-      Ask: (call) => this.asking.serve(call),
-      Prove: unary((request) => this.asking.prove(request)),
+      RequestApproval: (call) => this.joinRequests.serve(call),
+      Attest: unary((request) => this.joinRequests.prove(request)),
     };
-    addServices(server, [{ service: definition.krg.Join.service, handlers }]);
-    const calls = server.createConnectionInjector(ServerCredentials.createInsecure());
-    const strangers = new Strangers(MAX_CONNECTIONS); // as long as they are here: a machine asks once
+    addServices(server, [{ service: definition.krg.Join.service, createPeerHandlers }]);
+    const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
+    const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS); // as long as they are here: a machine asks once
     const listener = createServer({
       // so that a machine that knows only the fingerprint of the authority sees it
       cert: Buffer.concat([this.tls.cert, this.tls.ca]),
       key: this.tls.key,
       minVersion: 'TLSv1.3',
       ALPNProtocols: ['h2'],
-      handshakeTimeout: HANDSHAKE_MS,
+      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     });
-    listener.on('connection', (socket: Socket) => strangers.enter(socket));
-    listener.on('secureConnection', (socket) => calls.injectConnection(socket));
+    listener.on('connection', (socket: Socket) => connectionLimiter.add(socket));
+    listener.on('secureConnection', (socket) => injector.injectConnection(socket));
     this.listener = listener;
     try {
       await new Promise<void>((resolve, reject) =>
@@ -127,32 +127,32 @@ export class JoinServer {
   private async join({
     token,
     proof,
-    request,
+    csr,
     name,
     address,
     port,
-    tasks,
+    rootless,
   }: JoinRequest__Output): Promise<JoinReply> {
-    const claim = { requestPem: request, name, address, port };
+    const claim = { requestPem: csr, name, address, port };
     const key = this.authority.tokens.keyOf(token, Date.now());
     if (
       key === undefined ||
       proof.length !== PROOF_BYTES ||
-      !isProof(Buffer.from(proof), key, this.certificate, claim)
+      !verifyProof(Buffer.from(proof), key, this.certificateFingerprint, claim)
     ) {
-      this.noteRefused(token, name);
-      return { refusal: toMessage(TOKEN_REFUSED) };
+      this.logRejectedToken(token, name);
+      return { refusal: toRefusalMessage(TOKEN_REFUSED) };
     }
-    const admitted = await this.authority.admit(token, { ...claim, tasks }, new Date());
-    if (admitted.ok) this.admitted();
-    return admitted.ok ? admitted.value : { refusal: toMessage(admitted.error) };
+    const admission = await this.authority.admit(token, { ...claim, tasks: rootless }, new Date());
+    if (admission.ok) this.onAdmitted();
+    return admission.ok ? admission.value : { refusal: toRefusalMessage(admission.error) };
   }
 
   // Anybody in the network can ask, and the log may lie in memory.
-  private noteRefused(token: string, name: string): void {
+  private logRejectedToken(token: string, name: string): void {
     const nowMs = performance.now();
-    if (nowMs - this.refusedMs < REFUSED_SPACING_MS) return;
-    this.refusedMs = nowMs;
+    if (nowMs - this.lastRejectionLogMs < REJECTION_LOG_INTERVAL_MS) return;
+    this.lastRejectionLogMs = nowMs;
     this.agent.log.warn(
       { token: token.slice(0, 16), name: name.slice(0, 64) },
       'somebody wanted to join with a token that is not good',

@@ -2,7 +2,7 @@
 // handed out is good until it expires or is revoked.
 import { kindOf, type MemberKind, type Owner } from '../cluster/member-names';
 import { RecordStore } from '../daemon/record-store';
-import { keyOf, newToken, writeToken } from './token-text';
+import { deriveTokenKey, newToken, formatToken } from './token-text';
 import type { TokenStatus } from '../../proto';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
@@ -18,11 +18,11 @@ export interface TokenRecord extends MemberKind {
    * Of one that is for one machine: by which key, SHA-256 in hex. That machine may ask again, should the
    * answer have been lost.
    */
-  readonly by?: string;
+  readonly keyFingerprint?: string;
 }
 
 /** Each takes one of the cluster's few ids for good, so root decides when a user has more agents than this. */
-export const AGENTS_OF_A_TOKEN = 4;
+export const MAX_AGENTS_PER_TOKEN = 4;
 const MAX_TOKENS = 256; // that nobody revokes or lets expire are no use to anybody
 const HOUR_MS = 3_600_000;
 const MAX_HOURS = 24 * 365;
@@ -43,7 +43,7 @@ export class JoinTokens {
    * A new token, as the text that is typed on the machine that joins: for machines, for agents without root
    * of one user (`owner`), or for machines that are to be hosts.
    */
-  create(hours: number, once: boolean, nowMs: number, owner?: Owner, isHost = false): Result<string> {
+  create(hours: number, once: boolean, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
       return legacyRefuse(
         'bad-input',
@@ -54,29 +54,29 @@ export class JoinTokens {
       return legacyRefuse('busy', `${MAX_TOKENS} tokens are good already: revoke some`);
     const token = newToken(this.authority);
     const number = 1 + Math.max(0, ...this.tokens.map((record) => record.number));
-    this.keep({
+    this.store({
       number,
       id: token.id,
-      key: keyOf(token.secret).toString('hex'),
+      key: deriveTokenKey(token.secret).toString('hex'),
       expiresMs: nowMs + hours * HOUR_MS,
       once,
       used: 0,
       ...(owner === undefined ? {} : { owner }),
-      ...(isHost ? { isHost } : {}),
+      ...(isUntrusted ? { isUntrusted } : {}),
     });
-    return ok(writeToken(token));
+    return ok(formatToken(token));
   }
 
   /** Those that are good. */
   list(nowMs: number): TokenStatus[] {
     this.expire(nowMs);
-    return this.tokens.map(({ id, expiresMs, once, used, owner, isHost }) => ({
+    return this.tokens.map(({ id, expiresMs, once, used: useCount, owner, isUntrusted }) => ({
       id,
       expiresMs,
       once,
-      used,
+      useCount,
       uid: owner?.uid ?? 0,
-      host: isHost === true,
+      untrusted: isUntrusted === true,
     }));
   }
 
@@ -95,16 +95,21 @@ export class JoinTokens {
    * A machine joins with it, for the first time. False when the token is for one, and another one has, or has
    * taken in as many agents of its user as it may. Returns when that would survive a loss of power.
    */
-  use(id: string, by: string, nowMs: number): boolean {
+  use(id: string, keyFingerprint: string, nowMs: number): boolean {
     const token = this.find(id, nowMs);
-    if (token === undefined || (token.once && token.used > 0 && token.by !== by)) return false;
-    if (token.owner !== undefined && token.used >= AGENTS_OF_A_TOKEN) return false;
-    this.keep({ ...token, used: token.once ? 1 : token.used + 1, ...(token.once ? { by } : {}) });
+    if (token === undefined || (token.once && token.used > 0 && token.keyFingerprint !== keyFingerprint))
+      return false;
+    if (token.owner !== undefined && token.used >= MAX_AGENTS_PER_TOKEN) return false;
+    this.store({
+      ...token,
+      used: token.once ? 1 : token.used + 1,
+      ...(token.once ? { keyFingerprint } : {}),
+    });
     return true;
   }
 
   /** Whether somebody may still join with one. */
-  isAnyOpen(nowMs: number): boolean {
+  hasValidToken(nowMs: number): boolean {
     this.expire(nowMs);
     return this.tokens.length > 0;
   }
@@ -116,7 +121,7 @@ export class JoinTokens {
         'not-found',
         `there is no token ${JSON.stringify(id.slice(0, 40))} that is good; krgadm token list shows those that are`,
       );
-    this.drop(token);
+    this.remove(token);
     return ok(undefined);
   }
 
@@ -126,15 +131,15 @@ export class JoinTokens {
   }
 
   private expire(nowMs: number): void {
-    for (const token of this.tokens) if (token.expiresMs <= nowMs) this.drop(token);
+    for (const token of this.tokens) if (token.expiresMs <= nowMs) this.remove(token);
   }
 
-  private keep(token: TokenRecord): void {
+  private store(token: TokenRecord): void {
     this.recordStore.write(token.number, token);
     this.tokens = [...this.tokens.filter(({ number }) => number !== token.number), token];
   }
 
-  private drop({ number }: TokenRecord): void {
+  private remove({ number }: TokenRecord): void {
     this.recordStore.remove(number);
     this.tokens = this.tokens.filter((token) => token.number !== number);
   }

@@ -3,26 +3,26 @@ import { X509Certificate } from 'node:crypto';
 import { createSocket, type RemoteInfo } from 'node:dgram';
 import { isIPv4 } from 'node:net';
 import type { MulticastDNS } from 'multicast-dns';
-import { recordsOf, SERVICE, type FoundCluster } from '../../proto/discovery';
+import { buildRecords, SERVICE, type DiscoveredCluster } from '../../proto/discovery';
 import { fingerprintOf } from '../cluster/member-certificate';
 
-const SPACING_MS = 1000; // RFC 6762, 6: whoever asks twice within it has heard the first answer
+const MIN_RESPONSE_INTERVAL_MS = 1000; // RFC 6762, 6: whoever asks twice within it has heard the first answer
 
-const MOST_BYTES = 512; // of a question as `krgadm discover` asks it, and of DNS over UDP at first
-const MOST_ENTRIES = 4;
-const COUNTS = [4, 6, 8, 10]; // where a message says how many questions and records it has
+const MAX_QUERY_BYTES = 512; // of a question as `krgadm discover` asks it, and of DNS over UDP at first
+const MAX_QUERY_ENTRIES = 4;
+const COUNT_OFFSETS = [4, 6, 8, 10]; // where a message says how many questions and records it has
 
 /**
  * Whether a message is worth reading. Each of its names may lead through another one: a message of 64 KiB, of
  * anybody in the network, takes a fifth of a second.
  */
-export function isShort(message: Buffer): boolean {
-  if (message.length < 12 || message.length > MOST_BYTES) return false;
-  return COUNTS.reduce((sum, at) => sum + message.readUInt16BE(at), 0) <= MOST_ENTRIES;
+export function isSmallQuery(message: Buffer): boolean {
+  if (message.length < 12 || message.length > MAX_QUERY_BYTES) return false;
+  return COUNT_OFFSETS.reduce((sum, at) => sum + message.readUInt16BE(at), 0) <= MAX_QUERY_ENTRIES;
 }
 
 /** What it needs to know of the node. */
-export interface Announced {
+export interface AnnouncedNode {
   /** What nodes dial. */
   readonly address: string;
   readonly joinPort: number;
@@ -36,11 +36,11 @@ export interface Announced {
 export class Announcement {
   private responder: MulticastDNS | undefined;
   private lastMs = -Infinity;
-  private readonly cluster: FoundCluster;
+  private readonly cluster: DiscoveredCluster;
 
   constructor(
-    private readonly node: Announced,
-    private readonly complain: (error: Error) => void,
+    private readonly node: AnnouncedNode,
+    private readonly onError: (error: Error) => void,
   ) {
     const authority = new X509Certificate(node.authorityPem);
     const name = /^CN=(.*)$/m.exec(authority.subject)?.[1] ?? 'krg';
@@ -52,7 +52,7 @@ export class Announcement {
   }
 
   /** Answers from now on, or does not. */
-  set(isOn: boolean): void {
+  setEnabled(isOn: boolean): void {
     if (isOn) this.responder ??= this.open();
     else this.close();
   }
@@ -77,25 +77,25 @@ export class Announcement {
     });
     const [read] = socket.listeners('message');
     socket.removeAllListeners('message').on('message', (message: Buffer, from: RemoteInfo) => {
-      if (isShort(message)) read?.(message, from);
+      if (isSmallQuery(message)) read?.(message, from);
     });
     responder.on('query', ({ questions }) => {
       if (questions.some(({ name, type }) => name.toLowerCase() === SERVICE && ['PTR', 'ANY'].includes(type)))
-        this.answer(responder);
+        this.respond(responder);
     });
     responder.on('error', (error) => {
-      this.complain(error);
+      this.onError(error);
       responder.destroy(); // and is not opened again: the port is somebody's who does not share it
     });
     responder.on('warning', () => undefined); // others' messages that are none
     return responder;
   }
 
-  private answer(responder: MulticastDNS): void {
+  private respond(responder: MulticastDNS): void {
     const nowMs = performance.now();
-    if (nowMs - this.lastMs < SPACING_MS) return;
+    if (nowMs - this.lastMs < MIN_RESPONSE_INTERVAL_MS) return;
     this.lastMs = nowMs;
     const { address } = this.node;
-    responder.respond(recordsOf(this.cluster, isIPv4(address) ? address : undefined));
+    responder.respond(buildRecords(this.cluster, isIPv4(address) ? address : undefined));
   }
 }

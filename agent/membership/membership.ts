@@ -2,8 +2,8 @@
 // authority, what takes machines in.
 import { X509Certificate } from 'node:crypto';
 import { setClusterSize } from '../../proto/pid';
-import { AskingMachines } from './asking-machines';
-import type { ClusterAgent } from './cluster-agent';
+import { JoinRequests } from './asking-machines';
+import type { ClusterContext } from './cluster-agent';
 import { Authority } from './authority';
 import type { Config } from '../config/config';
 import { Identity } from '../cluster/identity';
@@ -15,22 +15,22 @@ import { createLogger, Journal } from '../daemon/log';
 import { Gossip } from '../gossip/gossip';
 import { readBootId } from '../linux/proc/machine';
 import { JoinServer } from './join-server';
-import { AdminRequests, type Founder } from './admin-requests';
+import { AdminRequests, type AuthorityServices } from './admin-requests';
 import { every } from '../daemon/ticker';
 import { Roster } from '../cluster/roster';
 import { RosterExchange } from './roster-exchange';
-import { Renewal } from './renewal';
+import { CertificateRenewal } from './renewal';
 
 const EXCHANGE_INTERVAL_MS = 30_000; // for who missed what everybody else was told; mostly 32 bytes
 const TOKEN_INTERVAL_MS = 10_000; // how long the port stays open after the last token has expired
 
 const RENEWAL_INTERVAL_MS = 600_000; // the first node may be away for months
 const REMOVED_INTERVAL_MS = 1000;
-const OWN_REMOVAL =
+const SELF_REMOVED_MESSAGE =
   'this node was removed from the cluster; its agent ends when the programs that have come home have ended';
 
 /** What an agent with root and one without have in common; nobody hears of it yet. */
-export function openMember(config: Config): ClusterAgent {
+export function createClusterContext(config: Config): ClusterContext {
   const log = createLogger(config.node.name);
   const journal = new Journal(config.node.id, log);
   // with itself a removed node speaks to the end
@@ -58,10 +58,10 @@ export interface Membership {
  * configuration.
  */
 function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roster | undefined {
-  const own = identity.cert.toString();
-  if (!Roster.isEntry(own, identity.ca)) return undefined;
+  const certPem = identity.cert.toString();
+  if (!Roster.isEntry(certPem, identity.ca)) return undefined;
   const roster = new Roster(paths.lib, identity.ca);
-  roster.meet(own);
+  roster.addCertificate(certPem);
   return roster;
 }
 
@@ -69,56 +69,63 @@ function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roste
  * Begins to tell others who belongs to the cluster and, with the authority, to take machines in. `removed` is
  * called when this node was removed and nothing is left that needs an agent.
  */
-export async function beMember(
-  agent: ClusterAgent,
+export async function startMembership(
+  agent: ClusterContext,
   isIdle: () => boolean,
-  removed: () => void,
+  onRemoved: () => void,
 ): Promise<Membership> {
   const { roster, peers, log } = agent;
   const exchange = new RosterExchange(agent);
-  const founder = found(agent, exchange);
-  await founder?.joinServer
-    .look()
+  const authorityServices = createAuthorityServices(agent, exchange);
+  await authorityServices?.joinServer
+    .syncPort()
     .catch((error: unknown) => log.error({ error: String(error) }, 'nobody can join now'));
   roster?.on('removed', (node) =>
     agent.journal.add(
       'node',
       node === peers.self.id
-        ? OWN_REMOVAL
+        ? SELF_REMOVED_MESSAGE
         : `${peers.name(node)} (node ${node}) does not belong to the cluster any more`,
     ),
   );
-  const renewal = new Renewal(agent, founder?.authority);
+  const renewal = new CertificateRenewal(agent, authorityServices?.authority);
   renewal
-    .look(Date.now())
+    .renewIfDue(Date.now())
     // it may have been off for months
     .catch((error: unknown) => log.error({ error: String(error) }, 'the certificate cannot be looked at'));
-  const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.look(Date.now()))];
+  const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.renewIfDue(Date.now()))];
   if (roster !== undefined)
     loops.push(
-      every(EXCHANGE_INTERVAL_MS, log, () => exchange.withSomebody()),
+      every(EXCHANGE_INTERVAL_MS, log, () => exchange.syncWithRandomPeer()),
       every(REMOVED_INTERVAL_MS, log, () => {
-        if (roster.isRemoved(peers.self.id) && isIdle()) removed();
+        if (roster.isRemoved(peers.self.id) && isIdle()) onRemoved();
       }),
     );
-  if (founder !== undefined)
+  if (authorityServices !== undefined)
     loops.push(
-      every(TOKEN_INTERVAL_MS, log, () => founder.joinServer.look()),
-      every(TOKEN_INTERVAL_MS, log, () => founder.asking.look()),
+      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinServer.syncPort()),
+      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinRequests.approvePending()),
     );
   return {
     exchange,
-    requests: new AdminRequests(agent, exchange, founder),
+    requests: new AdminRequests(agent, exchange, authorityServices),
     loops,
-    close: () => founder?.joinServer.close(),
+    close: () => authorityServices?.joinServer.close(),
   };
 }
 
-function found(agent: ClusterAgent, exchange: RosterExchange): Founder | undefined {
+function createAuthorityServices(
+  agent: ClusterContext,
+  exchange: RosterExchange,
+): AuthorityServices | undefined {
   const keyFile = agent.config.tls.authority_key;
   if (keyFile === undefined || agent.roster === undefined) return undefined;
   const authority = new Authority(agent, agent.roster, keyFile);
-  const tellAll = (): void => void exchange.withAll();
-  const asking = new AskingMachines(agent, authority, tellAll);
-  return { authority, asking, joinServer: new JoinServer(agent, authority, asking, agent.identity, tellAll) };
+  const broadcastRoster = (): void => void exchange.syncWithAll();
+  const joinRequests = new JoinRequests(agent, authority, broadcastRoster);
+  return {
+    authority,
+    joinRequests,
+    joinServer: new JoinServer(agent, authority, joinRequests, agent.identity, broadcastRoster),
+  };
 }

@@ -8,10 +8,10 @@ import { userDirectory, type UserEnvironment } from '../../proto/user-directory'
 import type { Config } from '../config/config';
 import { replaceFile } from '../daemon/replace-file';
 import { defaults } from '../config/defaults';
-import { foundingText } from '../config/template';
+import { renderInitialConfig } from '../config/template';
 
 /** Where a node has what makes it one. */
-export interface NodePlaces {
+export interface NodePaths {
   readonly config: string;
   readonly ca: string;
   readonly cert: string;
@@ -21,10 +21,10 @@ export interface NodePlaces {
   readonly authorityKey: string;
   readonly lib: string;
   /** Without it the node is a user's, who needs no root to have it (krgd --user). */
-  readonly isMachines: boolean;
+  readonly isSystemWide: boolean;
 }
 
-const placesIn = (directory: string, lib: string, isMachines: boolean): NodePlaces => ({
+const pathsIn = (directory: string, lib: string, isSystemWide: boolean): NodePaths => ({
   config: join(directory, 'krg.toml'),
   ca: join(directory, 'tls/ca.pem'),
   cert: join(directory, 'tls/cert.pem'),
@@ -32,26 +32,26 @@ const placesIn = (directory: string, lib: string, isMachines: boolean): NodePlac
   joiningKey: join(directory, 'tls/joining.pem'),
   authorityKey: join(directory, 'authority/key.pem'),
   lib,
-  isMachines,
+  isSystemWide,
 });
 
 /** Where a machine becomes a node. */
-export const machinePlaces = placesIn('/etc/krg', defaults.paths.lib, true);
+export const systemPaths = pathsIn('/etc/krg', defaults.paths.lib, true);
 
 /** Where a user makes it one of his own. */
-export function userPlaces(environment: UserEnvironment): NodePlaces {
-  return placesIn(userDirectory(environment), userDirectory(environment), false);
+export function rootlessPaths(environment: UserEnvironment): NodePaths {
+  return pathsIn(userDirectory(environment), userDirectory(environment), false);
 }
 
 /**
  * How the names of authorities begin whose nodes are all agents without root. No machine joins them: machines
  * believe each other about who is root.
  */
-export const USERS_AUTHORITY = 'krg-user';
+export const ROOTLESS_AUTHORITY_PREFIX = 'krg-user';
 
 /** Whether a cluster has no machines: all its nodes are agents without root, of one user. */
-export function isOfUsers(caPem: string): boolean {
-  return new X509Certificate(caPem).subject.startsWith(`CN=${USERS_AUTHORITY} `);
+export function isRootlessAuthority(caPem: string): boolean {
+  return new X509Certificate(caPem).subject.startsWith(`CN=${ROOTLESS_AUTHORITY_PREFIX} `);
 }
 
 /** What is written besides the configuration. */
@@ -63,8 +63,8 @@ export interface NodeSecrets {
 }
 
 /** Why this machine cannot become a node; undefined when it can. */
-export function alreadyNode({ config, isMachines }: NodePlaces): Refusal | undefined {
-  if (isMachines && process.getuid?.() !== 0)
+export function checkCanBecomeNode({ config, isSystemWide }: NodePaths): Refusal | undefined {
+  if (isSystemWide && process.getuid?.() !== 0)
     return legacyRefuse(
       'not-permitted',
       'only root can make this machine a node; with --user it becomes one of your own, for tasks',
@@ -78,31 +78,31 @@ export function alreadyNode({ config, isMachines }: NodePlaces): Refusal | undef
 
 /** Makes this machine the node, as far as files go. What an earlier cluster has left is taken away. */
 export function writeNode(
-  places: NodePlaces,
+  paths: NodePaths,
   node: Config['node'],
   { caPem, certPem, keyPem, authorityKeyPem }: NodeSecrets,
 ): void {
-  for (const left of ['members', 'removed', 'authority', 'identity'])
-    rmSync(join(places.lib, left), { recursive: true, force: true });
-  rmSync(dirname(places.authorityKey), { recursive: true, force: true });
-  mkdirSync(places.lib, { recursive: true, mode: 0o700 });
-  writePrivately(places.ca, caPem);
-  writePrivately(places.cert, certPem);
-  writePrivately(places.key, keyPem);
-  if (authorityKeyPem !== undefined) writePrivately(places.authorityKey, authorityKeyPem);
-  const { ca, cert, key, authorityKey } = places;
+  for (const stale of ['members', 'removed', 'authority', 'identity'])
+    rmSync(join(paths.lib, stale), { recursive: true, force: true });
+  rmSync(dirname(paths.authorityKey), { recursive: true, force: true });
+  mkdirSync(paths.lib, { recursive: true, mode: 0o700 });
+  writePrivateFile(paths.ca, caPem);
+  writePrivateFile(paths.cert, certPem);
+  writePrivateFile(paths.key, keyPem);
+  if (authorityKeyPem !== undefined) writePrivateFile(paths.authorityKey, authorityKeyPem);
+  const { ca, cert, key, authorityKey } = paths;
   const tls = { ca, cert, key, ...(authorityKeyPem === undefined ? {} : { authority_key: authorityKey }) };
-  writePrivately(places.config, foundingText({ node, tls }, places.isMachines));
-  rmSync(places.joiningKey, { force: true });
+  writePrivateFile(paths.config, renderInitialConfig({ node, tls }, paths.isSystemWide));
+  rmSync(paths.joiningKey, { force: true });
 }
 
 /** The text of a file; undefined when there is none. */
-export function readIfThere(file: string): string | undefined {
+export function readIfExists(file: string): string | undefined {
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
 
 /** For its owner alone, whole or not at all, and there after a loss of power. */
-export function writePrivately(file: string, text: string): void {
+export function writePrivateFile(file: string, text: string): void {
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   replaceFile(file, text, { sync: true });
 }

@@ -1,7 +1,7 @@
 // Nodes without a disk that root has approved once for all, on the first node: after a new start each has to show that it is
 // that machine, and runs what it ran then.
 import { RecordStore } from '../daemon/record-store';
-import { isAnswer, isSealedKey, type SealedKey } from './sealed-key';
+import { verifyChallengeSignature, isSealedKey, type SealedKey } from './sealed-key';
 
 interface Remembered extends SealedKey {
   readonly id: number;
@@ -21,9 +21,9 @@ export class RememberedMachines {
   }
 
   /** False: it has sent no key, or nothing that could be one. One that was remembered by another key stays so. */
-  keep(id: number, { sealed, key }: SealedKey): boolean {
-    if (!isSealedKey({ sealed, key })) return false;
-    const machine = { id, sealed, key };
+  remember(id: number, { sealedKey, publicKey }: SealedKey): boolean {
+    if (!isSealedKey({ sealedKey, publicKey })) return false;
+    const machine = { id, sealedKey, publicKey };
     this.store.write(id, machine);
     this.machines.set(id, machine);
     return true;
@@ -35,11 +35,11 @@ export class RememberedMachines {
 
   /** What the machine of a node was remembered by; whoever says that he is it may have it. Empty: it is not. */
   sealedOf(id: number | undefined): string {
-    return this.machines.get(id ?? 0)?.sealed ?? '';
+    return this.machines.get(id ?? 0)?.sealedKey ?? '';
   }
 
   isProved(id: number | undefined, signature: Buffer, nonce: string, requestPem: string): boolean {
     const machine = this.machines.get(id ?? 0);
-    return machine !== undefined && isAnswer(signature, nonce, requestPem, machine.key);
+    return machine !== undefined && verifyChallengeSignature(signature, nonce, requestPem, machine.publicKey);
   }
 }

@@ -1,64 +1,64 @@
 // Nodes tell each other who belongs to the cluster: whoever meets another one, and everybody now and then, so
 // that who was away hears of it. The roster judges what is told.
 import type { Roster as RosterMessage, Roster__Output } from '../../proto';
-import type { ClusterAgent } from './cluster-agent';
+import type { ClusterContext } from './cluster-agent';
 import type { SignedRemoval } from '../cluster/signed-removal';
 
-const ASK_LIMIT_MS = 2000;
-const NOTHING: RosterMessage = { digest: Buffer.alloc(0), certificates: [], removals: [] };
+const ROSTER_TIMEOUT_MS = 2000;
+const EMPTY_ROSTER: RosterMessage = { digest: Buffer.alloc(0), certificates: [], removals: [] };
 
 export class RosterExchange {
-  constructor(private readonly agent: ClusterAgent) {
-    agent.gossip.streams.on('opened', (peer) => void this.withNode(peer));
+  constructor(private readonly agent: ClusterContext) {
+    agent.gossip.streams.on('opened', (peer) => void this.syncWithNode(peer));
   }
 
   /** A peer tells what it knows; the answer is what is known here, if that is something else. */
-  answer(told: Roster__Output): RosterMessage {
+  handleRoster(received: Roster__Output): RosterMessage {
     const { roster } = this.agent;
-    if (roster === undefined) return NOTHING;
-    roster.merge(told);
+    if (roster === undefined) return EMPTY_ROSTER;
+    roster.merge(received);
     const digest = roster.digest();
-    return digest.equals(told.digest) ? { ...NOTHING, digest } : roster.tell();
+    return digest.equals(received.digest) ? { ...EMPTY_ROSTER, digest } : roster.toMessage();
   }
 
   /** Tells one other node, by chance. Periodic. */
-  async withSomebody(): Promise<void> {
+  async syncWithRandomPeer(): Promise<void> {
     const { peers, roster } = this.agent;
-    const somebody = peers.otherMembers[Math.floor(Math.random() * peers.otherMembers.length)];
-    if (roster !== undefined && somebody !== undefined) await this.withNode(somebody.id);
+    const peer = peers.otherMembers[Math.floor(Math.random() * peers.otherMembers.length)];
+    if (roster !== undefined && peer !== undefined) await this.syncWithNode(peer.id);
   }
 
   /** Tells all; resolves with the names of those that could not be reached. */
-  async withAll(): Promise<string[]> {
+  async syncWithAll(): Promise<string[]> {
     const { peers } = this.agent;
-    const told = await Promise.all(
-      peers.otherMembers.map(async ({ id, name }) => ((await this.withNode(id)) ? [] : [name])),
+    const unreachable = await Promise.all(
+      peers.otherMembers.map(async ({ id, name }) => ((await this.syncWithNode(id)) ? [] : [name])),
     );
-    return told.flat();
+    return unreachable.flat();
   }
 
   /**
    * Tells a node that it is removed, while it is still spoken to; if it does not hear it, it finds out when
    * nobody takes it in.
    */
-  async tellRemoved(removal: SignedRemoval): Promise<void> {
-    await this.tell(removal.node, { ...NOTHING, removals: [removal] });
+  async notifyRemoved(removal: SignedRemoval): Promise<void> {
+    await this.send(removal.node, { ...EMPTY_ROSTER, removals: [removal] });
   }
 
   // Mostly both know the same, and 32 bytes say so.
-  private async withNode(id: number): Promise<boolean> {
+  private async syncWithNode(id: number): Promise<boolean> {
     const { roster } = this.agent;
     if (roster === undefined) return true;
-    const heard = await this.tell(id, { ...NOTHING, digest: roster.digest() });
-    if (heard === undefined) return false;
-    roster.merge(heard);
-    return roster.digest().equals(heard.digest) || (await this.tell(id, roster.tell())) !== undefined;
+    const received = await this.send(id, { ...EMPTY_ROSTER, digest: roster.digest() });
+    if (received === undefined) return false;
+    roster.merge(received);
+    return roster.digest().equals(received.digest) || (await this.send(id, roster.toMessage())) !== undefined;
   }
 
-  private async tell(id: number, roster: RosterMessage): Promise<Roster__Output | undefined> {
+  private async send(id: number, roster: RosterMessage): Promise<Roster__Output | undefined> {
     const { peers } = this.agent;
     if (!peers.otherMembers.some((node) => node.id === id)) return undefined;
-    const answer = await peers.ask(id, 'Roster', roster, ASK_LIMIT_MS);
-    return answer.ok ? answer.value : undefined;
+    const reply = await peers.call(id, 'Roster', roster, ROSTER_TIMEOUT_MS);
+    return reply.ok ? reply.value : undefined;
   }
 }

@@ -29,19 +29,19 @@ export function newToken(authority: Buffer): Token {
   return { id, secret: randomBytes(SECRET_BYTES), authority };
 }
 
-export function writeToken({ id, secret, authority }: Token): string {
+export function formatToken({ id, secret, authority }: Token): string {
   return `krg1.${id}.${secret.toString('base64url')}.${authority.toString('base64url')}`;
 }
 
 /** Undefined when the text is no token: it was cut, or is something else. */
-export function readToken(text: string): Token | undefined {
+export function parseToken(text: string): Token | undefined {
   const [, id, secret, authority] = TOKEN.exec(text.trim()) ?? [];
   if (id === undefined || secret === undefined || authority === undefined) return undefined;
   return { id, secret: Buffer.from(secret, 'base64url'), authority: Buffer.from(authority, 'base64url') };
 }
 
 /** What the authority keeps of the secret: enough to check a proof, and not to write the token down again. */
-export function keyOf(secret: Buffer): Buffer {
+export function deriveTokenKey(secret: Buffer): Buffer {
   return createHash('sha256').update('krg token\0').update(secret).digest();
 }
 
@@ -50,13 +50,22 @@ export function keyOf(secret: Buffer): Buffer {
  * the cluster that passes itself off as the authority's can neither read the token from it nor use it for a
  * key of its own.
  */
-export function proofOf(key: Buffer, server: Buffer, { requestPem, name, address, port }: JoinClaim): Buffer {
+export function computeProof(
+  key: Buffer,
+  serverFingerprint: Buffer,
+  { requestPem, name, address, port }: JoinClaim,
+): Buffer {
   return createHmac('sha256', key)
-    .update(JSON.stringify([server.toString('hex'), requestPem, name, address, port]))
+    .update(JSON.stringify([serverFingerprint.toString('hex'), requestPem, name, address, port]))
     .digest();
 }
 
-export function isProof(proof: Buffer, key: Buffer, server: Buffer, claim: JoinClaim): boolean {
-  const wanted = proofOf(key, server, claim);
-  return proof.length === wanted.length && timingSafeEqual(proof, wanted);
+export function verifyProof(
+  proof: Buffer,
+  key: Buffer,
+  serverFingerprint: Buffer,
+  claim: JoinClaim,
+): boolean {
+  const expected = computeProof(key, serverFingerprint, claim);
+  return proof.length === expected.length && timingSafeEqual(proof, expected);
 }

@@ -1,19 +1,19 @@
 // The question that settles every doubt about a unit: its home is asked where it is.
 import { homeNode } from '../../proto';
-import type { HomeAnswer, UnitRef } from '../../scheduler/handoff/unit';
-import type { Machine } from '../units/machine';
+import type { HomeAnswer, TreeRef } from '../../scheduler/handoff/unit';
+import type { AgentContext } from '../units/machine';
 
 /**
  * What the home of a unit says of it (scheduler/handoff/doubt.ts judges that); undefined when it does not
  * answer within `limitMs`.
  */
-export async function askWhere(
-  { peers, awayUnits }: Pick<Machine, 'peers' | 'awayUnits'>,
-  { pid, incarnation }: Pick<UnitRef, 'pid' | 'incarnation'>,
-  limitMs: number,
+export async function queryLocation(
+  { peers, remoteTrees }: Pick<AgentContext, 'peers' | 'remoteTrees'>,
+  { pid, generation }: Pick<TreeRef, 'pid' | 'generation'>,
+  timeoutMs: number,
 ): Promise<HomeAnswer | undefined> {
   const home = homeNode(pid) ?? peers.self.id;
-  if (home === peers.self.id) return awayUnits.locate(pid);
-  const answer = await peers.ask(home, 'Where', { pid, incarnation }, limitMs);
-  return answer.ok ? answer.value : undefined;
+  if (home === peers.self.id) return remoteTrees.locate(pid);
+  const reply = await peers.call(home, 'Locate', { pid, generation }, timeoutMs);
+  return reply.ok ? reply.value : undefined;
 }

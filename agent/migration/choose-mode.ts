@@ -1,79 +1,84 @@
 // How a unit of this node goes to another: the figures that scheduler/transfer/move-mode.ts asks for, from
 // /proc, from earlier transfers and from CRIU.
-import type { Result, WantedMode } from '../../proto';
+import type { Result, RequestedMode } from '../../proto';
 import {
   chooseMode,
   type ModeChoice,
-  type ModeQuestion,
-  type MovePolicy,
+  type ModeInput,
+  type ModePolicy,
 } from '../../scheduler/transfer/move-mode';
-import type { Machine } from '../units/machine';
+import type { AgentContext } from '../units/machine';
 import type { Config } from '../config/config';
 import { readStatus } from '../linux/proc/proc';
-import { roomOf } from '../units/unit-room';
+import { sandboxOf } from '../units/unit-room';
 import type { NodeProcess } from '../linux/process-table';
 
 /** A unit that is to move, as far as the choice of its way goes. */
-export interface Mover {
+export interface MigrationCandidate {
   readonly root: NodeProcess;
-  readonly members: readonly NodeProcess[];
+  readonly processes: readonly NodeProcess[];
   readonly target: number;
-  readonly wanted: WantedMode;
+  readonly wanted: RequestedMode;
   /** Why memory cannot come after its images, as the target has said; empty: it can. */
-  readonly noLazy: string;
+  readonly noPostcopyReason: string;
   /** Some of its files are for its user alone, and so CRIU has his rights. */
-  readonly isClosed: boolean;
+  readonly hasRestrictedFiles: boolean;
 }
 
 /** The way it takes. May be asked while the unit runs: `memory` is an estimate then. */
-export function modeOf(
-  agent: Machine,
-  mover: Mover,
-  memory = estimateMemory(mover.members),
+export function chooseModeFor(
+  agent: AgentContext,
+  candidate: MigrationCandidate,
+  memory = estimateMemory(candidate.processes),
 ): Result<ModeChoice> {
-  return chooseMode(questionOf(agent, mover, memory));
+  return chooseMode(buildModeInput(agent, candidate, memory));
 }
 
 /** The way it takes after pre-copy was tried in vain, and why it was. */
-export function otherMode(agent: Machine, mover: Mover, why: string): ModeChoice {
-  const question = questionOf(agent, mover, estimateMemory(mover.members));
-  const policy: MovePolicy = {
-    ...question.policy,
-    mode: question.policy.mode === 'precopy' ? 'auto' : question.policy.mode,
+export function chooseFallbackMode(
+  agent: AgentContext,
+  candidate: MigrationCandidate,
+  precopyFailure: string,
+): ModeChoice {
+  const input = buildModeInput(agent, candidate, estimateMemory(candidate.processes));
+  const policy: ModePolicy = {
+    ...input.policy,
+    mode: input.policy.mode === 'precopy' ? 'auto' : input.policy.mode,
   };
-  const other = chooseMode({ ...question, wanted: 'auto', policy, dirtyTracking: false });
-  if (!other.ok) throw new Error(other.error.sentence); // only what is asked for by name is refused
-  return { ...other.value, reason: `precopy was given up: ${why}; ${other.value.reason}` };
+  const fallback = chooseMode({ ...input, wanted: 'auto', policy, dirtyTracking: false });
+  if (!fallback.ok) throw new Error(fallback.error.message); // only what is asked for by name is refused
+  return { ...fallback.value, reason: `precopy was given up: ${precopyFailure}; ${fallback.value.reason}` };
 }
 
-function questionOf(
-  agent: Machine,
-  { root, target, wanted, noLazy, isClosed }: Mover,
-  memory: UnitMemory,
-): ModeQuestion {
+function buildModeInput(
+  agent: AgentContext,
+  { root, target, wanted, noPostcopyReason, hasRestrictedFiles }: MigrationCandidate,
+  memory: TreeMemory,
+): ModeInput {
   return {
     subject: `${root.pid} (${root.stat.comm})`,
     wanted,
     ...memory,
-    policy: policyOf(agent.config),
-    bandwidthBytesPerS: agent.bandwidth.of(target),
-    dirtyBytesPerS: agent.dirtyRates.of(root),
-    dirtyTracking: agent.criuFeatures.canPrecopy && !isClosed && roomOf(agent, root) === undefined,
-    noPostcopy: noLazy === '' ? undefined : noLazy,
+    policy: modePolicyFromConfig(agent.config),
+    bandwidthBytesPerS: agent.bandwidth.estimateFor(target),
+    dirtyBytesPerS: agent.dirtyRates.estimateFor(root),
+    dirtyTracking:
+      agent.criuFeatures.canPrecopy && !hasRestrictedFiles && sandboxOf(agent, root) === undefined,
+    noPostcopyReason: noPostcopyReason === '' ? undefined : noPostcopyReason,
   };
 }
 
 /** What the administrator has written into [move]. */
-export function policyOf({ move }: Pick<Config, 'move'>): MovePolicy {
+export function modePolicyFromConfig({ move: migration }: Pick<Config, 'move'>): ModePolicy {
   return {
-    mode: move.mode,
-    postcopy: move.postcopy,
-    postcopyMinBytes: move.postcopy_min_mib * (1 << 20),
-    copyWithinMs: move.copy_within_ms,
+    mode: migration.mode,
+    postcopy: migration.postcopy,
+    postcopyMinBytes: migration.postcopy_min_mib * (1 << 20),
+    copyWithinMs: migration.copy_within_ms,
   };
 }
 
-export interface UnitMemory {
+export interface TreeMemory {
   readonly lazyBytes: number;
   readonly eagerBytes: number;
 }
@@ -81,8 +86,8 @@ export interface UnitMemory {
 /**
  * By what the kernel counts: memory no file backs could follow, shared memory goes while the unit is held.
  */
-export function estimateMemory(members: readonly NodeProcess[]): UnitMemory {
-  const statuses = members.map((member) => readStatus(member.hostPid));
+export function estimateMemory(processes: readonly NodeProcess[]): TreeMemory {
+  const statuses = processes.map((process) => readStatus(process.outerPid));
   return {
     lazyBytes: statuses.reduce((sum, status) => sum + (status?.anonymousBytes ?? 0), 0),
     eagerBytes: statuses.reduce((sum, status) => sum + (status?.sharedBytes ?? 0), 0),

@@ -1,13 +1,13 @@
 // The source's end of a move's data connection: krg-pages started and connected, memory opened for it. Pages
 // do the work.
-import type { Machine } from '../units/machine';
-import { numeric } from '../cluster/numeric-address';
+import type { AgentContext } from '../units/machine';
+import { resolveAddress } from '../cluster/numeric-address';
 import { commonNameOf } from '../cluster/member-names';
 import { FRAME } from '../native/frames';
-import { Pages } from '../native/pages-link';
+import { PagesLink } from '../native/pages-link';
 
-const LINK_LIMIT_MS = 10_000; // nothing is frozen yet
-const OPEN_LIMIT_MS = 5000;
+const CONNECT_TIMEOUT_MS = 10_000; // nothing is frozen yet
+const OPEN_MEMORY_TIMEOUT_MS = 5000;
 
 /**
  * Where the target waits for the data of one move. Kept in records, so that a connection can be made again.
@@ -21,32 +21,34 @@ export interface DataLink {
 }
 
 /** The certificates that krg-pages proves itself with, and the node it wants at the other end. */
-export function credentialsFor(agent: Machine, peer: number): string[] {
+export function tlsArgumentsFor(agent: AgentContext, peer: number): string[] {
   const { cert, key } = agent.identity.files;
-  const member = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
-  return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(member)}`];
+  const peerNode = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
+  return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(peerNode)}`];
 }
 
 /** Starts the sending side; it goes on trying to reach the target. */
-export async function openSender(agent: Machine, link: DataLink): Promise<Pages> {
-  const address = await numeric(agent.peers.nodes.find((node) => node.id === link.target)?.address ?? '');
-  const pages = await Pages.start(agent, 'serve', link.id);
+export async function openSender(agent: AgentContext, link: DataLink): Promise<PagesLink> {
+  const address = await resolveAddress(
+    agent.peers.nodes.find((node) => node.id === link.target)?.address ?? '',
+  );
+  const pages = await PagesLink.start(agent, 'serve', link.id);
   pages.send(FRAME.connect, [
     `host=${address}`,
     `port=${link.port}`,
     `token=${link.token}`,
-    ...credentialsFor(agent, link.target),
+    ...tlsArgumentsFor(agent, link.target),
   ]);
   return pages;
 }
 
 /** The same for a move that begins: resolves when both sides are connected. */
-export async function connectSender(agent: Machine, link: DataLink): Promise<Pages> {
+export async function connectSender(agent: AgentContext, link: DataLink): Promise<PagesLink> {
   const pages = await openSender(agent, link);
   try {
     await pages.until(
       () => pages.isLinked,
-      LINK_LIMIT_MS,
+      CONNECT_TIMEOUT_MS,
       `${agent.peers.name(link.target)} did not take the connection for memory`,
     );
     return pages;
@@ -58,13 +60,13 @@ export async function connectSender(agent: Machine, link: DataLink): Promise<Pag
 
 /** Whose memory will be asked for: by its PID in the images, read from the process `host` here. */
 export async function openMemory(
-  pages: Pages,
-  members: readonly { readonly pid: number; readonly host: number }[],
+  pages: PagesLink,
+  processes: readonly { readonly pid: number; readonly outerPid: number }[],
 ): Promise<void> {
   pages.isOpened = false;
   pages.send(
     FRAME.memory,
-    members.map(({ pid, host }) => `member=${pid}:${host}`),
+    processes.map(({ pid, outerPid }) => `member=${pid}:${outerPid}`),
   );
-  await pages.until(() => pages.isOpened, OPEN_LIMIT_MS, 'its memory could not be opened');
+  await pages.until(() => pages.isOpened, OPEN_MEMORY_TIMEOUT_MS, 'its memory could not be opened');
 }

@@ -1,21 +1,21 @@
 // What a host says of a program that it was sent (cluster/member-names.ts), made such that root can act by it: whoever
 // sits at that machine may have written it.
-import type { UnitDescription__Output } from '../../proto';
+import type { TreeDescription__Output } from '../../proto';
 import { decodeSets } from '../../proto/capability-cgroup';
 
-const MASTER = /^\/dev\/(pts\/)?ptmx$/; // where terminals are made
+const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // where terminals are made
 
 /** `known`: what the program's home knows itself. */
-export function fromHost(
-  told: UnitDescription__Output,
-  { user, limits }: Pick<UnitDescription__Output, 'user' | 'limits'>,
-): UnitDescription__Output {
-  const members = told.members.map((member) => ({
-    ...member,
-    uid: user?.uid ?? member.uid,
-    capabilities: decodeSets(member.capabilities) === undefined ? '' : member.capabilities,
+export function sanitizeDescription(
+  reported: TreeDescription__Output,
+  { user, limits }: Pick<TreeDescription__Output, 'user' | 'limits'>,
+): TreeDescription__Output {
+  const processes = reported.processes.map((process) => ({
+    ...process,
+    uid: user?.uid ?? process.uid,
+    capabilities: decodeSets(process.capabilities) === undefined ? '' : process.capabilities,
   }));
-  const own = told.terminals?.own.filter(({ path }) => MASTER.test(path)) ?? [];
-  const terminals = told.terminals && { ...told.terminals, own };
-  return { ...told, members, terminals, user, limits, room: null, unserved: '' };
+  const ownTerminals = reported.terminals?.internal.filter(({ path }) => PTY_MASTER_PATTERN.test(path)) ?? [];
+  const terminals = reported.terminals && { ...reported.terminals, internal: ownTerminals };
+  return { ...reported, processes, terminals, user, limits, sandbox: null, homefsObstacle: '' };
 }

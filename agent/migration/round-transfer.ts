@@ -8,18 +8,18 @@ import type {
   Outcome,
   Outcome__Output,
   Refusal,
-  UnitRef,
-  UnitRef__Output,
+  TreeRef,
+  TreeRef__Output,
 } from '../../proto';
 import { refusal } from '../../proto/errors';
-import { openRound } from '../criu/pre-dump-rounds';
-import { leavesOthersSome } from '../daemon/own-directory';
+import { createRoundDirectory } from '../criu/pre-dump-rounds';
+import { hasFreeSpaceMargin } from '../daemon/own-directory';
 import type { Peers } from '../cluster/peers';
-import { refusalIn, sentenceOf } from '../cluster/peer-client';
+import { refusalIn, describeCallError } from '../cluster/peer-client';
 
 const CHUNK_BYTES = 1 << 20; // measured best for grpc-js: fewer messages, still far below the 16 MiB limit
-const TRANSFER_LIMIT_MS = 300_000;
-const PLAIN_NAME = /^[A-Za-z0-9_.-]+$/;
+const TRANSFER_TIMEOUT_MS = 300_000;
+const SAFE_NAME_PATTERN = /^[A-Za-z0-9_.-]+$/;
 
 /**
  * Sends all files of `directory`: memory of a unit that runs, sent ahead for the `round`th time. Resolves
@@ -28,7 +28,7 @@ const PLAIN_NAME = /^[A-Za-z0-9_.-]+$/;
 export async function sendRound(
   peers: Peers,
   target: number,
-  unit: UnitRef,
+  tree: TreeRef,
   directory: string,
   round: number,
 ): Promise<Refusal | undefined> {
@@ -37,22 +37,24 @@ export async function sendRound(
   const stream = peers
     .client(target)
     .transfer(
-      { deadline: Date.now() + TRANSFER_LIMIT_MS },
+      { deadline: Date.now() + TRANSFER_TIMEOUT_MS },
       (error: ServiceError | null, outcome?: Outcome__Output) => {
         if (error !== null)
           reply(
-            refusal('pre-copy-failed', { error: sentenceOf(error, peers.name(target), TRANSFER_LIMIT_MS) }),
+            refusal('pre-copy-failed', {
+              error: describeCallError(error, peers.name(target), TRANSFER_TIMEOUT_MS),
+            }),
           );
         else reply(refusalIn(outcome ?? {}));
       },
     );
-  let over = false; // a target whose disk is full answers in the middle, and takes nothing more
-  void answered.then(() => (over = true));
+  let isAnswered = false; // a target whose disk is full answers in the middle, and takes nothing more
+  void answered.then(() => (isAnswered = true));
   const write = async (chunk: object): Promise<void> => {
-    if (!over && !stream.write(chunk))
+    if (!isAnswered && !stream.write(chunk))
       await Promise.race([answered, new Promise((resolve) => stream.once('drain', resolve))]);
   };
-  await write({ unit, file: '', round });
+  await write({ unit: tree, file: '', round });
   for (const file of imageFiles(directory)) {
     for (const data of chunksOf(join(directory, file))) await write({ file, data });
   }
@@ -89,7 +91,7 @@ function* chunksOf(path: string): Generator<Buffer> {
 /** Receives one round into the directory that `accept` names for the unit (or refuses). */
 export async function receiveRound(
   stream: ServerReadableStream<ImageChunk__Output, Outcome>,
-  accept: (unit: UnitRef__Output) => string | Refusal,
+  accept: (tree: TreeRef__Output) => string | Refusal,
 ): Promise<Refusal | undefined> {
   const writer = new ImageWriter();
   try {
@@ -102,15 +104,15 @@ export async function receiveRound(
 async function receiveInto(
   writer: ImageWriter,
   stream: ServerReadableStream<ImageChunk__Output, Outcome>,
-  accept: (unit: UnitRef__Output) => string | Refusal,
+  accept: (tree: TreeRef__Output) => string | Refusal,
 ): Promise<Refusal | undefined> {
   let directory = '';
   for await (const message of stream) {
     const chunk = message as ImageChunk__Output;
-    if (chunk.unit !== null) {
-      const accepted = accept(chunk.unit);
+    if (chunk.tree !== null) {
+      const accepted = accept(chunk.tree);
       if (typeof accepted !== 'string') return accepted;
-      directory = openRound(accepted, chunk.round);
+      directory = createRoundDirectory(accepted, chunk.round);
     }
     if (chunk.file !== '') writer.write(directory, chunk.file, chunk.data);
     if (chunk.last) return undefined;
@@ -124,15 +126,15 @@ class ImageWriter {
   private descriptor = -1;
 
   write(directory: string, name: string, data: Buffer): void {
-    if (directory === '' || !PLAIN_NAME.test(name) || name.startsWith('.'))
+    if (directory === '' || !SAFE_NAME_PATTERN.test(name) || name.startsWith('.'))
       throw new Error(`image file name ${JSON.stringify(name)} is not allowed`);
-    if (!leavesOthersSome(directory)) throw new Error('its images would fill the disk');
+    if (!hasFreeSpaceMargin(directory)) throw new Error('its images would fill the disk');
     if (name !== this.name) {
       this.close();
       this.descriptor = openSync(join(directory, name), 'w', 0o600);
       this.name = name;
     }
-    for (let at = 0; at < data.length;) at += writeSync(this.descriptor, data, at);
+    for (let offset = 0; offset < data.length;) offset += writeSync(this.descriptor, data, offset);
   }
 
   close(): void {

@@ -7,28 +7,28 @@ import {
   packageDefinition,
   type DescribeReply,
   type DescribeReply__Output,
-  type MoveMode,
-  type UnitDescription,
-  type UnitDescription__Output,
+  type MigrationMode,
+  type TreeDescription,
+  type TreeDescription__Output,
 } from '../../proto';
-import { nonsenseIn } from '../../proto/nonsense';
+import { validateMessage } from '../../proto/nonsense';
 import { readImage } from '../criu/image-format';
-import type { LazyMember } from '../criu/lazy-pages';
+import type { LazyProcess } from '../criu/lazy-pages';
 import { FRAME, FrameReader } from '../native/frames';
 
-const UNIT_FILE = 'krg-unit';
+const DESCRIPTION_FILE = 'krg-unit';
 const MEMORY_FILE = 'krg-memory';
 const STREAMS_FILE = 'krg-streams';
-const MOST_BYTES = 96 << 20; // all streams there can be, full both ways
-const PIECE_BYTES = 1 << 20;
+const MAX_BYTES = 96 << 20; // all streams there can be, full both ways
+const CHUNK_BYTES = 1 << 20;
 
 /** How its memory travels. */
-export interface UnitMemoryPlan {
-  readonly mode: MoveMode;
+export interface TreeMemoryPlan {
+  readonly mode: MigrationMode;
   /** Memory that is not in the images. */
-  readonly lazy: readonly LazyMember[];
+  readonly lazy: readonly LazyProcess[];
   /** On how many rounds of memory that was sent ahead the images build. */
-  readonly ahead: number;
+  readonly precopyRounds: number;
 }
 
 // The description is a message, written as it would be sent.
@@ -36,46 +36,52 @@ const { responseSerialize, responseDeserialize } =
   (packageDefinition['krg.Peer'] as ServiceDefinition)['Describe'] ?? {};
 
 /** At the source. `description`: the unit as it was found when it was frozen. */
-export function writeUnitFiles(
+export function writeManifest(
   directory: string,
-  description: UnitDescription,
-  plan: UnitMemoryPlan,
+  description: TreeDescription,
+  plan: TreeMemoryPlan,
   streams: Buffer | undefined,
 ): void {
   const reply: DescribeReply = { description };
-  writeFileSync(join(directory, UNIT_FILE), responseSerialize?.(reply) ?? '');
+  writeFileSync(join(directory, DESCRIPTION_FILE), responseSerialize?.(reply) ?? '');
   writeFileSync(join(directory, MEMORY_FILE), JSON.stringify(plan));
   if (streams !== undefined) writeFileSync(join(directory, STREAMS_FILE), streams);
 }
 
 /** Whether these images have such files: of a program at home CRIU's are enough. */
-export function isDescribed(directory: string): boolean {
+export function hasManifest(directory: string): boolean {
   return existsSync(join(directory, MEMORY_FILE));
 }
 
 /** Changes on how many rounds the images build. */
-export function writeAhead(directory: string, ahead: number): void {
+export function writePrecopyRounds(directory: string, precopyRounds: number): void {
   const file = join(directory, MEMORY_FILE);
-  const plan = JSON.parse(readImage(file, MOST_BYTES).toString()) as UnitMemoryPlan;
-  writeFileSync(file, JSON.stringify({ ...plan, ahead }));
+  const plan = JSON.parse(readImage(file, MAX_BYTES).toString()) as TreeMemoryPlan;
+  writeFileSync(file, JSON.stringify({ ...plan, precopyRounds }));
 }
 
 /** At the target. Throws when a file is missing or is none of these. */
-export function readUnitFiles(
+export function readManifest(
   directory: string,
-): UnitMemoryPlan & { readonly description: UnitDescription__Output } {
+): TreeMemoryPlan & { readonly description: TreeDescription__Output } {
   const { description } = responseDeserialize?.(
-    readImage(join(directory, UNIT_FILE)),
+    readImage(join(directory, DESCRIPTION_FILE)),
   ) as DescribeReply__Output;
   if (description === null) throw new Error('the images came without a description');
-  const nonsense = nonsenseIn('UnitDescription', description);
-  if (nonsense !== undefined) throw new Error(`the description of the images makes no sense: ${nonsense}`);
-  const plan = JSON.parse(readImage(join(directory, MEMORY_FILE), MOST_BYTES).toString()) as UnitMemoryPlan;
-  return { ...plan, ahead: Number(plan.ahead), lazy: plan.lazy.map(inNumbers), description };
+  const validationError = validateMessage('UnitDescription', description);
+  if (validationError !== undefined)
+    throw new Error(`the description of the images makes no sense: ${validationError}`);
+  const plan = JSON.parse(readImage(join(directory, MEMORY_FILE), MAX_BYTES).toString()) as TreeMemoryPlan;
+  return {
+    ...plan,
+    precopyRounds: Number(plan.precopyRounds),
+    lazy: plan.lazy.map(coerceToNumbers),
+    description,
+  };
 }
 
 // krg-pages is told them as text.
-function inNumbers({ pid, ranges }: LazyMember): LazyMember {
+function coerceToNumbers({ pid, ranges }: LazyProcess): LazyProcess {
   return {
     pid: Number(pid),
     ranges: ranges.map(({ start, end }) => ({ start: Number(start), end: Number(end) })),
@@ -89,11 +95,11 @@ function inNumbers({ pid, ranges }: LazyMember): LazyMember {
 export function readStreams(directory: string): Buffer | undefined {
   const file = join(directory, STREAMS_FILE);
   if (!existsSync(file)) return undefined; // it has streams only once it was away
-  const streams = readImage(file, MOST_BYTES);
+  const streams = readImage(file, MAX_BYTES);
   const reader = new FrameReader();
   const states: Buffer[] = [];
-  for (let at = 0; at < streams.length; at += PIECE_BYTES) {
-    const frames = reader.push(streams.subarray(at, at + PIECE_BYTES));
+  for (let offset = 0; offset < streams.length; offset += CHUNK_BYTES) {
+    const frames = reader.push(streams.subarray(offset, offset + CHUNK_BYTES));
     if (frames.some(({ type }) => type !== FRAME.state))
       throw new Error('what came of its streams is no state');
     states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));

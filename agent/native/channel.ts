@@ -3,7 +3,7 @@
 import type { ProcFd } from '../linux/proc/proc';
 
 /** A descriptor of one member. `pid` is the member's cluster PID. */
-export interface HeldFd {
+export interface ProcessFd {
   readonly pid: number;
   readonly fd: ProcFd;
 }

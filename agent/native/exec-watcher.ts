@@ -3,11 +3,11 @@
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { hearStderr, spawn } from '../linux/child-process';
+import { captureStderr, spawn } from '../linux/child-process';
 
-const READY_LIMIT_MS = 2_000;
+const READY_TIMEOUT_MS = 2_000;
 
-interface HelperEvents {
+interface ExecMonitorEvents {
   /**
    * A program of that name is about to run as process `pid`: where? One that has not ended yet has computed
    * for `workMs`. `id` names the question.
@@ -25,7 +25,7 @@ interface HelperEvents {
   close: [sentence: string, wasReady: boolean];
 }
 
-export class ExecWatcher extends EventEmitter<HelperEvents> {
+export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
   /** Resolves when it watches the node; also when it cannot, and then it is closed. */
   readonly ready: Promise<void>;
   private readonly child;
@@ -37,32 +37,32 @@ export class ExecWatcher extends EventEmitter<HelperEvents> {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     this.child.stdin.on('error', () => undefined); // its end is heard of by `exit`
-    const said = hearStderr(this.child);
+    const readStderr = captureStderr(this.child);
     this.ready = new Promise((resolve) => {
-      setTimeout(resolve, READY_LIMIT_MS).unref();
+      setTimeout(resolve, READY_TIMEOUT_MS).unref();
       createInterface({ input: this.child.stdout }).on('line', (line) =>
-        line === 'ready' ? this.begin(resolve) : this.hear(line),
+        line === 'ready' ? this.markReady(resolve) : this.handleLine(line),
       );
       this.child.once('error', (error) => this.close(resolve, error.message));
       this.child.once('exit', (code, signal) =>
-        this.close(resolve, said() || `krg-exec ended with ${code ?? signal}`),
+        this.close(resolve, readStderr() || `krg-exec ended with ${code ?? signal}`),
       );
     });
   }
 
-  private begin(resolve: () => void): void {
+  private markReady(resolve: () => void): void {
     this.isReady = true;
     resolve();
   }
 
-  private close(resolve: () => void, sentence: string): void {
+  private close(resolve: () => void, message: string): void {
     resolve();
-    this.emit('close', sentence, this.isReady);
+    this.emit('close', message, this.isReady);
   }
 
-  private hear(line: string): void {
-    const [word, first = '', second = '', ...rest] = line.split(' ');
-    switch (word) {
+  private handleLine(line: string): void {
+    const [verb, first = '', second = '', ...rest] = line.split(' ');
+    switch (verb) {
       case 'ask':
         return void this.emit('ask', Number(first), Number(second), rest[0] ?? '', Number(rest[1]));
       case 'life':
@@ -77,17 +77,17 @@ export class ExecWatcher extends EventEmitter<HelperEvents> {
     }
   }
 
-  answer(id: number, goes: boolean): void {
-    this.child.stdin.write(`${goes ? 'go' : 'stay'} ${id}\n`);
+  answer(id: number, shouldRunRemotely: boolean): void {
+    this.child.stdin.write(`${shouldRunRemotely ? 'go' : 'stay'} ${id}\n`);
   }
 
   /** From now on it asks about programs of this name, or does not. */
-  tell(name: string, asks: boolean): void {
-    this.child.stdin.write(`name ${name} ${asks ? 'ask' : 'keep'}\n`);
+  setQueryForName(name: string, shouldQuery: boolean): void {
+    this.child.stdin.write(`name ${name} ${shouldQuery ? 'ask' : 'keep'}\n`);
   }
 
   /** From now on it asks about every name again. */
-  forget(): void {
+  resetNames(): void {
     this.child.stdin.write('forget\n');
   }
 

@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
 
 // A sender is asked to wait above this. Far above a socket's own mark, so that it is not stopped and started
 // for every frame.
-const QUEUE_BYTES = 1 << 18;
+const HIGH_WATER_BYTES = 1 << 18;
 
 interface FramedEvents {
   frame: [ReceivedFrame];
@@ -20,14 +20,14 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
 
   constructor(protected readonly socket: Socket) {
     super();
-    socket.on('data', (chunk) => this.take(chunk));
+    socket.on('data', (chunk) => this.receive(chunk));
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));
     socket.on('error', () => socket.destroy()); // 'close' follows and is what owners act on
   }
 
-  protected take(chunk: Buffer): void {
-    notePassing(chunk.length);
+  protected receive(chunk: Buffer): void {
+    countForwardedBytes(chunk.length);
     try {
       for (const frame of this.reader.push(chunk)) this.emit('frame', frame);
     } catch (error) {
@@ -46,18 +46,18 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     this.socket.cork(); // one system call for all its pieces
     for (const piece of frame.pieces) this.sendEncoded(piece);
     this.socket.uncork();
-    return this.hasRoom;
+    return this.isBelowHighWater;
   }
 
   /** Sends frames that are encoded already, as `Body.detach` returns them. */
   sendEncoded(frames: Buffer): boolean {
     if (!this.socket.writable) return true; // no drain would ever come of a closed one
     this.socket.write(frames);
-    return this.hasRoom;
+    return this.isBelowHighWater;
   }
 
-  private get hasRoom(): boolean {
-    return this.socket.writableLength < QUEUE_BYTES;
+  private get isBelowHighWater(): boolean {
+    return this.socket.writableLength < HIGH_WATER_BYTES;
   }
 
   get closed(): boolean {
@@ -68,7 +68,7 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     this.socket.pause();
   }
 
-  continue(): void {
+  resume(): void {
     this.socket.resume();
   }
 
@@ -84,25 +84,25 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
 
 // Garbage collection for bytes that only pass through.
 
-type Collect = (options: { type: 'minor' }) => void;
+type CollectGarbage = (options: { type: 'minor' }) => void;
 
 // When buffers since the last collection reach a limit (tens of MiB) V8 marks the whole heap, several times a
 // second for bytes that pass through. They are all young, and to collect those takes a millisecond.
-const EVERY_BYTES = 12 << 20;
+const GC_INTERVAL_BYTES = 12 << 20;
 
-let passed = 0;
-let collect: Collect | undefined;
+let bytesSinceGc = 0;
+let collect: CollectGarbage | undefined;
 
-function collector(): Collect {
+function exposeGc(): CollectGarbage {
   setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as Collect;
+  return runInNewContext('gc') as CollectGarbage;
 }
 
 /** Tells of bytes that were received in buffers of their own and have been passed on. */
-export function notePassing(bytes: number): void {
-  passed += bytes;
-  if (passed < EVERY_BYTES) return;
-  passed = 0;
-  collect ??= collector();
+export function countForwardedBytes(bytes: number): void {
+  bytesSinceGc += bytes;
+  if (bytesSinceGc < GC_INTERVAL_BYTES) return;
+  bytesSinceGc = 0;
+  collect ??= exposeGc();
   collect({ type: 'minor' });
 }

@@ -22,67 +22,73 @@ export const FRAME = {
   link: 32,
   unlink: 33,
   status: 34,
-  appended: 35,
-  watch: 36,
-  alone: 37,
-  saved: 38,
-  full: 39,
+  keepAppend: 35,
+  watchGroup: 36,
+  deputyKilled: 37,
+  checkpoint: 38,
+  replayFull: 39,
   start: 40,
-  held: 41,
+  paused: 41,
   failed: 42,
-  go: 43,
+  release: 43,
   abort: 44,
   running: 45,
   detach: 46,
   state: 47,
-  resume: 48,
-  leave: 49,
+  reattach: 48,
+  quit: 49,
   plan: 50,
   program: 51,
   planned: 52,
   listen: 64,
   listening: 65,
   connect: 66,
-  linked: 67,
-  broken: 68,
+  connected: 67,
+  disconnected: 68,
   images: 69,
-  arrived: 70,
+  imagesReceived: 70,
   memory: 71,
   opened: 72,
   expect: 73,
-  begin: 74,
+  beginFill: 74,
   progress: 75,
   complete: 76,
-  end: 77,
-  broke: 78,
-  room: 79,
+  shutdown: 77,
+  fatal: 78,
+  sandbox: 79,
   join: 80,
   joined: 81,
   refused: 82,
   ping: 83,
   pong: 84,
   locks: 85,
-  counts: 86,
-  coming: 87,
-  came: 88,
+  stats: 86,
+  migrationBegin: 87,
+  migrationEnd: 88,
   spawn: 89,
   spawned: 90,
-  mark: 91,
-  cut: 92,
-  lend: 93,
-  undo: 94,
+  savepoint: 91,
+  fence: 92,
+  exportPaths: 93,
+  rollback: 94,
 } as const;
 
 /** First field of a STATE frame that is followed by another one: the state was too long for one frame. */
-export const STATE_GOES_ON = 0xffffffff;
+export const STATE_CONTINUES = 0xffffffff;
 
 // What a deputy says of a channel, and of its process.
-const OF_CHANNEL: ReadonlySet<number> = new Set([FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty]);
-const OF_PROCESS: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
+const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
+  FRAME.data,
+  FRAME.ack,
+  FRAME.eof,
+  FRAME.hup,
+  FRAME.tty,
+]);
+const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
 
 const FIRST_AGENT_FRAME = 32;
 const HEADER_BYTES = 5;
-const FRONT_BYTES = 10; // a DATA frame's channel and offset, the longest there is before the bytes themselves
+const ROUTING_PREFIX_BYTES = 10; // a DATA frame's channel and offset, the longest there is before the bytes themselves
 const HELLO_HEAD_BYTES = 5; // version, no PIDs, how many channels
 const HELLO_CHANNEL_BYTES = 11;
 /** The protocol's bound; a longer one means that the stream is out of step. */
@@ -93,9 +99,9 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-export interface JoinedUnit {
+export interface JoinTarget {
   readonly pid: number;
-  readonly incarnation: number;
+  readonly generation: number;
 }
 
 export function encodeFrame(type: number, payload: Buffer = Buffer.alloc(0)): Buffer {
@@ -118,18 +124,18 @@ export class ReceivedFrame implements Frame {
   }
 
   /** Enough of it to see whom it is for. */
-  get front(): Frame {
+  get routingPrefix(): Frame {
     const [first] = this.pieces;
-    return first === undefined || first.length < HEADER_BYTES + FRONT_BYTES
+    return first === undefined || first.length < HEADER_BYTES + ROUTING_PREFIX_BYTES
       ? this
       : { type: this.type, payload: first.subarray(HEADER_BYTES) };
   }
 }
 
 // Header and payload; throws when the length is impossible.
-function frameBytes(header: Buffer, at: number): number {
-  const length = header.readUInt32LE(at);
-  const type = header.readUInt8(at + 4);
+function readFrameLength(header: Buffer, offset: number): number {
+  const length = header.readUInt32LE(offset);
+  const type = header.readUInt8(offset + 4);
   if (length < 1 || length > MAX_FRAME_BYTES)
     throw new Error(`frame of type ${type} with impossible length ${length}`);
   return 4 + length;
@@ -138,35 +144,36 @@ function frameBytes(header: Buffer, at: number): number {
 /** Cuts a byte stream into frames; `push` returns the complete ones. Throws when a length is impossible. */
 export class FrameReader {
   private pieces: Buffer[] = [];
-  private held = 0;
-  private wanted: number | undefined; // of the frame that has begun; undefined until its header is whole
+  private bufferedBytes = 0;
+  private frameLength: number | undefined; // of the frame that has begun; undefined until its header is whole
 
   push(chunk: Buffer): ReceivedFrame[] {
     const frames: ReceivedFrame[] = [];
-    for (let at = 0; at < chunk.length;) {
-      at += this.take(chunk, at);
-      if (this.held === this.wanted) frames.push(this.finish());
+    for (let offset = 0; offset < chunk.length;) {
+      offset += this.consume(chunk, offset);
+      if (this.bufferedBytes === this.frameLength) frames.push(this.finishFrame());
     }
     return frames;
   }
 
-  private take(chunk: Buffer, at: number): number {
-    if (this.held === 0 && chunk.length - at >= HEADER_BYTES) this.wanted = frameBytes(chunk, at);
-    const piece = chunk.subarray(at, at + (this.wanted ?? HEADER_BYTES) - this.held);
+  private consume(chunk: Buffer, offset: number): number {
+    if (this.bufferedBytes === 0 && chunk.length - offset >= HEADER_BYTES)
+      this.frameLength = readFrameLength(chunk, offset);
+    const piece = chunk.subarray(offset, offset + (this.frameLength ?? HEADER_BYTES) - this.bufferedBytes);
     this.pieces.push(piece);
-    this.held += piece.length;
-    if (this.wanted === undefined && this.held === HEADER_BYTES) {
+    this.bufferedBytes += piece.length;
+    if (this.frameLength === undefined && this.bufferedBytes === HEADER_BYTES) {
       this.pieces = [Buffer.concat(this.pieces)];
-      this.wanted = frameBytes(this.pieces[0] as Buffer, 0);
+      this.frameLength = readFrameLength(this.pieces[0] as Buffer, 0);
     }
     return piece.length;
   }
 
-  private finish(): ReceivedFrame {
+  private finishFrame(): ReceivedFrame {
     const frame = new ReceivedFrame((this.pieces[0] as Buffer).readUInt8(4), this.pieces);
     this.pieces = [];
-    this.held = 0;
-    this.wanted = undefined;
+    this.bufferedBytes = 0;
+    this.frameLength = undefined;
     return frame;
   }
 }
@@ -205,11 +212,16 @@ export function routeOf(frame: Frame): Route {
  * Whether a deputy may say this: of its own process and its own channels alone, for its user can have it say
  * anything, and the unit may have programs of others.
  */
-export function isOfDeputy(frame: ReceivedFrame, pid: number, holds: (channel: number) => boolean): boolean {
-  if (frame.type === FRAME.hello) return helloChannels(frame.payload)?.every(holds) === true;
-  const { payload } = frame.front;
-  if (OF_CHANNEL.has(frame.type)) return payload.length >= 2 && holds(payload.readUInt16LE(0));
-  return OF_PROCESS.has(frame.type) && payload.length >= 8 && payload.readUInt32LE(4) === pid;
+export function isAllowedFromDeputy(
+  frame: ReceivedFrame,
+  pid: number,
+  ownsChannel: (channel: number) => boolean,
+): boolean {
+  if (frame.type === FRAME.hello) return helloChannels(frame.payload)?.every(ownsChannel) === true;
+  const { payload } = frame.routingPrefix;
+  if (DEPUTY_CHANNEL_FRAMES.has(frame.type))
+    return payload.length >= 2 && ownsChannel(payload.readUInt16LE(0));
+  return DEPUTY_PROCESS_FRAMES.has(frame.type) && payload.length >= 8 && payload.readUInt32LE(4) === pid;
 }
 
 // The channels that a HELLO names; undefined when it is none of a deputy.
@@ -223,24 +235,24 @@ function helloChannels(payload: Buffer): number[] | undefined {
 }
 
 /** A JOIN frame: which body a home wants to be joined to. */
-export function encodeJoin(unit: JoinedUnit): Buffer {
+export function encodeJoin(target: JoinTarget): Buffer {
   const payload = Buffer.alloc(8);
-  payload.writeUInt32LE(unit.pid, 0);
-  payload.writeUInt32LE(unit.incarnation, 4);
+  payload.writeUInt32LE(target.pid, 0);
+  payload.writeUInt32LE(target.generation, 4);
   return payload;
 }
 
-export function readJoin(frame: Frame): JoinedUnit {
-  return { pid: frame.payload.readUInt32LE(0), incarnation: frame.payload.readUInt32LE(4) };
+export function readJoin(frame: Frame): JoinTarget {
+  return { pid: frame.payload.readUInt32LE(0), generation: frame.payload.readUInt32LE(4) };
 }
 
 /** A REFUSED frame: whether the body is gone for good, and a sentence. */
-export function encodeRefused(gone: boolean, sentence: string): Buffer {
-  return Buffer.concat([Buffer.from([gone ? 1 : 0]), Buffer.from(sentence)]);
+export function encodeRefused(permanent: boolean, message: string): Buffer {
+  return Buffer.concat([Buffer.from([permanent ? 1 : 0]), Buffer.from(message)]);
 }
 
-export function readRefused(frame: Frame): { gone: boolean; sentence: string } {
-  return { gone: frame.payload.readUInt8(0) !== 0, sentence: frame.payload.subarray(1).toString() };
+export function readRefused(frame: Frame): { permanent: boolean; message: string } {
+  return { permanent: frame.payload.readUInt8(0) !== 0, message: frame.payload.subarray(1).toString() };
 }
 
 /** PID and wait status of an EXIT or STATUS frame. */

@@ -4,23 +4,23 @@
 /** Files of /proc/PID for which the kernel waits for the process's memory. `shared`: mappings others may have too. */
 export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'shared';
 
-const SILENT_MS = 10_000; // a user who let somebody wait is not asked about for so long
-const MOST_ARGUMENTS = 4096;
-const LEAST_ARGUMENTS = 128;
-const MOST_OF_ALL = 4 << 20;
+const BACKOFF_MS = 10_000; // a user who let somebody wait is not asked about for so long
+const MAX_ARGUMENT_BYTES = 4096;
+const MIN_ARGUMENT_BYTES = 128;
+const MAX_TOTAL_BYTES = 4 << 20;
 
-interface Whose {
-  readonly hostPid: number;
+interface OwnedProcess {
+  readonly outerPid: number;
   readonly uid: number;
 }
 
 /** Asks krg-files; rejects when it does not answer. */
-type Ask = (words: readonly string[]) => Promise<readonly string[]>;
+type HelperQuery = (args: readonly string[]) => Promise<readonly string[]>;
 
-export class MemoryTexts {
-  private readonly silentUntil = new Map<number, number>();
+export class ProcMemoryReader {
+  private readonly backoffUntilMs = new Map<number, number>();
 
-  constructor(private readonly ask: Ask) {}
+  constructor(private readonly query: HelperQuery) {}
 
   /**
    * The first `most` bytes of a file of each of these processes, in this order. Undefined: its user lets whoever
@@ -28,47 +28,49 @@ export class MemoryTexts {
    */
   async read(
     file: MemoryFile,
-    processes: readonly Whose[],
-    most: number,
+    processes: readonly OwnedProcess[],
+    maxBytes: number,
   ): Promise<readonly (Buffer | undefined)[]> {
     const nowMs = performance.now();
-    const asked = processes.filter(({ uid }) => !((this.silentUntil.get(uid) ?? 0) > nowMs));
+    const eligible = processes.filter(({ uid }) => !((this.backoffUntilMs.get(uid) ?? 0) > nowMs));
     const found = new Map(
-      await this.tell(file, asked, most).catch(async () => {
-        const users = [...new Set(asked.map(({ uid }) => uid))];
-        return (await Promise.all(users.map((uid) => this.tellOf(uid, file, asked, most)))).flat();
+      await this.fetchFiles(file, eligible, maxBytes).catch(async () => {
+        const users = [...new Set(eligible.map(({ uid }) => uid))];
+        return (
+          await Promise.all(users.map((uid) => this.fetchFilesOfUser(uid, file, eligible, maxBytes)))
+        ).flat();
       }),
     );
-    return processes.map(({ hostPid }) => found.get(hostPid));
+    return processes.map(({ outerPid }) => found.get(outerPid));
   }
 
-  private async tellOf(
+  private async fetchFilesOfUser(
     uid: number,
     file: MemoryFile,
-    processes: readonly Whose[],
-    most: number,
+    processes: readonly OwnedProcess[],
+    maxBytes: number,
   ): Promise<[number, Buffer][]> {
-    const theirs = processes.filter((process) => process.uid === uid);
-    return this.tell(file, theirs, most).catch(() => {
-      this.silentUntil.set(uid, performance.now() + SILENT_MS);
+    const userProcesses = processes.filter((process) => process.uid === uid);
+    return this.fetchFiles(file, userProcesses, maxBytes).catch(() => {
+      this.backoffUntilMs.set(uid, performance.now() + BACKOFF_MS);
       return [];
     });
   }
 
-  private async tell(
+  private async fetchFiles(
     file: MemoryFile,
-    processes: readonly Whose[],
-    most: number,
+    processes: readonly OwnedProcess[],
+    maxBytes: number,
   ): Promise<[number, Buffer][]> {
     if (processes.length === 0) return [];
-    const pids = processes.map(({ hostPid }) => String(hostPid));
-    const texts = await this.ask(['texts', `${file} ${most}`, ...pids]);
-    return processes.map(({ hostPid }, at) => [hostPid, Buffer.from((texts[at] ?? '').slice(1), 'hex')]);
+    const pids = processes.map(({ outerPid }) => String(outerPid));
+    const texts = await this.query(['texts', `${file} ${maxBytes}`, ...pids]);
+    return processes.map(({ outerPid }, at) => [outerPid, Buffer.from((texts[at] ?? '').slice(1), 'hex')]);
   }
 
   /** The arguments of each, in this order; of very long ones the beginning. None: they cannot be told. */
-  async arguments(processes: readonly Whose[]): Promise<string[][]> {
-    const texts = await this.read('cmdline', processes, mostArguments(processes.length));
+  async arguments(processes: readonly OwnedProcess[]): Promise<string[][]> {
+    const texts = await this.read('cmdline', processes, argumentBytesLimit(processes.length));
     return texts.map((text) =>
       text === undefined || text.length === 0 ? [] : text.toString().replace(/\0$/, '').split('\0'),
     );
@@ -76,11 +78,14 @@ export class MemoryTexts {
 }
 
 /** How many bytes of its arguments are told of each of so many processes, so that one message has room for all. */
-export function mostArguments(count: number): number {
-  return Math.max(LEAST_ARGUMENTS, Math.min(MOST_ARGUMENTS, Math.floor(MOST_OF_ALL / Math.max(1, count))));
+export function argumentBytesLimit(count: number): number {
+  return Math.max(
+    MIN_ARGUMENT_BYTES,
+    Math.min(MAX_ARGUMENT_BYTES, Math.floor(MAX_TOTAL_BYTES / Math.max(1, count))),
+  );
 }
 
 /** The same of arguments that are here. */
-export function shortArguments(args: readonly string[]): string[] {
-  return args.join('\0').slice(0, MOST_ARGUMENTS).split('\0');
+export function truncateArguments(args: readonly string[]): string[] {
+  return args.join('\0').slice(0, MAX_ARGUMENT_BYTES).split('\0');
 }

@@ -4,12 +4,12 @@ import type { Frame } from './frames';
 
 export class NativeLink extends FramedSocket {
   /** Resolves with the first frame of one of the types; rejects when the link closes or the time is over. */
-  expect(types: readonly number[], limitMs: number): Promise<Frame> {
-    return this.until((frame) => types.includes(frame.type), limitMs);
+  expect(types: readonly number[], timeoutMs: number): Promise<Frame> {
+    return this.until((frame) => types.includes(frame.type), timeoutMs);
   }
 
   /** Shows every frame to `isLast` until it says yes; resolves with that one. Rejects as `expect` does. */
-  until(isLast: (frame: Frame) => boolean, limitMs: number): Promise<Frame> {
+  until(isLast: (frame: Frame) => boolean, timeoutMs: number): Promise<Frame> {
     if (this.closed) return Promise.reject(new Error('the connection closed'));
     return new Promise((resolve, reject) => {
       const finish = (act: () => void): void => {
@@ -22,26 +22,26 @@ export class NativeLink extends FramedSocket {
       };
       const onClose = (): void => finish(() => reject(new Error('the connection closed')));
       const timer = setTimeout(
-        () => finish(() => reject(new Error(`no answer within ${limitMs} ms`))),
-        limitMs,
+        () => finish(() => reject(new Error(`no answer within ${timeoutMs} ms`))),
+        timeoutMs,
       );
       this.on('frame', onFrame).on('close', onClose);
     });
   }
 }
 
-const END_LIMIT_MS = 2000;
+const EXIT_TIMEOUT_MS = 2000;
 
 /** Resolves when a shim that was told to end has done so, or is given up. */
-export async function untilEnded(link: NativeLink): Promise<void> {
-  if (!link.closed) await link.until(() => false, END_LIMIT_MS).catch(() => undefined);
+export async function waitForClose(link: NativeLink): Promise<void> {
+  if (!link.closed) await link.until(() => false, EXIT_TIMEOUT_MS).catch(() => undefined);
 }
 
 /** Name of the data connection of one attempt to move a unit, on both sides. */
 export function pagesId(ref: {
   readonly pid: number;
-  readonly incarnation: number;
-  readonly move: number;
+  readonly generation: number;
+  readonly migrationId: number;
 }): string {
-  return `${ref.pid}.${ref.incarnation}.${ref.move}`;
+  return `${ref.pid}.${ref.generation}.${ref.migrationId}`;
 }

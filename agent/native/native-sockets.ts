@@ -5,7 +5,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { readReplaced, replaceFile } from '../daemon/replace-file';
+import { tryReadFile, replaceFile } from '../daemon/replace-file';
 import { spawn } from '../linux/child-process';
 import { readProcLink } from '../linux/proc/proc';
 import { NativeLink } from './native-link';
@@ -15,7 +15,7 @@ const KEY_BYTES = 16;
 const NAME_BYTES = 107; // a full abstract name reads the same to every version of Node
 // an exec'd deputy binds within a millisecond, a shim before its parent exits
 const CONNECT_TRIES = 100;
-const MOST_TRY_MS = 20;
+const MAX_RETRY_DELAY_MS = 20;
 
 /** The native programs that are spoken to. */
 export type NativeKind =
@@ -32,26 +32,26 @@ export type NativeKind =
   | 'network-leaving';
 
 /** Of the deputy of a process, for its address. `move`: number of the attempt that made it one. */
-export function deputyId(pid: number, move: number): string {
-  return `${pid}.${move}`;
+export function deputyId(pid: number, migrationId: number): string {
+  return `${pid}.${migrationId}`;
 }
 
-interface Way {
+interface ConnectOptions {
   readonly tries?: number;
   /** Whose process a deputy is, in the agent's namespace. All others are root's. */
-  readonly hostPid?: number;
+  readonly outerPid?: number;
 }
 
-interface Answer {
-  readonly who: Caller;
+interface ConnectResult {
+  readonly peer: Caller;
   /** Undefined when nobody listens there. */
   readonly socket: Socket | undefined;
 }
 
 export class NativeSockets {
   private readonly key: Buffer;
-  private door: ChildProcess | undefined;
-  private last: Promise<unknown> = Promise.resolve();
+  private connector: ChildProcess | undefined;
+  private queue: Promise<unknown> = Promise.resolve();
 
   /** The key is kept in `stateDirectory`, so that the next agent finds the same programs. */
   constructor(
@@ -59,9 +59,9 @@ export class NativeSockets {
     stateDirectory: string,
   ) {
     const file = join(stateDirectory, 'address-key');
-    const kept = Buffer.from(readReplaced(file) ?? '', 'hex');
-    this.key = kept.length === KEY_BYTES ? kept : randomBytes(KEY_BYTES);
-    if (this.key !== kept) replaceFile(file, this.key.toString('hex'));
+    const storedKey = Buffer.from(tryReadFile(file) ?? '', 'hex');
+    this.key = storedKey.length === KEY_BYTES ? storedKey : randomBytes(KEY_BYTES);
+    if (this.key !== storedKey) replaceFile(file, this.key.toString('hex'));
   }
 
   /**
@@ -77,69 +77,78 @@ export class NativeSockets {
   async open(
     kind: NativeKind,
     id: string,
-    { tries = CONNECT_TRIES, hostPid }: Way = {},
+    { tries = CONNECT_TRIES, outerPid }: ConnectOptions = {},
   ): Promise<NativeLink> {
-    const isMeant = ({ uid, pid }: Caller): boolean => (hostPid === undefined ? uid === 0 : pid === hostPid);
-    const network = hostPid === undefined ? undefined : readProcLink(hostPid, 'ns/net'); // undefined: it has ended
-    const isElsewhere = network !== undefined && network !== readProcLink('self', 'ns/net');
-    const place = isElsewhere ? `${hostPid} ` : '';
-    for (let left = tries, pauseMs = 1; ; left--, pauseMs = Math.min(2 * pauseMs, MOST_TRY_MS)) {
-      const socket = await this.connect(`${place}${this.address(kind, id)}`, isMeant);
+    const isExpectedPeer = ({ uid, pid }: Caller): boolean =>
+      outerPid === undefined ? uid === 0 : pid === outerPid;
+    const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net'); // undefined: it has ended
+    const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
+    const namespacePrefix = isOtherNamespace ? `${outerPid} ` : '';
+    for (
+      let attemptsLeft = tries, pauseMs = 1;
+      ;
+      attemptsLeft--, pauseMs = Math.min(2 * pauseMs, MAX_RETRY_DELAY_MS)
+    ) {
+      const socket = await this.connect(`${namespacePrefix}${this.address(kind, id)}`, isExpectedPeer);
       if (socket !== undefined) return new NativeLink(socket);
-      if (left <= 1) throw new Error(`the krg-${kind} of ${id} does not listen`);
+      if (attemptsLeft <= 1) throw new Error(`the krg-${kind} of ${id} does not listen`);
       await delay(pauseMs);
     }
   }
 
-  private connect(address: string, isMeant: (who: Caller) => boolean): Promise<Socket | undefined> {
-    const asked = this.last.then(async () => {
+  private connect(address: string, isExpectedPeer: (peer: Caller) => boolean): Promise<Socket | undefined> {
+    const attempt = this.queue.then(async () => {
       // one krg-door that was killed says nothing about who listens
-      for (let left = CONNECT_TRIES; left > 0; left--, await delay(MOST_TRY_MS)) {
-        const answer = await this.ask(address);
-        if (answer === undefined) continue;
-        if (answer.socket !== undefined && isMeant(answer.who)) return answer.socket;
-        return void answer.socket?.destroy();
+      for (
+        let attemptsLeft = CONNECT_TRIES;
+        attemptsLeft > 0;
+        attemptsLeft--, await delay(MAX_RETRY_DELAY_MS)
+      ) {
+        const result = await this.requestConnection(address);
+        if (result === undefined) continue;
+        if (result.socket !== undefined && isExpectedPeer(result.peer)) return result.socket;
+        return void result.socket?.destroy();
       }
       throw new Error('krg-door does not answer');
     });
-    this.last = asked.catch(() => undefined); // it answers one question at a time
-    return asked;
+    this.queue = attempt.catch(() => undefined); // it answers one question at a time
+    return attempt;
   }
 
   // Resolves with undefined when krg-door ends before it answers.
-  private ask(address: string): Promise<Answer | undefined> {
-    const door = (this.door ??= this.startDoor());
+  private requestConnection(address: string): Promise<ConnectResult | undefined> {
+    const connector = (this.connector ??= this.startConnector());
     return new Promise((resolve) => {
-      const finish = (answer?: Answer): void => {
-        door.off('message', hear).off('exit', lose).off('error', lose);
-        resolve(answer);
+      const finish = (result?: ConnectResult): void => {
+        connector.off('message', onMessage).off('exit', onExit).off('error', onExit);
+        resolve(result);
       };
-      const lose = (): void => finish();
-      const hear = (who: unknown, socket: unknown): void => {
+      const onExit = (): void => finish();
+      const onMessage = (peer: unknown, socket: unknown): void => {
         // whoever is there may go at any moment
         if (socket instanceof Socket) socket.on('error', () => socket.destroy());
-        finish({ who: who as Caller, socket: socket instanceof Socket ? socket : undefined });
+        finish({ peer: peer as Caller, socket: socket instanceof Socket ? socket : undefined });
       };
-      door.on('message', hear).once('exit', lose).once('error', lose);
-      door.send(address, (error) => (error === null ? undefined : lose()));
+      connector.on('message', onMessage).once('exit', onExit).once('error', onExit);
+      connector.send(address, (error) => (error === null ? undefined : onExit()));
     });
   }
 
-  private startDoor(): ChildProcess {
-    const door = spawn(join(this.nativeDirectory, 'krg-door'), [], {
+  private startConnector(): ChildProcess {
+    const connector = spawn(join(this.nativeDirectory, 'krg-door'), [], {
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       cwd: '/',
     });
-    const forget = (): void => {
-      if (this.door === door) this.door = undefined; // the next question starts another
+    const clearConnector = (): void => {
+      if (this.connector === connector) this.connector = undefined; // the next question starts another
     };
-    door.on('exit', forget).on('error', forget).unref();
-    door.channel?.unref();
-    return door;
+    connector.on('exit', clearConnector).on('error', clearConnector).unref();
+    connector.channel?.unref();
+    return connector;
   }
 
   /** The connections that there are go on. */
   close(): void {
-    if (this.door?.connected === true) this.door.disconnect();
+    if (this.connector?.connected === true) this.connector.disconnect();
   }
 }

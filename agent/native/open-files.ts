@@ -1,36 +1,36 @@
 // Facts about open files that only system calls tell, asked through krg-files: which descriptors of several
 // processes are one open file, and whether all who write through one write at the end of the file.
 import { join } from 'node:path';
-import { hearStderr, spawn } from '../linux/child-process';
+import { captureStderr, spawn } from '../linux/child-process';
 import type { ChannelPlan } from './channel';
 import type { UserFiles } from './user-files';
 
 /** A descriptor of a process, by its PID as the agent sees it. */
-export interface Holder {
-  readonly hostPid: number;
+export interface DescriptorRef {
+  readonly outerPid: number;
   readonly fd: number;
 }
 
 /** Of each group, for every holder, the index of the first holder with the same open file. */
 export function compareOpenFiles(
   files: UserFiles,
-  groups: readonly (readonly Holder[])[],
+  groups: readonly (readonly DescriptorRef[])[],
 ): Promise<number[][]> {
   return files.compare(
-    groups.map((group) => group.map((holder) => `${holder.hostPid} ${holder.fd}`).join(' ')),
+    groups.map((group) => group.map((descriptor) => `${descriptor.outerPid} ${descriptor.fd}`).join(' ')),
   );
 }
 
 /** A file that the unit writes and others at home have open as well; `key` is CRIU's name of it. */
 type Writer = Pick<ChannelPlan, 'kind' | 'shared' | 'pid' | 'fd' | 'key'>;
 
-interface Frozen {
-  readonly members: readonly { readonly pid: number; readonly hostPid: number }[];
+interface FrozenChannels {
+  readonly processes: readonly { readonly pid: number; readonly outerPid: number }[];
   readonly channels: readonly Writer[];
 }
 
 /** A unit that is away, by the files that it and others at home have open: `key` is CRIU's name of one. */
-export interface AwayWriter {
+export interface RemoteWriter {
   /** Whether a member that has not ended writes to it. */
   appends(key: string): boolean;
   /** Deputies whose members have ended leave it as it is. */
@@ -42,32 +42,32 @@ export interface AwayWriter {
  * at home, what each writes goes to its end. The last one to end takes the flag away.
  */
 export class AppendedFiles {
-  private readonly holds = new Map<string, number>();
-  private readonly ending = new Set<Promise<void>>();
+  private readonly referenceCounts = new Map<string, number>();
+  private readonly pendingReleases = new Set<Promise<void>>();
 
-  constructor(private readonly away: () => readonly AwayWriter[]) {}
+  constructor(private readonly remoteWriters: () => readonly RemoteWriter[]) {}
 
   has(key: string): boolean {
-    return (this.holds.get(key) ?? 0) > 0 || this.away().some((unit) => unit.appends(key));
+    return (this.referenceCounts.get(key) ?? 0) > 0 || this.remoteWriters().some((tree) => tree.appends(key));
   }
 
   /**
    * What others at home and the unit write to one file from now on goes to its end; the dump takes that along.
    * `ends` gets what to call when a deputy is there, or nobody needs it. Rejects when it cannot be.
    */
-  async hold(nativeDirectory: string, unit: Frozen, ends: (() => void)[]): Promise<void> {
-    for (const { kind, shared, pid, fd, key } of unit.channels) {
-      const hostPid = unit.members.find((member) => member.pid === pid)?.hostPid;
-      if (kind !== 'file' || !shared || hostPid === undefined) continue;
-      this.holds.set(key, (this.holds.get(key) ?? 0) + 1);
-      ends.push(() => this.holds.set(key, (this.holds.get(key) ?? 0) - 1));
+  async acquire(nativeDirectory: string, tree: FrozenChannels, releases: (() => void)[]): Promise<void> {
+    for (const { kind, shared, pid, fd, key } of tree.channels) {
+      const outerPid = tree.processes.find((member) => member.pid === pid)?.outerPid;
+      if (kind !== 'file' || !shared || outerPid === undefined) continue;
+      this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) + 1);
+      releases.push(() => this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) - 1));
       // whoever is about to take the flag away must not do so after this one
-      for (const unit of this.away()) unit.leaveAppended(key);
-      await Promise.all(this.ending);
-      const end = await beginAppending(nativeDirectory, { hostPid, fd });
-      ends.push(() => {
-        const ended = end(!this.has(key)).then(() => void this.ending.delete(ended));
-        this.ending.add(ended);
+      for (const tree of this.remoteWriters()) tree.leaveAppended(key);
+      await Promise.all(this.pendingReleases);
+      const end = await enableAppend(nativeDirectory, { outerPid, fd });
+      releases.push(() => {
+        const ended = end(!this.has(key)).then(() => void this.pendingReleases.delete(ended));
+        this.pendingReleases.add(ended);
       });
     }
   }
@@ -75,24 +75,24 @@ export class AppendedFiles {
 
 // Resolves when writes through this open file go to its end, with what says whether that is over and resolves
 // when it is done.
-function beginAppending(
+function enableAppend(
   nativeDirectory: string,
-  holder: Holder,
-): Promise<(isOver: boolean) => Promise<void>> {
+  descriptor: DescriptorRef,
+): Promise<(shouldClearFlag: boolean) => Promise<void>> {
   const child = spawn(
     join(nativeDirectory, 'krg-files'),
-    ['append', String(holder.hostPid), String(holder.fd)],
+    ['append', String(descriptor.outerPid), String(descriptor.fd)],
     { stdio: 'pipe' },
   );
   return new Promise((resolve, reject) => {
-    const said = hearStderr(child);
+    const readStderr = captureStderr(child);
     const ended = new Promise<void>((done) => child.once('exit', () => done()));
     child.stdout.once('data', () =>
-      resolve((isOver) => {
-        child.stdin.end(isOver ? '\n' : '');
+      resolve((shouldClearFlag) => {
+        child.stdin.end(shouldClearFlag ? '\n' : '');
         return ended;
       }),
     );
-    child.once('error', reject).once('exit', () => reject(new Error(said() || 'krg-files ended')));
+    child.once('error', reject).once('exit', () => reject(new Error(readStderr() || 'krg-files ended')));
   });
 }

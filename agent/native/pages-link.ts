@@ -14,7 +14,7 @@ const FRAME_BYTES = 512 << 10; // of a list that is sent in several frames; the 
 /** How a transfer of memory ended, as COMPLETE tells it. */
 export interface Completion {
   /** The processes that wanted the memory have ended, so the rest was not sent. */
-  readonly isOver: boolean;
+  readonly isAbandoned: boolean;
   /** Of the pages that were present, on the source; on the target what was filled. */
   readonly bytes: number;
   readonly ms: number;
@@ -26,14 +26,14 @@ interface PagesEvents {
 }
 
 /** What krg-pages is started and found with. */
-interface PagesHost {
+interface PagesContext {
   readonly nativeDirectory: string;
   readonly nativeSockets: NativeSockets;
 }
 
 export type PagesRole = 'serve' | 'fetch';
 
-export class Pages extends EventEmitter<PagesEvents> {
+export class PagesLink extends EventEmitter<PagesEvents> {
   port: number | undefined;
   isLinked = false;
   hasArrived = false;
@@ -46,7 +46,7 @@ export class Pages extends EventEmitter<PagesEvents> {
   private constructor(private readonly link: NativeLink) {
     super();
     link
-      .on('frame', (frame) => this.hear(frame))
+      .on('frame', (frame) => this.handleFrame(frame))
       .on('close', () => {
         this.failure ??= 'krg-pages has ended';
         this.emit('changed');
@@ -55,37 +55,37 @@ export class Pages extends EventEmitter<PagesEvents> {
 
   /** Starts a side; it outlives this agent. Rejects with what it said when it does not come up. */
   static async start(
-    { nativeDirectory, nativeSockets }: PagesHost,
+    { nativeDirectory, nativeSockets }: PagesContext,
     role: PagesRole,
     id: string,
-  ): Promise<Pages> {
+  ): Promise<PagesLink> {
     const kind = `pages-${role}` as const;
     const environment = { KRG_ADDRESS: nativeSockets.address(kind, id) };
     await startDaemon('krg-pages', [join(nativeDirectory, 'krg-pages'), role, id], environment);
-    return new Pages(await nativeSockets.open(kind, id));
+    return new PagesLink(await nativeSockets.open(kind, id));
   }
 
   /** One that an earlier agent started; undefined when it is gone. */
   static async find(
-    { nativeSockets }: Pick<PagesHost, 'nativeSockets'>,
+    { nativeSockets }: Pick<PagesContext, 'nativeSockets'>,
     role: PagesRole,
     id: string,
-  ): Promise<Pages | undefined> {
+  ): Promise<PagesLink | undefined> {
     return nativeSockets.open(`pages-${role}`, id, { tries: 1 }).then(
-      (link) => new Pages(link),
+      (link) => new PagesLink(link),
       () => undefined,
     );
   }
 
-  private hear({ type, payload }: Frame): void {
+  private handleFrame({ type, payload }: Frame): void {
     if (type === FRAME.listening) this.port = payload.readUInt16LE(0);
-    else if (type === FRAME.linked) this.isLinked = true;
-    else if (type === FRAME.broken) this.isLinked = false;
-    else if (type === FRAME.arrived) this.hasArrived = true;
+    else if (type === FRAME.connected) this.isLinked = true;
+    else if (type === FRAME.disconnected) this.isLinked = false;
+    else if (type === FRAME.imagesReceived) this.hasArrived = true;
     else if (type === FRAME.opened) this.isOpened = true;
     else if (type === FRAME.progress) this.missingBytes = Number(payload.readBigUInt64LE(0));
     else if (type === FRAME.complete) this.completion = readCompletion(payload);
-    else if (type === FRAME.broke) this.failure ??= payload.toString('utf8').replace(/\0.*$/s, '');
+    else if (type === FRAME.fatal) this.failure ??= payload.toString('utf8').replace(/\0.*$/s, '');
     this.emit('changed');
   }
 
@@ -110,12 +110,13 @@ export class Pages extends EventEmitter<PagesEvents> {
   }
 
   /** Resolves when it is as wanted; rejects when krg-pages gives up or the time is over. */
-  async until(isSo: () => boolean, limitMs: number, what: string): Promise<void> {
-    const untilMs = performance.now() + limitMs;
-    while (!isSo()) {
+  async until(condition: () => boolean, timeoutMs: number, timeoutMessage: string): Promise<void> {
+    const deadlineMs = performance.now() + timeoutMs;
+    while (!condition()) {
       if (this.failure !== undefined) throw new Error(this.failure);
-      if (performance.now() >= untilMs) throw new Error(`${what} within ${Math.round(limitMs / 1000)} s`);
-      await this.change(untilMs - performance.now());
+      if (performance.now() >= deadlineMs)
+        throw new Error(`${timeoutMessage} within ${Math.round(timeoutMs / 1000)} s`);
+      await this.waitForChange(deadlineMs - performance.now());
     }
   }
 
@@ -123,27 +124,27 @@ export class Pages extends EventEmitter<PagesEvents> {
    * Calls `act` once with why it gave up, when it does or has; never after the function that is returned was
    * called.
    */
-  onFailure(act: (why: string) => void): () => void {
-    const stop = (): void => void this.off('changed', look);
-    const look = (): void => {
+  onFailure(act: (reason: string) => void): () => void {
+    const stop = (): void => void this.off('changed', check);
+    const check = (): void => {
       if (this.failure === undefined) return;
       stop();
       act(this.failure);
     };
-    this.on('changed', look);
-    look();
+    this.on('changed', check);
+    check();
     return stop;
   }
 
-  private change(limitMs: number): Promise<void> {
+  private waitForChange(timeoutMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const go = (): void => {
+      const wake = (): void => {
         clearTimeout(timer);
-        this.off('changed', go);
+        this.off('changed', wake);
         resolve();
       };
-      const timer = setTimeout(go, limitMs);
-      this.on('changed', go);
+      const timer = setTimeout(wake, timeoutMs);
+      this.on('changed', wake);
     });
   }
 
@@ -159,12 +160,12 @@ export class Pages extends EventEmitter<PagesEvents> {
     this.failure ??= 'it was given up'; // whoever still waits for something of it need not
     this.emit('changed');
     this.removeAllListeners('changed');
-    this.link.send(FRAME.end);
+    this.link.send(FRAME.shutdown);
     this.link.finish();
   }
 
   /** The agent goes; krg-pages does not. */
-  leave(): void {
+  detach(): void {
     this.removeAllListeners('changed');
     this.link.close();
   }
@@ -176,7 +177,7 @@ function readCompletion(payload: Buffer): Completion {
   const number = (index: number): number => Number(payload.readBigUInt64LE(1 + 8 * index));
   const isServe = payload.length > 1 + 8 * 2;
   return {
-    isOver: payload.readUInt8(0) !== 0,
+    isAbandoned: payload.readUInt8(0) !== 0,
     bytes: isServe ? PAGE_BYTES * (number(3) + number(4)) : number(1),
     ms: isServe ? number(5) : 0,
   };

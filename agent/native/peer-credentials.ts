@@ -12,36 +12,36 @@ export interface Caller {
 }
 
 // krgrun holds one while its program is born; more at once is a mistake, or ill will
-export const MOST_OF_A_USER = 64;
-export const MOST_OF_ROOT = 1024; // a script of the administrator's that starts hundreds of programs at once
-const TOLD = 16; // connections above it that are answered why; more are closed without a word
+export const MAX_CONNECTIONS_PER_USER = 64;
+export const MAX_ROOT_CONNECTIONS = 1024; // a script of the administrator's that starts hundreds of programs at once
+const MAX_EXPLAINED_REJECTIONS = 16; // connections above it that are answered why; more are closed without a word
 
-export type Welcome = 'accept' | 'reject' | 'drop';
+export type Admission = 'accept' | 'reject' | 'drop';
 
-export class Callers {
+export class ConnectionCounter {
   private readonly counts = new Map<number, number>();
 
   /** Counts a connection in, whatever the answer: it has to leave again. */
-  enter({ uid }: Pick<Caller, 'uid'>): Welcome {
+  acquire({ uid }: Pick<Caller, 'uid'>): Admission {
     const count = (this.counts.get(uid) ?? 0) + 1;
-    const most = mostOf(uid);
+    const limit = connectionLimitOf(uid);
     this.counts.set(uid, count);
-    if (count <= most) return 'accept';
-    return count <= most + TOLD ? 'reject' : 'drop';
+    if (count <= limit) return 'accept';
+    return count <= limit + MAX_EXPLAINED_REJECTIONS ? 'reject' : 'drop';
   }
 
-  leave({ uid }: Pick<Caller, 'uid'>): void {
+  release({ uid }: Pick<Caller, 'uid'>): void {
     const count = (this.counts.get(uid) ?? 0) - 1;
     if (count > 0) this.counts.set(uid, count);
     else this.counts.delete(uid);
   }
 
   /** What whoever has too many is told. */
-  static sentence({ uid }: Pick<Caller, 'uid'>): string {
-    return `user ${uid} has ${mostOf(uid)} connections to the agent of this node, which is as many as one user may have at a time`;
+  static limitMessage({ uid }: Pick<Caller, 'uid'>): string {
+    return `user ${uid} has ${connectionLimitOf(uid)} connections to the agent of this node, which is as many as one user may have at a time`;
   }
 }
 
-function mostOf(uid: number): number {
-  return uid === 0 ? MOST_OF_ROOT : MOST_OF_A_USER;
+function connectionLimitOf(uid: number): number {
+  return uid === 0 ? MAX_ROOT_CONNECTIONS : MAX_CONNECTIONS_PER_USER;
 }

@@ -3,40 +3,40 @@
 import type { ChildProcess } from 'node:child_process';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
-import { Callers, type Caller } from './peer-credentials';
-import { hearStderr, spawn } from '../linux/child-process';
+import { ConnectionCounter, type Caller } from './peer-credentials';
+import { captureStderr, spawn } from '../linux/child-process';
 import type { Logger } from '../daemon/log';
 
-const READY_LIMIT_MS = 10_000;
-const AGAIN_MS = 1000; // after it ended by itself
+const READY_TIMEOUT_MS = 10_000;
+const RESTART_DELAY_MS = 1000; // after it ended by itself
 
 /** What stands behind a socket. */
 export interface SocketService {
   serve(socket: Socket, caller: Caller): void;
   /** For one connection too many: says so in the words of the service, and closes it. */
-  refuse(socket: Socket, sentence: string): void;
+  refuse(socket: Socket, message: string): void;
 }
 
 /** Where a service is to be reached. */
-interface Door {
+interface Endpoint {
   readonly path: string;
   readonly service: SocketService;
 }
 
 /** What krg-door says: that it listens, or of whom the connection is that comes with the message. */
-interface Message extends Caller {
+interface ListenerMessage extends Caller {
   readonly ready?: boolean;
   readonly socket: number;
 }
 
 export class SocketListener {
   private child: ChildProcess | undefined;
-  private readonly callers = new Callers();
+  private readonly connections = new ConnectionCounter();
   private isClosed = false;
 
   constructor(
     private readonly nativeDirectory: string,
-    private readonly doors: readonly Door[],
+    private readonly endpoints: readonly Endpoint[],
     private readonly log: Logger,
   ) {}
 
@@ -44,31 +44,31 @@ export class SocketListener {
   open(): Promise<void> {
     const child = spawn(
       join(this.nativeDirectory, 'krg-door'),
-      this.doors.map(({ path }) => path),
+      this.endpoints.map(({ path }) => path),
       { stdio: ['ignore', 'ignore', 'pipe', 'ipc'], cwd: '/' },
     );
     this.child = child;
-    const said = hearStderr(child);
+    const readStderr = captureStderr(child);
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => child.kill(), READY_LIMIT_MS);
+      const timer = setTimeout(() => child.kill(), READY_TIMEOUT_MS);
       child.on('message', (message, handle) => {
-        const heard = message as unknown as Message;
-        if (heard.ready === true) resolve();
-        else if (handle instanceof Socket) this.admit(heard, handle);
-        if (heard.ready === true) clearTimeout(timer);
+        const received = message as unknown as ListenerMessage;
+        if (received.ready === true) resolve();
+        else if (handle instanceof Socket) this.admit(received, handle);
+        if (received.ready === true) clearTimeout(timer);
       });
       child.once('error', (error) => reject(error));
       child.once('exit', () => {
         clearTimeout(timer);
-        reject(new Error(`nobody can reach this agent: ${said() || 'krg-door has ended'}`));
-        this.openAgain(said());
+        reject(new Error(`nobody can reach this agent: ${readStderr() || 'krg-door has ended'}`));
+        this.scheduleRestart(readStderr());
       });
     });
   }
 
-  private openAgain(sentence: string): void {
+  private scheduleRestart(message: string): void {
     if (this.isClosed) return;
-    this.log.error({ sentence }, 'krg-door has ended');
+    this.log.error({ sentence: message }, 'krg-door has ended');
     setTimeout(
       () =>
         this.isClosed
@@ -76,18 +76,18 @@ export class SocketListener {
           : void this.open().catch((error: unknown) =>
               this.log.error({ error: String(error) }, 'nobody can come in'),
             ),
-      AGAIN_MS,
+      RESTART_DELAY_MS,
     ).unref();
   }
 
-  private admit({ socket: number, uid, gid, pid }: Message, socket: Socket): void {
+  private admit({ socket: number, uid, gid, pid }: ListenerMessage, socket: Socket): void {
     const caller = { uid, gid, pid };
-    const service = this.doors[number]?.service;
-    const welcome = this.callers.enter(caller);
+    const service = this.endpoints[number]?.service;
+    const admission = this.connections.acquire(caller);
     // whoever asked has ended
-    socket.on('error', () => socket.destroy()).once('close', () => this.callers.leave(caller));
-    if (service === undefined || welcome === 'drop') socket.destroy();
-    else if (welcome === 'reject') service.refuse(socket, Callers.sentence(caller));
+    socket.on('error', () => socket.destroy()).once('close', () => this.connections.release(caller));
+    if (service === undefined || admission === 'drop') socket.destroy();
+    else if (admission === 'reject') service.refuse(socket, ConnectionCounter.limitMessage(caller));
     else service.serve(socket, caller);
   }
 

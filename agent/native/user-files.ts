@@ -7,21 +7,21 @@ import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import type { FileRange__Output } from '../../proto';
 import { refusal, type Refusal } from '../../proto/errors';
-import { hearStderr, spawn } from '../linux/child-process';
-import { MemoryTexts } from './memory-texts';
+import { captureStderr, spawn } from '../linux/child-process';
+import { ProcMemoryReader } from './memory-texts';
 import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/user-rights';
-import { internetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
+import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 
-const LIMIT_MS = 1_000; // for one question; most take less than one millisecond, and tools wait for 3 s
-const LOOK_AGAIN_MS = 100;
-const MOST_MS = 10_000; // for one that finds no CPU on a busy machine
-const RUN_LIMIT_MS = 10_000;
+const QUERY_TIMEOUT_MS = 1_000; // for one question; most take less than one millisecond, and tools wait for 3 s
+const POLL_INTERVAL_MS = 100;
+const MAX_QUERY_MS = 10_000; // for one that finds no CPU on a busy machine
+const RUN_TIMEOUT_MS = 10_000;
 const DONE = /(?:^|\n)0$/; // native/files/answer.c
-const SILENT_MS = 10_000; // a file system that did not answer is not asked again for so long
-const MOST_HELPERS = 16; // at a time
-const MOST_STUCK = 16; // that wait for dead servers, and may outlive their signals
-const MOST_DESCRIPTORS = 8192; // of one unit: more are not looked at
+const BACKOFF_MS = 10_000; // a file system that did not answer is not asked again for so long
+const MAX_HELPERS = 16; // at a time
+const MAX_STUCK_HELPERS = 16; // that wait for dead servers, and may outlive their signals
+const MAX_DESCRIPTORS = 8192; // of one unit: more are not looked at
 
 /** Who may look everywhere. */
 const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
@@ -48,56 +48,56 @@ export interface FoundFile {
   /** Its name without links. */
   readonly path: string;
   /** The first 64 KiB of a regular file, where they were asked for and may be read. */
-  readonly beginning: Buffer;
+  readonly head: Buffer;
 }
 
 /** Did not answer in time. `heard`: what it said until then. */
-class Silence extends Error {
-  constructor(readonly heard: readonly string[]) {
+class HelperTimeout extends Error {
+  constructor(readonly partialRecords: readonly string[]) {
     super('the file system of one of its files does not answer');
   }
 }
 
 export class UserFiles {
-  private readonly all = new Set<Helper>();
+  private readonly helpers = new Set<Helper>();
   private readonly idle = new Set<Helper>();
-  private readonly waiting: ((helper: Helper) => void)[] = [];
-  private stuck = 0;
-  private readonly silentUntil = new Map<number, number>();
+  private readonly waiters: ((helper: Helper) => void)[] = [];
+  private stuckCount = 0;
+  private readonly backoffUntilMs = new Map<number, number>();
   private kernelId: Promise<string> | undefined;
   /** What the kernel reads in the memory of processes. */
-  readonly memory = new MemoryTexts((words) => this.ask(words));
+  readonly quota = new ProcMemoryReader((args) => this.query(args));
 
   constructor(private readonly nativeDirectory: string) {}
 
   /** What these processes have open, by their PIDs here and in this order. */
-  async descriptors(hostPids: readonly number[]): Promise<OpenFiles> {
-    const wanted = [MOST_DESCRIPTORS, ...hostPids].join(' ');
+  async descriptors(outerPids: readonly number[]): Promise<OpenFiles> {
+    const wanted = [MAX_DESCRIPTORS, ...outerPids].join(' ');
     try {
-      return readDescriptors(await this.ask(['descriptors', wanted, ...this.silent()]));
+      return readDescriptors(await this.query(['descriptors', wanted, ...this.unresponsiveMounts()]));
     } catch (error) {
-      if (!(error instanceof Silence)) throw error;
+      if (!(error instanceof HelperTimeout)) throw error;
       const mount = Number(
-        error.heard
+        error.partialRecords
           .filter((record) => record.startsWith('asking '))
           .at(-1)
           ?.split(' ')[1] ?? -1,
       );
-      this.silentUntil.set(mount, performance.now() + SILENT_MS);
+      this.backoffUntilMs.set(mount, performance.now() + BACKOFF_MS);
       return { reason: refusal('file-system-timeout', { path: 'an open file' }) };
     }
   }
 
-  private silent(): string[] {
-    for (const [mount, untilMs] of this.silentUntil)
-      if (untilMs < performance.now()) this.silentUntil.delete(mount);
-    return [...this.silentUntil.keys()].map(String);
+  private unresponsiveMounts(): string[] {
+    for (const [mount, untilMs] of this.backoffUntilMs)
+      if (untilMs < performance.now()) this.backoffUntilMs.delete(mount);
+    return [...this.backoffUntilMs.keys()].map(String);
   }
 
   /** Of each group "PID FD PID FD ...", for every descriptor, the index of the first with the same open file. */
   async compare(groups: readonly string[]): Promise<number[][]> {
     if (groups.length === 0) return [];
-    return (await this.ask(['same', ...groups])).map((line) => line.split(' ').map(Number));
+    return (await this.query(['same', ...groups])).map((line) => line.split(' ').map(Number));
   }
 
   /**
@@ -108,9 +108,9 @@ export class UserFiles {
     user: FileUser | null,
     root: string,
     names: readonly string[],
-    withBeginning = false,
+    withHead = false,
   ): Promise<(FoundFile | undefined)[]> {
-    return this.look(user ?? ROOT, root === '' ? '/' : root, names, withBeginning);
+    return this.statFiles(user ?? ROOT, root === '' ? '/' : root, names, withHead);
   }
 
   /**
@@ -119,226 +119,231 @@ export class UserFiles {
    */
   async findForRoot(root: string, names: readonly string[]): Promise<(FoundFile | undefined)[]> {
     if (names.length === 0) return [];
-    return readFound(await this.ask(['entrusted', '0 0', root === '' ? '/' : root, ...names]));
+    return readFound(await this.query(['entrusted', '0 0', root === '' ? '/' : root, ...names]));
   }
 
   /** The same for names in /proc that lead to the very file (`at` of ProcFd), with root's rights. */
-  follow(names: readonly string[], withBeginning = false): Promise<(FoundFile | undefined)[]> {
-    return this.look(ROOT, '-', names, withBeginning);
+  follow(names: readonly string[], withHead = false): Promise<(FoundFile | undefined)[]> {
+    return this.statFiles(ROOT, '-', names, withHead);
   }
 
   /** Settings of the terminal behind a descriptor, as START's tty= wants them. Rejects when it is none. */
-  async terminal(hostPid: number, fd: number): Promise<string> {
-    const [settings = ''] = await this.ask(['terminals', `${hostPid} ${fd}`]);
+  async terminal(outerPid: number, fd: number): Promise<string> {
+    const [settings = ''] = await this.query(['terminals', `${outerPid} ${fd}`]);
     if (settings === '') throw new Error(`its descriptor ${fd} is no terminal any more`);
     return settings;
   }
 
   /** The numbers that its home has for the locks of these open files, as text; empty where there is none. */
   async lockNumbers(
-    open: readonly { readonly hostPid: number; readonly fd: number }[],
+    open: readonly { readonly outerPid: number; readonly fd: number }[],
   ): Promise<readonly string[]> {
-    return open.length === 0 ? [] : this.ask(['locks', ...open.map(({ hostPid, fd }) => `${hostPid} ${fd}`)]);
+    return open.length === 0
+      ? []
+      : this.query(['locks', ...open.map(({ outerPid, fd }) => `${outerPid} ${fd}`)]);
   }
 
   /**
    * Since when the directories around these sockets have been there, in ms since 1970, where they are open to their
    * user alone; else 0. The paths are those that this process has.
    */
-  async privateSince(hostPid: number, sockets: readonly string[]): Promise<number[]> {
-    const told = await this.ask(['sockets', ...sockets.map((path) => `${hostPid} look ${path}`)]);
-    return told.map(Number);
+  async privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
+    const replies = await this.query(['sockets', ...sockets.map((path) => `${outerPid} look ${path}`)]);
+    return replies.map(Number);
   }
 
   /** Gives socket files of a process other names, `aside`, or takes that `back`, or makes an `end` of them. */
   async changeSockets(
     how: 'aside' | 'back' | 'end',
-    hostPid: number,
+    outerPid: number,
     paths: readonly string[],
   ): Promise<void> {
-    const told = await this.ask(['sockets', ...paths.map((path) => `${hostPid} ${how} ${path}`)]);
-    const failed = told.findIndex((error) => error !== '0');
+    const replies = await this.query(['sockets', ...paths.map((path) => `${outerPid} ${how} ${path}`)]);
+    const failed = replies.findIndex((error) => error !== '0');
     if (failed < 0) return;
-    const why = getSystemErrorName(-Number(told[failed] || constants.errno.ESRCH));
-    throw new Error(`its socket ${paths[failed] ?? ''} cannot get another name (${why})`);
+    const errorName = getSystemErrorName(-Number(replies[failed] || constants.errno.ESRCH));
+    throw new Error(`its socket ${paths[failed] ?? ''} cannot get another name (${errorName})`);
   }
 
   /** Of the network that this process has. */
-  async unixSockets(hostPid: number): Promise<UnixSockets> {
-    return parseUnixSockets(await this.ask(['unix', String(hostPid)]));
+  async unixSockets(outerPid: number): Promise<UnixSockets> {
+    return parseUnixSockets(await this.query(['unix', String(outerPid)]));
   }
 
   /** Options of these sockets that CRIU forgets, as `options` of krg-files wants them; empty where there are none. */
   async socketOptions(
-    open: readonly { readonly hostPid: number; readonly fd: number }[],
+    open: readonly { readonly outerPid: number; readonly fd: number }[],
   ): Promise<readonly string[]> {
     if (open.length === 0) return [];
-    const told = await this.ask(['options', ...open.map(({ hostPid, fd }) => `${hostPid} ${fd}`)]);
-    return told.map((options) => (options === '-' ? '' : options));
+    const replies = await this.query(['options', ...open.map(({ outerPid, fd }) => `${outerPid} ${fd}`)]);
+    return replies.map((options) => (options === '-' ? '' : options));
   }
 
   /** What these processes have in memory of files that are mapped there. */
-  async resident(hostPids: readonly number[]): Promise<FileRange__Output[]> {
-    const told = await this.ask(['resident', ...hostPids.map(String)]);
-    return told.map((range) => {
+  async residentRanges(outerPids: readonly number[]): Promise<FileRange__Output[]> {
+    const replies = await this.query(['resident', ...outerPids.map(String)]);
+    return replies.map((range) => {
       const [offset, bytes, ...path] = range.split(' ');
       return { path: path.join(' '), offset: Number(offset), bytes: Number(bytes) };
     });
   }
 
   /** Runs a command of krg-files (native/files/main.c). Resolves with what it warns of, rejects with why it has failed. */
-  async run(words: readonly string[], limitMs = RUN_LIMIT_MS): Promise<string> {
-    const line = ['krg-files', ...words].map((word) => `=${word}`);
-    const told = await this.ask(['run', ...line], limitMs).catch((error: unknown) => {
-      throw error instanceof Silence ? new Error('handing it over takes too long') : error;
+  async run(args: readonly string[], timeoutMs = RUN_TIMEOUT_MS): Promise<string> {
+    const line = ['krg-files', ...args].map((arg) => `=${arg}`);
+    const replies = await this.query(['run', ...line], timeoutMs).catch((error: unknown) => {
+      throw error instanceof HelperTimeout ? new Error('handing it over takes too long') : error;
     });
-    const [said = ''] = told;
-    const sentences = said
+    const [output = ''] = replies;
+    const messages = output
       .replace(DONE, '')
       .trim()
       .replaceAll(/^krg-files: /gm, '')
       .replaceAll('\n', '; ');
-    if (!DONE.test(said)) throw new Error(sentences || 'krg-files was ended');
-    return sentences;
+    if (!DONE.test(output)) throw new Error(messages || 'krg-files was ended');
+    return messages;
   }
 
   /**
    * For frozen processes that are to be killed, and live on as other copies: others must not hear that who had locked
    * memory which they share has died.
    */
-  async forgetLocks(hostPids: readonly number[]): Promise<void> {
-    if (hostPids.length > 0) await this.run(['forget', ...hostPids.map(String)]).catch(() => undefined);
+  async clearRobustLists(outerPids: readonly number[]): Promise<void> {
+    if (outerPids.length > 0) await this.run(['forget', ...outerPids.map(String)]).catch(() => undefined);
   }
 
   /** The times of so many ms that stand in the memory of processes; undefined where there is none. */
-  async times(
-    places: readonly { readonly hostPid: number; readonly address: bigint }[],
+  async readTimespecs(
+    addresses: readonly { readonly outerPid: number; readonly address: bigint }[],
   ): Promise<(number | undefined)[]> {
-    if (places.length === 0) return [];
-    const told = await this.ask(['times', ...places.map(({ hostPid, address }) => `${hostPid} ${address}`)]);
-    return told.map((ms) => (ms === '' ? undefined : Number(ms)));
+    if (addresses.length === 0) return [];
+    const replies = await this.query([
+      'times',
+      ...addresses.map(({ outerPid, address }) => `${outerPid} ${address}`),
+    ]);
+    return replies.map((ms) => (ms === '' ? undefined : Number(ms)));
   }
 
   /** Names the kernel that runs here, which several nodes of one machine have in common. */
   kernel(): Promise<string> {
-    return (this.kernelId ??= this.ask(['kernel']).then(([id = '']) => id));
+    return (this.kernelId ??= this.query(['kernel']).then(([id = '']) => id));
   }
 
-  private async look(
+  private async statFiles(
     { uid, gid, groups }: FileUser,
     root: string,
     names: readonly string[],
-    withBeginning: boolean,
+    withHead: boolean,
   ): Promise<(FoundFile | undefined)[]> {
     if (names.length === 0) return [];
-    const words = withBeginning ? names.map((name) => `+${name}`) : names;
-    return readFound(await this.ask(['files', [uid, gid, ...groups].join(' '), root, ...words]));
+    const args = withHead ? names.map((name) => `+${name}`) : names;
+    return readFound(await this.query(['files', [uid, gid, ...groups].join(' '), root, ...args]));
   }
 
   // What other nodes say of a program is among the words, and behind a NUL would stand a question of theirs to root.
-  private async ask(words: readonly string[], limitMs = LIMIT_MS): Promise<string[]> {
-    if (words.some((word) => word.includes('\0'))) throw new Error('krg-files cannot be asked with a NUL');
-    const helper = await this.take();
+  private async query(args: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<string[]> {
+    if (args.some((arg) => arg.includes('\0'))) throw new Error('krg-files cannot be asked with a NUL');
+    const helper = await this.acquireHelper();
     try {
-      return await helper.ask(words, limitMs);
+      return await helper.query(args, timeoutMs);
     } catch (error) {
-      this.drop(helper);
+      this.abandonHelper(helper);
       throw error;
     } finally {
-      this.pass(helper);
+      this.releaseHelper(helper);
     }
   }
 
-  private async take(): Promise<Helper> {
-    if (this.stuck >= MOST_STUCK) throw new Error('too many file systems do not answer');
+  private async acquireHelper(): Promise<Helper> {
+    if (this.stuckCount >= MAX_STUCK_HELPERS) throw new Error('too many file systems do not answer');
     const [idle] = this.idle;
     if (idle !== undefined) this.idle.delete(idle);
-    if (idle !== undefined || this.all.size < MOST_HELPERS) return idle ?? this.start();
-    return new Promise((resolve) => this.waiting.push(resolve)); // none is busy for longer than the limit
+    if (idle !== undefined || this.helpers.size < MAX_HELPERS) return idle ?? this.startHelper();
+    return new Promise((resolve) => this.waiters.push(resolve)); // none is busy for longer than the limit
   }
 
-  private start(): Helper {
+  private startHelper(): Helper {
     const helper = new Helper(join(this.nativeDirectory, 'krg-files'), () => {
       this.idle.delete(helper);
-      if (!this.all.delete(helper)) this.stuck--;
+      if (!this.helpers.delete(helper)) this.stuckCount--;
     });
-    this.all.add(helper);
+    this.helpers.add(helper);
     return helper;
   }
 
   // It ends as soon as the kernel lets it.
-  private drop(helper: Helper): void {
-    if (this.all.delete(helper)) this.stuck++;
+  private abandonHelper(helper: Helper): void {
+    if (this.helpers.delete(helper)) this.stuckCount++;
   }
 
   // To who waits for one; another takes the place of one that is gone.
-  private pass(helper: Helper): void {
-    const next = this.waiting.shift();
-    const isThere = this.all.has(helper);
-    if (next !== undefined) next(isThere ? helper : this.start());
-    else if (isThere) this.idle.add(helper);
+  private releaseHelper(helper: Helper): void {
+    const next = this.waiters.shift();
+    const isAlive = this.helpers.has(helper);
+    if (next !== undefined) next(isAlive ? helper : this.startHelper());
+    else if (isAlive) this.idle.add(helper);
   }
 
   close(): void {
-    for (const helper of this.all) helper.end();
+    for (const helper of this.helpers) helper.end();
   }
 }
 
 /** A krg-files that answers one question after the other. */
 class Helper {
   private readonly child: ChildProcessWithoutNullStreams;
-  private readonly said: () => string;
-  private heard: Buffer[] = [];
-  private hear: () => void = () => undefined;
+  private readonly readStderr: () => string;
+  private chunks: Buffer[] = [];
+  private onData: () => void = () => undefined;
 
   constructor(program: string, ended: () => void) {
     this.child = spawn(program, ['answer'], { stdio: 'pipe' });
-    this.said = hearStderr(this.child);
+    this.readStderr = captureStderr(this.child);
     this.child.stdin.on('error', () => undefined); // its end is heard of by `exit`
     this.child.once('exit', ended).once('error', ended);
     this.child.stdout.on('data', (bytes: Buffer) => {
-      this.heard.push(bytes);
-      this.hear();
+      this.chunks.push(bytes);
+      this.onData();
     });
     this.child.unref();
   }
 
-  ask(words: readonly string[], limitMs: number): Promise<string[]> {
-    this.heard = [];
+  query(args: readonly string[], timeoutMs: number): Promise<string[]> {
+    this.chunks = [];
     return new Promise((resolve, reject) => {
       const fail = (): void => {
         clearTimeout(timer);
-        reject(new Error(this.said() || 'krg-files ended'));
+        reject(new Error(this.readStderr() || 'krg-files ended'));
       };
-      const askedMs = performance.now();
+      const startedMs = performance.now();
       let wasWaiting = false;
       // Who wants nothing but a CPU waits for no file system; and its answer may be here, unread by a busy agent.
-      const look = (): void => {
+      const checkProgress = (): void => {
         const isWaiting = readStat(this.child.pid ?? 0)?.state !== 'R';
-        if ((!isWaiting || !wasWaiting) && performance.now() - askedMs < MOST_MS) {
+        if ((!isWaiting || !wasWaiting) && performance.now() - startedMs < MAX_QUERY_MS) {
           wasWaiting = isWaiting;
-          timer = setTimeout(look, LOOK_AGAIN_MS);
+          timer = setTimeout(checkProgress, POLL_INTERVAL_MS);
           return;
         }
         this.child.off('exit', fail).off('error', fail).kill('SIGKILL');
-        reject(new Silence(this.records()));
+        reject(new HelperTimeout(this.records()));
       };
-      let timer = setTimeout(look, limitMs);
+      let timer = setTimeout(checkProgress, timeoutMs);
       this.child.once('exit', fail).once('error', fail);
-      this.hear = () => {
-        const end = Buffer.concat(this.heard.slice(-2)).subarray(-2); // an empty record, or nothing but one
+      this.onData = () => {
+        const end = Buffer.concat(this.chunks.slice(-2)).subarray(-2); // an empty record, or nothing but one
         if (end.some((byte) => byte !== 0)) return;
         clearTimeout(timer);
         this.child.off('exit', fail).off('error', fail);
         resolve(this.records().slice(0, -2));
       };
-      this.child.stdin.write(bytesOf([...words, '', ''].join('\0')));
+      this.child.stdin.write(bytesOf([...args, '', ''].join('\0')));
     });
   }
 
   // Names in them are in any encoding.
   private records(): string[] {
-    return textOf(Buffer.concat(this.heard)).split('\0');
+    return textOf(Buffer.concat(this.chunks)).split('\0');
   }
 
   end(): void {
@@ -346,10 +351,10 @@ class Helper {
   }
 }
 
-const FACTS = 14; // of a descriptor, before its link
+const DESCRIPTOR_FIELDS = 14; // of a descriptor, before its link
 const NO_LOCKS = '-';
 
-function unseenReason(link: string, failed: number): Refusal {
+function statFailureReason(link: string, failed: number): Refusal {
   return failed === constants.errno.ETIMEDOUT
     ? refusal('file-system-timeout', { path: link })
     : refusal('file-stat-failed', { path: link, error: getSystemErrorName(-failed) });
@@ -357,7 +362,7 @@ function unseenReason(link: string, failed: number): Refusal {
 
 function readDescriptors(records: readonly string[]): OpenFiles {
   if (records.at(-1) === 'many')
-    return { reason: refusal('too-many-descriptors', { limit: MOST_DESCRIPTORS }) };
+    return { reason: refusal('too-many-descriptors', { limit: MAX_DESCRIPTORS }) };
   const open: ProcFd[][] = [];
   let pid = '';
   for (const record of records) {
@@ -366,24 +371,24 @@ function readDescriptors(records: readonly string[]): OpenFiles {
       open.push([]);
     }
     if (!/^\d/.test(record)) continue;
-    const words = record.split(' ');
-    const link = words.slice(FACTS).join(' ');
-    if (words[1] !== '0') return { reason: unseenReason(link, Number(words[1])) };
-    open.at(-1)?.push({ ...readDescriptor(words, link), at: `/proc/${pid}/fd/${words[0]}` });
+    const args = record.split(' ');
+    const link = args.slice(DESCRIPTOR_FIELDS).join(' ');
+    if (args[1] !== '0') return { reason: statFailureReason(link, Number(args[1])) };
+    open.at(-1)?.push({ ...readDescriptor(args, link), procPath: `/proc/${pid}/fd/${args[0]}` });
   }
   return { open };
 }
 
 // In the order of native/files/descriptors.c.
-function readDescriptor(words: readonly string[], link: string): Omit<ProcFd, 'at'> {
-  const number = (index: number): number => Number(words[index]);
-  const locks = words[FACTS - 1] ?? NO_LOCKS;
+function readDescriptor(args: readonly string[], link: string): Omit<ProcFd, 'procPath'> {
+  const number = (index: number): number => Number(args[index]);
+  const locks = args[DESCRIPTOR_FIELDS - 1] ?? NO_LOCKS;
   const isSocket = link.startsWith('socket:[');
-  const [name, ...about] = isSocket ? words.slice(FACTS) : [link];
+  const [name, ...details] = isSocket ? args.slice(DESCRIPTOR_FIELDS) : [link];
   return {
     fd: number(0),
     link: name ?? link,
-    internet: about.length > 0 ? internetSocket(about) : undefined,
+    internet: details.length > 0 ? parseInternetSocket(details) : undefined,
     pos: number(2),
     flags: number(3),
     mountId: number(4),
@@ -394,17 +399,17 @@ function readDescriptor(words: readonly string[], link: string): Omit<ProcFd, 'a
     mode: number(9),
     size: number(10),
     allocatedBytes: number(11) * 512,
-    names: number(12),
+    linkCount: number(12),
     locks: locks === NO_LOCKS ? [] : locks.split(','),
   };
 }
 
 function readFound(records: readonly string[]): (FoundFile | undefined)[] {
   const files: (FoundFile | undefined)[] = [];
-  let beginning = Buffer.alloc(0);
+  let head = Buffer.alloc(0);
   for (const record of records) {
     if (record.startsWith('=')) {
-      beginning = Buffer.from(record.slice(1), 'hex');
+      head = Buffer.from(record.slice(1), 'hex');
       continue;
     }
     const [
@@ -438,10 +443,10 @@ function readFound(records: readonly string[]): (FoundFile | undefined)[] {
             mayRead: reads === '1',
             mayWrite: writes === '1',
             path: path.join(' '),
-            beginning,
+            head,
           },
     );
-    beginning = Buffer.alloc(0);
+    head = Buffer.alloc(0);
   }
   return files;
 }

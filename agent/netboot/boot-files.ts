@@ -10,7 +10,7 @@ import { dirname, join } from 'node:path';
 export const FILE_PORT = 69;
 
 /** Where machines are served: one of this machine's interfaces, with its address. */
-export interface Place {
+export interface BootInterface {
   readonly interface: string;
   readonly address: string;
   readonly mac: string;
@@ -37,18 +37,22 @@ export const IMAGE_FILES: readonly string[] = ['vmlinuz', 'initrd.img', ...Objec
 export function writeBootFiles(
   directory: string,
   image: string,
-  files: string,
+  fileServer: string,
   { address, authority }: JoinPoint,
 ): void {
-  const words = `krg.at=${address} krg.authority=${authority}`;
+  const kernelArguments = `krg.at=${address} krg.authority=${authority}`;
   const texts = {
     [IPXE_SCRIPT]: [
       '#!ipxe',
-      `kernel http://${files}/vmlinuz initrd=initrd.img ${words}`,
-      `initrd http://${files}/initrd.img`,
+      `kernel http://${fileServer}/vmlinuz initrd=initrd.img ${kernelArguments}`,
+      `initrd http://${fileServer}/initrd.img`,
       'boot',
     ],
-    'grub/grub.cfg': [`linux (http,${files})/vmlinuz ${words}`, `initrd (http,${files})/initrd.img`, 'boot'],
+    'grub/grub.cfg': [
+      `linux (http,${fileServer})/vmlinuz ${kernelArguments}`,
+      `initrd (http,${fileServer})/initrd.img`,
+      'boot',
+    ],
   };
   rmSync(directory, { recursive: true, force: true });
   for (const [name, lines] of Object.entries(texts)) {
@@ -63,7 +67,7 @@ export function writeBootFiles(
  * The words after `dnsmasq` with which it gives no address away and only says what to boot, beside the DHCP server that
  * is there. An iPXE gets the script if it can HTTP and Linux, as its option 175 says; else a newer one, as other BIOSes.
  */
-export function dnsmasqWords(directory: string, place: Place): string[] {
+export function dnsmasqArguments(directory: string, bootInterface: BootInterface): string[] {
   const options: readonly (string | readonly [name: string, value: string])[] = [
     ['conf-file', '/dev/null'],
     ['pid-file', ''],
@@ -73,10 +77,10 @@ export function dnsmasqWords(directory: string, place: Place): string[] {
     'quiet-tftp',
     'leasefile-ro',
     'bind-interfaces',
-    ['interface', place.interface],
+    ['interface', bootInterface.interface],
     ['except-interface', 'lo'],
     ['port', '0'],
-    ['dhcp-range', `${place.address},proxy`],
+    ['dhcp-range', `${bootInterface.address},proxy`],
     'dhcp-no-override',
     'enable-tftp',
     ['tftp-root', directory],

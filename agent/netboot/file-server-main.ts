@@ -6,14 +6,14 @@ import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 
 const FILES = new Set(['vmlinuz', 'initrd.img', 'version']);
-const MOST_CONNECTIONS = 1000;
-const MOST_OF_ONE = 8; // connections of one machine
-const SILENT_MS = 60_000;
+const MAX_CONNECTIONS = 1000;
+const MAX_CONNECTIONS_PER_CLIENT = 8; // connections of one machine
+const IDLE_TIMEOUT_MS = 60_000;
 
 const connections = new Map<string, number>();
 const busy = new WeakSet<Socket>();
 
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
   const name = request.url?.slice(1) ?? '';
   const file = FILES.has(name) ? await open(name).catch(() => undefined) : undefined;
   if (file === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
@@ -50,20 +50,20 @@ const server = createServer((request, response) => {
   if (busy.has(socket)) return void socket.destroy();
   busy.add(socket);
   response.once('close', () => busy.delete(socket));
-  answer(request, response).catch(() => response.destroy()); // who hung up needs no answer
+  handleRequest(request, response).catch(() => response.destroy()); // who hung up needs no answer
 });
-server.maxConnections = MOST_CONNECTIONS;
-server.setTimeout(SILENT_MS);
+server.maxConnections = MAX_CONNECTIONS;
+server.setTimeout(IDLE_TIMEOUT_MS);
 server.on('connection', (socket) => {
-  const who = socket.remoteAddress ?? '';
-  const count = (connections.get(who) ?? 0) + 1;
-  connections.set(who, count);
+  const client = socket.remoteAddress ?? '';
+  const count = (connections.get(client) ?? 0) + 1;
+  connections.set(client, count);
   socket.once('close', () => {
-    const left = (connections.get(who) ?? 1) - 1;
-    if (left === 0) connections.delete(who);
-    else connections.set(who, left);
+    const remaining = (connections.get(client) ?? 1) - 1;
+    if (remaining === 0) connections.delete(client);
+    else connections.set(client, remaining);
   });
-  if (count > MOST_OF_ONE) socket.destroy();
+  if (count > MAX_CONNECTIONS_PER_CLIENT) socket.destroy();
 });
 server.on('error', ({ message }) => {
   console.error(message);

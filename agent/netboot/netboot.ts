@@ -4,112 +4,115 @@ import { chmodSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   legacyRefuse,
-  type AskingReply,
+  type PendingJoinsReply,
   type NetbootReply,
   type NetbootRequest__Output,
   type Refusal,
 } from '../../proto';
 import { RefusalError } from '../../proto/errors';
-import { numeric } from '../cluster/numeric-address';
-import { refusalIn, toMessage } from '../cluster/peer-client';
+import { resolveAddress } from '../cluster/numeric-address';
+import { refusalIn, toRefusalMessage } from '../cluster/peer-client';
 import { KeyedMutex } from '../daemon/keyed-mutex';
-import { removeOwnDirectory } from '../daemon/own-directory';
-import { readReplaced, replaceFile } from '../daemon/replace-file';
-import type { ClusterAgent } from '../membership/cluster-agent';
+import { removePrivateDirectory } from '../daemon/own-directory';
+import { tryReadFile, replaceFile } from '../daemon/replace-file';
+import type { ClusterContext } from '../membership/cluster-agent';
 import { FILE_PORT, writeBootFiles } from './boot-files';
-import { BootServers, type Served } from './boot-servers';
-import { findObstacle, findPlace, missingFiles } from './obstacles';
+import { BootServers, type BootSetup } from './boot-servers';
+import { checkPrerequisites, findBootInterface, missingFilesReason } from './obstacles';
 
 /** Whether machines may ask to join, and where (AdminRequests.asking); only the first node can say. */
-type Asking = (act: 'allow' | 'forbid' | '') => Promise<AskingReply>;
+type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
 
 export class Netboot {
   private servers: BootServers | undefined;
-  private readonly turns = new KeyedMutex();
+  private readonly mutex = new KeyedMutex();
   private readonly imageDirectory: string;
   private readonly bootDirectory: string;
-  private readonly setting: string; // a file with the interface, which is there while it is on
+  private readonly interfaceFile: string; // a file with the interface, which is there while it is on
 
   constructor(
-    private readonly agent: ClusterAgent,
-    private readonly asking: Asking,
+    private readonly agent: ClusterContext,
+    private readonly controlJoinRequests: JoinRequestControl,
   ) {
     const { lib, run } = agent.config.paths;
     this.imageDirectory = join(lib, 'netboot');
     this.bootDirectory = join(run, 'netboot');
-    this.setting = join(lib, 'netboot-interface');
+    this.interfaceFile = join(lib, 'netboot-interface');
   }
 
-  async answer({ act, interface: wanted }: NetbootRequest__Output): Promise<NetbootReply> {
+  async handleRequest({ action, interface: wanted }: NetbootRequest__Output): Promise<NetbootReply> {
     // who serves them is the first node, and can say what its trouble is, and stop
-    const elsewhere = this.servers === undefined ? refusalIn(await this.asking('')) : undefined;
-    if (elsewhere !== undefined) return { refusal: toMessage(elsewhere) };
-    return this.turns.runExclusive(0, async () => {
+    const notAuthority =
+      this.servers === undefined ? refusalIn(await this.controlJoinRequests('')) : undefined;
+    if (notAuthority !== undefined) return { refusal: toRefusalMessage(notAuthority) };
+    return this.mutex.runExclusive(0, async () => {
       const refusal =
-        act === 'start' ? await this.start(wanted) : act === 'stop' ? await this.stop() : undefined;
-      return { ...this.status(), refusal: toMessage(refusal) };
+        action === 'start' ? await this.start(wanted) : action === 'stop' ? await this.stop() : undefined;
+      return { ...this.status(), refusal: toRefusalMessage(refusal) };
     });
   }
 
   private status(): NetbootReply {
-    const place = findPlace(this.served ?? '', '');
-    const isServed = this.servers?.trouble === '' && place.ok;
+    const bootInterface = findBootInterface(this.servedInterface ?? '', '');
+    const isServed = this.servers?.trouble === '' && bootInterface.ok;
     return {
       on: this.servers !== undefined,
-      files: isServed ? `${place.value.address}:${FILE_PORT}` : '',
-      interface: this.served ?? '',
-      trouble: this.servers?.trouble ?? '',
-      version: readReplaced(join(this.imageDirectory, 'version'))?.trim() ?? '',
+      filesAddress: isServed ? `${bootInterface.value.address}:${FILE_PORT}` : '',
+      interface: this.servedInterface ?? '',
+      problem: this.servers?.trouble ?? '',
+      version: tryReadFile(join(this.imageDirectory, 'version'))?.trim() ?? '',
     };
   }
 
-  private get served(): string | undefined {
-    return readReplaced(this.setting);
+  private get servedInterface(): string | undefined {
+    return tryReadFile(this.interfaceFile);
   }
 
   private async start(wanted: string): Promise<Refusal | undefined> {
-    const place = findPlace(wanted, await this.ownAddress());
-    if (!place.ok) return place.error;
-    const { interface: name } = place.value;
-    if (this.served !== undefined)
-      return this.served === name
+    const bootInterface = findBootInterface(wanted, await this.ownAddress());
+    if (!bootInterface.ok) return bootInterface.error;
+    const { interface: name } = bootInterface.value;
+    if (this.servedInterface !== undefined)
+      return this.servedInterface === name
         ? undefined
-        : legacyRefuse('busy', `machines on ${this.served} are served already: krgadm netboot stop ends that`)
-            .error;
-    const obstacle = await findObstacle(place.value, this.imageDirectory);
-    if (obstacle !== undefined) return obstacle;
-    replaceFile(this.setting, name, { sync: true });
-    const servers = this.begin(name);
-    await servers.begun;
+        : legacyRefuse(
+            'busy',
+            `machines on ${this.servedInterface} are served already: krgadm netboot stop ends that`,
+          ).error;
+    const problem = await checkPrerequisites(bootInterface.value, this.imageDirectory);
+    if (problem !== undefined) return problem;
+    replaceFile(this.interfaceFile, name, { sync: true });
+    const servers = this.startServers(name);
+    await servers.firstAttempt;
     const refusal =
       servers.trouble === ''
-        ? refusalIn(await this.asking('allow'))
+        ? refusalIn(await this.controlJoinRequests('allow'))
         : legacyRefuse('failed', servers.trouble).error;
-    if (refusal !== undefined) await this.end();
+    if (refusal !== undefined) await this.disable();
     else this.agent.journal.add('node', `machines on ${name} that boot from the network can ask to join`);
     return refusal;
   }
 
   private async stop(): Promise<Refusal | undefined> {
-    const { served } = this;
-    await this.end();
-    if (served !== undefined)
+    const { servedInterface } = this;
+    await this.disable();
+    if (servedInterface !== undefined)
       this.agent.journal.add(
         'node',
-        `machines on ${served} that boot from the network are not served any more`,
+        `machines on ${servedInterface} that boot from the network are not served any more`,
       );
-    return refusalIn(await this.asking('forbid'));
+    return refusalIn(await this.controlJoinRequests('forbid'));
   }
 
-  private async end(): Promise<void> {
-    rmSync(this.setting, { force: true });
+  private async disable(): Promise<void> {
+    rmSync(this.interfaceFile, { force: true });
     await this.close();
-    removeOwnDirectory(this.bootDirectory);
+    removePrivateDirectory(this.bootDirectory);
   }
 
   /** Goes on as an earlier agent was told to. */
   resume(): void {
-    if (this.served !== undefined) this.begin(this.served);
+    if (this.servedInterface !== undefined) this.startServers(this.servedInterface);
   }
 
   /** The agent goes, and with it what it has started; the next one goes on. */
@@ -118,7 +121,7 @@ export class Netboot {
     this.servers = undefined;
   }
 
-  private begin(interfaceName: string): BootServers {
+  private startServers(interfaceName: string): BootServers {
     return (this.servers = new BootServers(
       () => this.prepare(interfaceName),
       (trouble) =>
@@ -126,23 +129,23 @@ export class Netboot {
     ));
   }
 
-  private async prepare(interfaceName: string): Promise<Served> {
+  private async prepare(interfaceName: string): Promise<BootSetup> {
     const { imageDirectory, bootDirectory } = this;
-    const asked = await this.asking('');
-    const refusal = refusalIn(asked);
+    const reply = await this.controlJoinRequests('');
+    const refusal = refusalIn(reply);
     if (refusal !== undefined) throw new RefusalError(refusal); // machines could not ask, nor know whom
-    const { address = '', authority = '' } = asked;
-    const missing = missingFiles(imageDirectory);
+    const { address = '', authority = '' } = reply;
+    const missing = missingFilesReason(imageDirectory);
     if (missing !== undefined) throw new Error(missing);
-    const place = findPlace(interfaceName, '');
-    if (!place.ok) throw new RefusalError(place.error);
-    const files = `${place.value.address}:${FILE_PORT}`;
+    const bootInterface = findBootInterface(interfaceName, '');
+    if (!bootInterface.ok) throw new RefusalError(bootInterface.error);
+    const files = `${bootInterface.value.address}:${FILE_PORT}`;
     writeBootFiles(bootDirectory, imageDirectory, files, { address, authority });
     chmodSync(imageDirectory, 0o755);
-    return { place: place.value, imageDirectory, bootDirectory };
+    return { bootInterface: bootInterface.value, imageDirectory, bootDirectory };
   }
 
   private ownAddress(): Promise<string> {
-    return numeric(this.agent.peers.self.address);
+    return resolveAddress(this.agent.peers.self.address);
   }
 }

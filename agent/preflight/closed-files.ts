@@ -3,23 +3,23 @@
 import { hasLink, readFdLinks } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import type { FileUser } from '../linux/proc/user-rights';
-import type { HeldFd } from '../native/channel';
+import type { ProcessFd } from '../native/channel';
 import type { UserFiles } from '../native/user-files';
-import { descriptorName, directionOf, isRegular, LAST_STANDARD } from './plan-descriptors';
+import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-descriptors';
 
-const OF_A_FILE_SYSTEM = /^\/(?!(dev|proc|sys)\/)/;
+const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 
 /** Whether these processes have such files. Rejects when a file system does not answer. */
-export async function hasClosedFiles(
+export async function anyFileDeniedToRoot(
   files: Pick<UserFiles, 'follow'>,
-  members: readonly NodeProcess[],
+  processes: readonly NodeProcess[],
 ): Promise<boolean> {
-  const names = members.flatMap(({ hostPid }) => [
-    `/proc/${hostPid}/cwd`,
-    `/proc/${hostPid}/exe`,
-    ...readFdLinks(hostPid)
-      .filter(({ link }) => OF_A_FILE_SYSTEM.test(link))
-      .map(({ fd }) => `/proc/${hostPid}/fd/${fd}`),
+  const names = processes.flatMap(({ outerPid }) => [
+    `/proc/${outerPid}/cwd`,
+    `/proc/${outerPid}/exe`,
+    ...readFdLinks(outerPid)
+      .filter(({ link }) => REGULAR_PATH_PATTERN.test(link))
+      .map(({ fd }) => `/proc/${outerPid}/fd/${fd}`),
   ]);
   const found = await files.follow(names);
   // of a child that has ended meanwhile nothing is found, and no name is left
@@ -27,37 +27,41 @@ export async function hasClosedFiles(
 }
 
 /** Whether the file has another name now, which the kernel does not tell: at(1) gives its jobs such an input. */
-export function isRenamed({ fd }: HeldFd): boolean {
-  return fd.names > 0 && fd.link.endsWith(' (deleted)');
+export function isRenamed({ fd }: ProcessFd): boolean {
+  return fd.linkCount > 0 && fd.link.endsWith(' (deleted)');
 }
 
 /** Names of the standard streams ("pid:fd") whose files nobody finds by the names they had, wherever the unit goes. */
-export function renamedStreams(held: readonly HeldFd[]): ReadonlySet<string> {
-  const streams = held.filter((one) => one.fd.fd <= LAST_STANDARD && isRegular(one.fd) && isRenamed(one));
-  return new Set(streams.map(descriptorName));
+export function findRenamedStreams(descriptors: readonly ProcessFd[]): ReadonlySet<string> {
+  const streams = descriptors.filter(
+    (item) => item.fd.fd <= LAST_STDIO_FD && isRegular(item.fd) && isRenamed(item),
+  );
+  return new Set(streams.map(descriptorKey));
 }
 
 /** Names of the descriptors ("pid:fd") whose files this user (null: root) could not open in that way by their names. */
-export async function closedFiles(
+export async function findRestrictedFiles(
   files: Pick<UserFiles, 'find'>,
   user: FileUser | null,
-  held: readonly HeldFd[],
+  descriptors: readonly ProcessFd[],
 ): Promise<ReadonlySet<string>> {
-  const named = held.filter(({ fd }) => isRegular(fd) && OF_A_FILE_SYSTEM.test(fd.link) && fd.names > 0);
-  if (user === null || named.length === 0) return new Set(named.filter(isRenamed).map(descriptorName));
+  const named = descriptors.filter(
+    ({ fd }) => isRegular(fd) && REGULAR_PATH_PATTERN.test(fd.link) && fd.linkCount > 0,
+  );
+  if (user === null || named.length === 0) return new Set(named.filter(isRenamed).map(descriptorKey));
   const found = await files.find(
     user,
     '',
     named.map(({ fd }) => fd.link),
   );
-  const isClosed = ({ fd }: HeldFd, index: number): boolean => {
-    const there = found[index];
-    if (there?.uid === user.uid) return false; // he can allow himself
+  const isRestricted = ({ fd }: ProcessFd, index: number): boolean => {
+    const file = found[index];
+    if (file?.uid === user.uid) return false; // he can allow himself
     const direction = directionOf(fd);
     return !(
-      (direction === 'out' || there?.mayRead === true) &&
-      (direction === 'in' || there?.mayWrite === true)
+      (direction === 'out' || file?.mayRead === true) &&
+      (direction === 'in' || file?.mayWrite === true)
     );
   };
-  return new Set(named.filter(isClosed).map(descriptorName));
+  return new Set(named.filter(isRestricted).map(descriptorKey));
 }

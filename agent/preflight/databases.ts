@@ -5,28 +5,31 @@ import type { NodeProcess } from '../linux/process-table';
 import { readByteLocks } from '../linux/proc/machine';
 
 /** Whoever has one open has a lock on this byte of its memory: UNIX_SHM_DMS of SQLite's os_unix.c. */
-export const PRESENCE = 128;
-const MEMORY = '-shm'; // behind the name of the database
-const ENVIRONMENT = /\/lock\.mdb$|-lock$/;
+export const SQLITE_DMS_LOCK_OFFSET = 128;
+const SQLITE_SHM_SUFFIX = '-shm'; // behind the name of the database
+const LMDB_LOCK_FILE_PATTERN = /\/lock\.mdb$|-lock$/;
 
 /** The PID of another process of this node that has a database open which one of these has open, too. */
-export function findSharer(members: readonly NodeProcess[], at = PRESENCE): number | undefined {
-  const locks = readByteLocks(at);
-  const isMember = (pid: number): boolean => members.some(({ hostPid }) => hostPid === pid);
-  const own = new Set(locks.filter(({ pid }) => isMember(pid)).map(({ file }) => file));
-  return locks.find(({ pid, file }) => own.has(file) && !isMember(pid))?.pid;
+export function findDatabaseSharer(
+  processes: readonly NodeProcess[],
+  lockOffset = SQLITE_DMS_LOCK_OFFSET,
+): number | undefined {
+  const locks = readByteLocks(lockOffset);
+  const isInTree = (pid: number): boolean => processes.some(({ outerPid }) => outerPid === pid);
+  const treeFiles = new Set(locks.filter(({ pid }) => isInTree(pid)).map(({ file }) => file));
+  return locks.find(({ pid, file }) => treeFiles.has(file) && !isInTree(pid))?.pid;
 }
 
 /** `environment`: the lock file of an LMDB database; else it is one of SQLite's. */
-export function sharedDatabase(
+export function sharedDatabaseError(
   { pid, stat }: NodeProcess,
   sharer: number,
-  environment?: string,
+  lmdbLockPath?: string,
 ): RefusalError {
   const cause =
-    environment === undefined
+    lmdbLockPath === undefined
       ? refusal('shared-sqlite-database', { other: sharer })
-      : refusal('shared-lmdb-database', { path: environment, other: sharer });
+      : refusal('shared-lmdb-database', { path: lmdbLockPath, other: sharer });
   return new RefusalError(cannotMigrate(pid, stat.comm, cause));
 }
 
@@ -34,10 +37,10 @@ export function sharedDatabase(
  * Whether this may be the lock file of an LMDB database. Its programs share memory through that, and have a lock on its
  * first byte.
  */
-export function isEnvironment({ link }: { readonly link: string }): boolean {
-  return ENVIRONMENT.test(link);
+export function isLmdbLockFile({ link }: { readonly link: string }): boolean {
+  return LMDB_LOCK_FILE_PATTERN.test(link);
 }
 
-export function isDatabaseMemory({ path }: { readonly path: string }): boolean {
-  return path.endsWith(MEMORY);
+export function isSqliteShm({ path }: { readonly path: string }): boolean {
+  return path.endsWith(SQLITE_SHM_SUFFIX);
 }

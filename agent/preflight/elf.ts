@@ -16,17 +16,17 @@ interface Layout {
  * The build-id as hexadecimal digits; undefined when there is none in these bytes, or they are no
  * little-endian ELF file.
  */
-export function buildId(head: Buffer): string | undefined {
-  const layout = layoutOf(head);
+export function readBuildId(head: Buffer): string | undefined {
+  const layout = readLayout(head);
   if (layout === undefined) return undefined;
   for (let index = 0; index < Math.min(layout.count, MAX_HEADERS); index++) {
-    const id = noteOf(head, layout, layout.tableAt + index * layout.entryBytes);
+    const id = readBuildIdNote(head, layout, layout.tableAt + index * layout.entryBytes);
     if (id !== undefined) return id;
   }
   return undefined;
 }
 
-function layoutOf(head: Buffer): Layout | undefined {
+function readLayout(head: Buffer): Layout | undefined {
   if (head.length < 64 || head.readUInt32BE(0) !== 0x7f454c46 || head[5] !== 1) return undefined;
   if (head[4] === 2)
     return {
@@ -45,22 +45,27 @@ function layoutOf(head: Buffer): Layout | undefined {
     : undefined;
 }
 
-function noteOf(head: Buffer, { bits, entryBytes }: Layout, at: number): string | undefined {
-  if (entryBytes < 32 || at + entryBytes > head.length || head.readUInt32LE(at) !== PT_NOTE) return undefined;
-  const from = bits === 64 ? Number(head.readBigUInt64LE(at + 8)) : head.readUInt32LE(at + 4);
-  const size = bits === 64 ? Number(head.readBigUInt64LE(at + 32)) : head.readUInt32LE(at + 16);
-  return from + size <= head.length ? idIn(head.subarray(from, from + size)) : undefined;
+function readBuildIdNote(head: Buffer, { bits, entryBytes }: Layout, offset: number): string | undefined {
+  if (entryBytes < 32 || offset + entryBytes > head.length || head.readUInt32LE(offset) !== PT_NOTE)
+    return undefined;
+  const from = bits === 64 ? Number(head.readBigUInt64LE(offset + 8)) : head.readUInt32LE(offset + 4);
+  const size = bits === 64 ? Number(head.readBigUInt64LE(offset + 32)) : head.readUInt32LE(offset + 16);
+  return from + size <= head.length ? findBuildId(head.subarray(from, from + size)) : undefined;
 }
 
-function idIn(notes: Buffer): string | undefined {
-  for (let at = 0; at + 12 <= notes.length;) {
-    const nameBytes = notes.readUInt32LE(at);
-    const bytes = notes.readUInt32LE(at + 4);
-    const begin = at + 12 + padded(nameBytes);
-    const isGnu = notes.toString('latin1', at + 12, at + 12 + nameBytes) === 'GNU\0';
-    if (isGnu && notes.readUInt32LE(at + 8) === NT_GNU_BUILD_ID && begin + bytes <= notes.length)
-      return notes.toString('hex', begin, begin + bytes);
-    at = begin + padded(bytes);
+function findBuildId(notes: Buffer): string | undefined {
+  for (let offset = 0; offset + 12 <= notes.length;) {
+    const nameBytes = notes.readUInt32LE(offset);
+    const bytes = notes.readUInt32LE(offset + 4);
+    const descriptorOffset = offset + 12 + padded(nameBytes);
+    const isGnu = notes.toString('latin1', offset + 12, offset + 12 + nameBytes) === 'GNU\0';
+    if (
+      isGnu &&
+      notes.readUInt32LE(offset + 8) === NT_GNU_BUILD_ID &&
+      descriptorOffset + bytes <= notes.length
+    )
+      return notes.toString('hex', descriptorOffset, descriptorOffset + bytes);
+    offset = descriptorOffset + padded(bytes);
   }
   return undefined;
 }

@@ -1,20 +1,20 @@
 // Why a unit may not run on a node, by the node sets that its user gave it or one of its members.
-import type { Refusal, UnitDescription__Output } from '../../proto';
+import type { Refusal, TreeDescription__Output } from '../../proto';
 import { decodeSets } from '../../proto/capability-cgroup';
-import { ANYWHERE, mayRunOn, setsText } from '../../proto/node-sets';
+import { ANYWHERE, mayRunOn, formatNodeSets } from '../../proto/node-sets';
 import { refusal } from '../../proto/errors';
 import type { ClusterNode } from '../cluster/member-names';
 
-type Described = Pick<UnitDescription__Output, 'members'>;
-type NameOf = (node: number) => string;
+type DescribedTree = Pick<TreeDescription__Output, 'processes'>;
+type NodeNameLookup = (node: number) => string;
 
 /** Undefined: it may. What the user did not want is not done by hand either. */
-export function barred(
-  { members }: Described,
+export function checkAffinity(
+  { processes }: DescribedTree,
   node: Pick<ClusterNode, 'id' | 'name'>,
-  nameOf: NameOf,
+  nodeName: NodeNameLookup,
 ): Refusal | undefined {
-  for (const [index, { pid, comm, capabilities }] of members.entries()) {
+  for (const [index, { pid, comm, capabilities }] of processes.entries()) {
     const sets = decodeSets(capabilities)?.nodes ?? ANYWHERE;
     if (mayRunOn(sets, node.id)) continue;
     const undo =
@@ -23,7 +23,7 @@ export function barred(
     return refusal('node-not-allowed', {
       subject,
       node: node.name,
-      sets: setsText(sets, nameOf) ?? '',
+      sets: formatNodeSets(sets, nodeName) ?? '',
       undo,
     });
   }

@@ -2,32 +2,32 @@
 // both use, tracing.
 import { textOf } from '../../proto/byte-text';
 import { refusal, type Refusal } from '../../proto/errors';
-import { descriptorName, directionOf, fileName, isRegular, writesAtEnd } from './plan-descriptors';
-import { type HeldFd } from '../native/channel';
+import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
+import { type ProcessFd } from '../native/channel';
 import type { NodeProcess } from '../linux/process-table';
 import type { UserFiles } from '../native/user-files';
-import { Turn } from '../daemon/turn';
+import { TimeSlice } from '../daemon/turn';
 import { listTasks, parseMaps, readFdLinks, readTracer, type ProcFd, type ProcMap } from '../linux/proc/proc';
 
-const KERNEL_THREAD = 0x00200000; // PF_KTHREAD: has neither memory nor files
-const MOST_AT_ONCE = 200; // processes whose mappings are asked for
-const MOST_MAPS_BYTES = 1 << 20; // of one
+const PF_KTHREAD = 0x00200000; // PF_KTHREAD: has neither memory nor files
+const MAPS_BATCH_SIZE = 200; // processes whose mappings are asked for
+const MAX_MAPS_BYTES = 1 << 20; // of one
 // cannot be opened again by path: it travels in the images, as a copy
-const NAMELESS = /^\/memfd:|^\/.* \(deleted\)$/;
-const IN_MEMORY = /^\/(memfd:|dev\/zero )/;
-const OUTPUTS: ReadonlySet<number> = new Set([1, 2]); // standard output and error
+const UNLINKED_PATTERN = /^\/memfd:|^\/.* \(deleted\)$/;
+const MEMORY_FILE_PATTERN = /^\/(memfd:|dev\/zero )/;
+const OUTPUT_FDS: ReadonlySet<number> = new Set([1, 2]); // standard output and error
 
 /** What of a unit can tie it. */
-export interface Unit {
-  readonly members: readonly NodeProcess[];
-  readonly held: readonly HeldFd[];
+export interface TreeResources {
+  readonly processes: readonly NodeProcess[];
+  readonly descriptors: readonly ProcessFd[];
   readonly maps: readonly ProcMap[];
 }
 
 /**
  * What all processes share and trace at one moment; read when first asked for, and once for a whole listing.
  */
-export class OutsideTies {
+export class SharedResources {
   private tracees: Promise<ReadonlyMap<number, NodeProcess>> | undefined;
   private shared: Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> | undefined;
 
@@ -36,20 +36,20 @@ export class OutsideTies {
     private readonly files: UserFiles,
   ) {}
 
-  private async ofEach<T>(read: (process: NodeProcess) => T): Promise<(readonly [NodeProcess, T])[]> {
+  private async mapProcesses<T>(read: (process: NodeProcess) => T): Promise<(readonly [NodeProcess, T])[]> {
     const found: (readonly [NodeProcess, T])[] = [];
-    const turn = new Turn();
+    const timeSlice = new TimeSlice();
     for (const other of this.processes) {
-      if (!isLookedAt(other)) continue;
+      if (!isScanned(other)) continue;
       found.push([other, read(other)]);
-      await turn.pause();
+      await timeSlice.yieldIfExpired();
     }
     return found;
   }
 
   /** By the number of the thread that traces them. */
-  traced(): Promise<ReadonlyMap<number, NodeProcess>> {
-    return (this.tracees ??= this.ofEach(({ hostPid }) => readTracer(hostPid)).then(
+  traceesByTracer(): Promise<ReadonlyMap<number, NodeProcess>> {
+    return (this.tracees ??= this.mapProcesses(({ outerPid }) => readTracer(outerPid)).then(
       (all) => new Map(all.filter(([, tracer]) => tracer !== 0).map(([tracee, tracer]) => [tracer, tracee])),
     ));
   }
@@ -61,62 +61,66 @@ export class OutsideTies {
 
   // Of one whose memory cannot be looked at: none.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
-    const all = this.processes.filter(isLookedAt);
-    const unknown = all.filter((other) => !known.has(other));
-    const turn = new Turn();
-    for (let at = 0; at < unknown.length; at += MOST_AT_ONCE) {
-      const some = unknown.slice(at, at + MOST_AT_ONCE);
-      const texts = await this.files.memory.read('shared', some, MOST_MAPS_BYTES);
-      for (const [index, process] of some.entries()) {
-        known.set(process, parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.hostPid));
-        await turn.pause();
+    const all = this.processes.filter(isScanned);
+    const uncached = all.filter((other) => !sharedMapsCache.has(other));
+    const timeSlice = new TimeSlice();
+    for (let offset = 0; offset < uncached.length; offset += MAPS_BATCH_SIZE) {
+      const batch = uncached.slice(offset, offset + MAPS_BATCH_SIZE);
+      const texts = await this.files.quota.read('shared', batch, MAX_MAPS_BYTES);
+      for (const [index, process] of batch.entries()) {
+        sharedMapsCache.set(process, parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.outerPid));
+        await timeSlice.yieldIfExpired();
       }
     }
-    return new Map(all.map((other) => [other, known.get(other) ?? []]));
+    return new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
   }
 
   /** Nameless files that processes outside the unit have open; of one that cannot be looked at, none. */
-  async namelessOutside(unit: ReadonlySet<number>): Promise<(readonly [NodeProcess, ProcFd])[]> {
-    const holders = await this.ofEach(
-      ({ hostPid }) => !unit.has(hostPid) && readFdLinks(hostPid).some(({ link }) => NAMELESS.test(link)),
+  async unlinkedFilesOutside(treePids: ReadonlySet<number>): Promise<(readonly [NodeProcess, ProcFd])[]> {
+    const holders = await this.mapProcesses(
+      ({ outerPid }) =>
+        !treePids.has(outerPid) && readFdLinks(outerPid).some(({ link }) => UNLINKED_PATTERN.test(link)),
     );
     const found: (readonly [NodeProcess, ProcFd])[] = [];
     for (const [holder] of holders.filter(([, holds]) => holds)) {
-      const files = await this.files.descriptors([holder.hostPid]);
+      const files = await this.files.descriptors([holder.outerPid]);
       const fds = 'open' in files ? files.open.flat() : [];
-      found.push(...fds.filter(({ link }) => NAMELESS.test(link)).map((fd) => [holder, fd] as const));
+      found.push(...fds.filter(({ link }) => UNLINKED_PATTERN.test(link)).map((fd) => [holder, fd] as const));
     }
     return found;
   }
 }
 
 // The agent has a great many mappings, none of them in common.
-function isLookedAt({ stat, hostPid }: NodeProcess): boolean {
-  return (stat.flags & KERNEL_THREAD) === 0 && hostPid !== process.pid;
+function isScanned({ stat, outerPid }: NodeProcess): boolean {
+  return (stat.flags & PF_KTHREAD) === 0 && outerPid !== process.pid;
 }
 
 // A process that has not run since has the same mappings as then.
-const known = new WeakMap<NodeProcess, readonly ProcMap[]>();
+const sharedMapsCache = new WeakMap<NodeProcess, readonly ProcMap[]>();
 
 /** Why the unit cannot leave the processes outside it; undefined when nothing ties it to them. */
-export async function tiesReason(unit: Unit, outsideTies: OutsideTies): Promise<Refusal | undefined> {
-  const hostPids = new Set(unit.members.map((member) => member.hostPid));
+export async function sharedResourceReason(
+  tree: TreeResources,
+  sharedResources: SharedResources,
+): Promise<Refusal | undefined> {
+  const outerPids = new Set(tree.processes.map((process) => process.outerPid));
   return (
-    (await tracerReason(hostPids, outsideTies)) ??
-    (await memoryReason(unit.maps.filter(isShared), hostPids, outsideTies)) ??
-    (await namelessFileReason(unit.held, hostPids, outsideTies))
+    (await tracerReason(outerPids, sharedResources)) ??
+    (await sharedMemoryReason(tree.maps.filter(isShared), outerPids, sharedResources)) ??
+    (await sharedUnlinkedFileReason(tree.descriptors, outerPids, sharedResources))
   );
 }
 
 async function tracerReason(
-  unit: ReadonlySet<number>,
-  outsideTies: OutsideTies,
+  treePids: ReadonlySet<number>,
+  sharedResources: SharedResources,
 ): Promise<Refusal | undefined> {
-  const traced = await outsideTies.traced();
-  if (traced.size === 0) return undefined;
-  const threads = new Set([...unit].flatMap(listTasks));
-  const tracee = [...traced].find(
-    ([tracer, process]) => threads.has(tracer) && !unit.has(process.hostPid),
+  const traceesByTracer = await sharedResources.traceesByTracer();
+  if (traceesByTracer.size === 0) return undefined;
+  const threads = new Set([...treePids].flatMap(listTasks));
+  const tracee = [...traceesByTracer].find(
+    ([tracer, process]) => threads.has(tracer) && !treePids.has(process.outerPid),
   )?.[1];
   return tracee === undefined
     ? undefined
@@ -124,17 +128,17 @@ async function tracerReason(
 }
 
 // Both only reading is harmless: each has the same bytes for ever.
-async function memoryReason(
+async function sharedMemoryReason(
   maps: readonly ProcMap[],
-  unit: ReadonlySet<number>,
-  outsideTies: OutsideTies,
+  treePids: ReadonlySet<number>,
+  sharedResources: SharedResources,
 ): Promise<Refusal | undefined> {
   if (maps.length === 0) return undefined;
   const shared = new Map(maps.map((map) => [`${map.dev}:${map.inode}`, false]));
   for (const map of maps) if (map.perms[1] === 'w') shared.set(`${map.dev}:${map.inode}`, true);
-  for (const [other, theirs] of await outsideTies.sharedMaps()) {
-    if (unit.has(other.hostPid)) continue;
-    const common = theirs.find((map) =>
+  for (const [other, otherMaps] of await sharedResources.sharedMaps()) {
+    if (treePids.has(other.outerPid)) continue;
+    const common = otherMaps.find((map) =>
       isWritten(shared.get(`${map.dev}:${map.inode}`), map.perms[1] === 'w'),
     );
     if (common !== undefined)
@@ -151,46 +155,48 @@ function isShared(map: ProcMap): boolean {
   return map.perms[3] === 's' && map.inode !== 0;
 }
 
-function isWritten(byUs: boolean | undefined, byThem: boolean): boolean {
-  return byUs !== undefined && (byUs || byThem);
+function isWritten(writtenByTree: boolean | undefined, writtenByOther: boolean): boolean {
+  return writtenByTree !== undefined && (writtenByTree || writtenByOther);
 }
 
 /**
  * Descriptors ("pid:fd") of files without a name through which a unit tells processes outside what it has to say, as jobs of
  * GNU parallel do: its standard output or error, written at the end only, and read and mapped by no member.
  */
-export async function outputFiles(
-  { members, held, maps }: Unit,
-  outsideTies: OutsideTies,
+export async function findOutputFiles(
+  { processes, descriptors, maps }: TreeResources,
+  sharedResources: SharedResources,
 ): Promise<ReadonlySet<string>> {
-  const nameless = held.filter(({ fd }) => isNameless(fd) && !IN_MEMORY.test(fd.link));
+  const unlinked = descriptors.filter(({ fd }) => isUnlinked(fd) && !MEMORY_FILE_PATTERN.test(fd.link));
   const mapped = new Set(maps.map(({ path }) => path));
-  const isOther = ({ fd }: HeldFd): boolean => !writesAtEnd(fd) || mapped.has(fd.link);
-  const others = new Set(nameless.filter(isOther).map(({ fd }) => fileName(fd)));
-  const outputs = nameless.filter(({ fd }) => OUTPUTS.has(fd.fd) && !others.has(fileName(fd)));
+  const isNotPureOutput = ({ fd }: ProcessFd): boolean => !writesAtEnd(fd) || mapped.has(fd.link);
+  const nonOutputFiles = new Set(unlinked.filter(isNotPureOutput).map(({ fd }) => fileKey(fd)));
+  const outputs = unlinked.filter(({ fd }) => OUTPUT_FDS.has(fd.fd) && !nonOutputFiles.has(fileKey(fd)));
   if (outputs.length === 0) return new Set();
-  const outside = await outsideTies.namelessOutside(new Set(members.map(({ hostPid }) => hostPid)));
-  const theirs = new Set(outside.map(([, fd]) => fileName(fd)));
-  const files = new Set(outputs.map(({ fd }) => fileName(fd)).filter((name) => theirs.has(name)));
-  return new Set(nameless.filter(({ fd }) => files.has(fileName(fd))).map(descriptorName));
+  const outside = await sharedResources.unlinkedFilesOutside(
+    new Set(processes.map(({ outerPid }) => outerPid)),
+  );
+  const outsideFiles = new Set(outside.map(([, fd]) => fileKey(fd)));
+  const files = new Set(outputs.map(({ fd }) => fileKey(fd)).filter((name) => outsideFiles.has(name)));
+  return new Set(unlinked.filter(({ fd }) => files.has(fileKey(fd))).map(descriptorKey));
 }
 
-async function namelessFileReason(
-  held: readonly HeldFd[],
-  unit: ReadonlySet<number>,
-  outsideTies: OutsideTies,
+async function sharedUnlinkedFileReason(
+  descriptors: readonly ProcessFd[],
+  treePids: ReadonlySet<number>,
+  sharedResources: SharedResources,
 ): Promise<Refusal | undefined> {
-  const nameless = new Map(
-    held.filter(({ fd }) => isNameless(fd)).map((entry) => [fileName(entry.fd), entry]),
+  const unlinked = new Map(
+    descriptors.filter(({ fd }) => isUnlinked(fd)).map((entry) => [fileKey(entry.fd), entry]),
   );
-  if (nameless.size === 0) return undefined;
-  for (const [other, theirs] of await outsideTies.namelessOutside(unit)) {
-    const ours = nameless.get(fileName(theirs));
-    if (ours === undefined || (directionOf(ours.fd) === 'in' && directionOf(theirs) === 'in')) continue;
+  if (unlinked.size === 0) return undefined;
+  for (const [other, otherFd] of await sharedResources.unlinkedFilesOutside(treePids)) {
+    const treeFd = unlinked.get(fileKey(otherFd));
+    if (treeFd === undefined || (directionOf(treeFd.fd) === 'in' && directionOf(otherFd) === 'in')) continue;
     return refusal('shared-unlinked-file', {
-      pid: ours.pid,
-      fd: ours.fd.fd,
-      path: ours.fd.link,
+      pid: treeFd.pid,
+      fd: treeFd.fd.fd,
+      path: treeFd.fd.link,
       other: other.pid,
       comm: other.stat.comm,
     });
@@ -198,6 +204,6 @@ async function namelessFileReason(
   return undefined;
 }
 
-function isNameless(fd: ProcFd): boolean {
-  return NAMELESS.test(fd.link) && isRegular(fd);
+function isUnlinked(fd: ProcFd): boolean {
+  return UNLINKED_PATTERN.test(fd.link) && isRegular(fd);
 }

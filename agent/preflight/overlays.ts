@@ -4,7 +4,7 @@ import { readMounts, rootOf, type ProcMap } from '../linux/proc/proc';
 import type { FoundFile, UserFiles } from '../native/user-files';
 import { refusal, type Refusal } from '../../proto/errors';
 
-const HAS_NAME = /^\/(?!.* \(deleted\)$)/;
+const LINKED_PATH_PATTERN = /^\/(?!.* \(deleted\)$)/;
 
 /**
  * Why a unit stays with what it has mapped; undefined when it need not. `reference`: a process that sees the mounts that
@@ -18,23 +18,25 @@ export async function overlayReason(
   const mounts = readMounts(reference);
   const all = [...mounts.values()];
   if (all.every(({ type, path }) => type !== 'overlay' || path === '/')) return undefined;
-  const others = new Set(all.filter(({ type }) => type !== 'overlay').map(({ device }) => device));
-  const asked = maps.filter(({ path, dev }) => HAS_NAME.test(path) && !others.has(decimal(dev)));
-  const mapped = [...new Map(asked.map((map) => [map.path, map])).values()];
+  const nonOverlayDevices = new Set(all.filter(({ type }) => type !== 'overlay').map(({ device }) => device));
+  const candidates = maps.filter(
+    ({ path, dev }) => LINKED_PATH_PATTERN.test(path) && !nonOverlayDevices.has(deviceToDecimal(dev)),
+  );
+  const mapped = [...new Map(candidates.map((map) => [map.path, map])).values()];
   if (mapped.length === 0) return undefined;
-  const found = await files.follow(mapped.map(({ at }) => at));
+  const found = await files.follow(mapped.map(({ procPath }) => procPath));
   const hidden = mapped.flatMap(({ path }, index) => {
     const file = found[index];
     return file === undefined || mounts.has(file.mountId) ? [] : [{ path, file }];
   });
   const names = hidden.map(({ path }) => path);
   const named = names.length === 0 ? [] : await files.find(null, rootOf(reference), names);
-  const lost = hidden.find(({ file }, index) => !isSame(file, named[index]));
-  return lost && refusal('nested-overlay-file', { path: lost.path });
+  const unreachable = hidden.find(({ file }, index) => !isSame(file, named[index]));
+  return unreachable && refusal('nested-overlay-file', { path: unreachable.path });
 }
 
 // "fd:0a" is 253:10 among mounts.
-function decimal(device: string): string {
+function deviceToDecimal(device: string): string {
   return device
     .split(':')
     .map((number) => Number.parseInt(number, 16))

@@ -3,33 +3,38 @@
 import type { NodeProcess } from '../linux/process-table';
 import { readUptimeMs, TICK_MS } from '../linux/proc/proc';
 import type { UnixSockets } from '../linux/sockets';
-import type { HeldFd } from '../native/channel';
+import type { ProcessFd } from '../native/channel';
 import type { UserFiles } from '../native/user-files';
 import { isSocket } from './plan-descriptors';
 
-const DAEMON_MS = 50; // within which one has made its directory and forked into the background
+const DAEMONIZE_WINDOW_MS = 50; // within which one has made its directory and forked into the background
 
 /**
  * Their paths by inode: sockets in a directory that is open to their user alone and that the unit has made itself.
  * Rejects when a file system does not answer.
  */
-export async function ownListeners(
+export async function findPrivateListeners(
   files: Pick<UserFiles, 'privateSince'>,
   root: NodeProcess,
-  held: readonly HeldFd[],
+  descriptors: readonly ProcessFd[],
   sockets: UnixSockets,
 ): Promise<ReadonlyMap<number, string>> {
-  const all = listenersOf(held, sockets);
+  const all = findListeners(descriptors, sockets);
   if (all.size === 0) return all;
-  const sinceMs = await files.privateSince(root.hostPid, [...all.values()]);
-  const bornMs = Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
-  return new Map([...all].filter((_, index) => (sinceMs[index] ?? 0) > bornMs + DAEMON_MS));
+  const privateSinceMs = await files.privateSince(root.outerPid, [...all.values()]);
+  const startTimeMs = Date.now() - readUptimeMs() + root.stat.startTicks * TICK_MS;
+  return new Map(
+    [...all].filter((_, index) => (privateSinceMs[index] ?? 0) > startTimeMs + DAEMONIZE_WINDOW_MS),
+  );
 }
 
 /** All sockets with a path on which the unit listens. Where it is away from home nobody else looks for them. */
-export function listenersOf(held: readonly HeldFd[], sockets: UnixSockets): ReadonlyMap<number, string> {
+export function findListeners(
+  descriptors: readonly ProcessFd[],
+  sockets: UnixSockets,
+): ReadonlyMap<number, string> {
   return new Map(
-    held.flatMap(({ fd }): [number, string][] => {
+    descriptors.flatMap(({ fd }): [number, string][] => {
       const socket = isSocket(fd) ? sockets.get(fd.inode) : undefined;
       return socket?.isListening === true && socket.path.startsWith('/') ? [[fd.inode, socket.path]] : [];
     }),

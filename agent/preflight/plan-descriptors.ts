@@ -1,22 +1,22 @@
 // Sorts the open descriptors of a unit: what CRIU carries by itself, what must be joined to the outside by a
 // channel, what cannot move and why. Pure: it is given facts read from /proc and returns a plan.
 import { constants } from 'node:fs';
-import type { ChannelPlan, ChannelKind, Direction, HeldFd } from '../native/channel';
+import type { ChannelPlan, ChannelKind, Direction, ProcessFd } from '../native/channel';
 import type { ProcFd } from '../linux/proc/proc';
-import { fileLockReason, uncarriedReason } from './unsupported';
+import { fileLockReason, unsupportedObjectReason } from './unsupported';
 import { refusal, type Refusal } from '../../proto/errors';
 
 /** What the outside holds, as far as it matters: texts of descriptor links, peers of Unix sockets, mounts. */
-export interface Outside {
+export interface OutsideFacts {
   /**
    * Whether every process that could hold the other end of something was looked at; false when some may be
    * out of sight.
    */
-  readonly allSeen: boolean;
+  readonly isComplete: boolean;
   /** Link texts (`pipe:[1]`, `socket:[2]`, `/dev/pts/0`) held by processes outside the unit. */
   readonly links: ReadonlySet<string>;
   /** Ends of pipes (`pipe:[1] in`) held by processes outside the unit. */
-  readonly ends: ReadonlySet<string>;
+  readonly pipeEnds: ReadonlySet<string>;
   /** Unix sockets: inode to inode of the peer; 0 when there is none. */
   readonly unixPeers: ReadonlyMap<number, number>;
   /** Inode to a sentence about sockets that cannot move ("a TCP connection 10.0.0.1:80 to 10.0.0.2:5000"). */
@@ -28,7 +28,7 @@ export interface Outside {
   /** Inodes of sockets that lead to the system's log, which whoever writes there finds again by himself. */
   readonly logSockets: ReadonlySet<number>;
   /** Inode to path of the Unix sockets on which the unit listens for nobody but its members. */
-  readonly ownListeners: ReadonlyMap<number, string>;
+  readonly privateListeners: ReadonlyMap<number, string>;
   /** Mount ids of the namespace in which CRIU will run. */
   readonly mounts: ReadonlySet<number>;
   /**
@@ -45,7 +45,7 @@ export interface Outside {
    * Descriptors ("pid:fd") of regular files that root has opened for the unit's user and that nobody would open for him
    * where the unit goes: they are streams there.
    */
-  readonly closedFiles: ReadonlySet<string>;
+  readonly restrictedFiles: ReadonlySet<string>;
   /** Descriptors ("pid:fd") of files without a name that only take what the unit says to processes outside: streams. */
   readonly outputFiles: ReadonlySet<string>;
   /** "dev:inode" of files that are open with O_APPEND only because krg made it so. */
@@ -62,7 +62,7 @@ export interface DescriptorPlan {
 
 const { O_APPEND, S_IFBLK, S_IFCHR, S_IFIFO, S_IFMT, S_IFREG } = constants;
 const O_ACCMODE = 3; // not among them
-const CARRIED_ANON =
+const SUPPORTED_ANON_INODES =
   /^anon_inode:(\[eventpoll\]|\[eventfd\]|\[timerfd\]|\[signalfd\]|inotify|\[inotify\]|\[pidfd\])$/;
 const HARMLESS_DEVICES = new Set([
   '/dev/null',
@@ -73,24 +73,26 @@ const HARMLESS_DEVICES = new Set([
   '/dev/tty',
 ]);
 /** Ids are 0..63 on the wire. */
-export const MOST_CHANNELS = 64;
+export const MAX_CHANNELS = 64;
 /** Of the standard streams, which are read or written from end to end. */
-export const LAST_STANDARD = 2;
+export const LAST_STDIO_FD = 2;
 
 const FIRST_FREE_PIPE = 0xffff0000; // the kernel counts inodes of pipes from 1
 
-interface Found {
+interface ChannelCandidate {
   readonly kind: ChannelKind;
   readonly direction: Direction;
   readonly key: string;
   readonly path?: string;
   /** What descriptors of one channel have in common, where CRIU's name of it does not say. */
-  readonly one?: string;
+  readonly identity?: string;
   readonly shared?: boolean;
 }
 
 type Verdict =
-  { readonly reason: Refusal; readonly isLock?: boolean } | { readonly channel: Found } | 'carried';
+  | { readonly reason: Refusal; readonly isLock?: boolean }
+  | { readonly channel: ChannelCandidate }
+  | 'carried';
 
 const DIRECTIONS: readonly Direction[] = ['in', 'out', 'io']; // by O_RDONLY, O_WRONLY, O_RDWR
 
@@ -118,11 +120,11 @@ export function isRegular(fd: ProcFd): boolean {
 }
 
 /** How `Outside` names a descriptor, and a file. */
-export function descriptorName(held: HeldFd): string {
-  return `${held.pid}:${held.fd.fd}`;
+export function descriptorKey(descriptor: ProcessFd): string {
+  return `${descriptor.pid}:${descriptor.fd.fd}`;
 }
 
-export function fileName(fd: ProcFd): string {
+export function fileKey(fd: ProcFd): string {
   return `${fd.dev}:${fd.inode}`;
 }
 
@@ -149,15 +151,15 @@ export function channelKey(kind: ChannelKind, fd: ProcFd): string {
 }
 
 /** Works out the plan for all descriptors of all members, in order of PID and descriptor. */
-export function planDescriptors(held: readonly HeldFd[], outside: Outside): DescriptorPlan {
+export function planDescriptors(descriptors: readonly ProcessFd[], outside: OutsideFacts): DescriptorPlan {
   const channels = new Map<string, ChannelPlan>();
-  const unit: Inside = {
-    inodes: new Set(held.map((entry) => entry.fd.inode)),
-    ends: new Set(held.map((entry) => endOf(entry.fd))),
-    masters: new Set(held.map((entry) => entry.fd.ttyIndex).filter((index) => index >= 0)),
+  const tree: TreeInodes = {
+    inodes: new Set(descriptors.map((entry) => entry.fd.inode)),
+    pipeEnds: new Set(descriptors.map((entry) => pipeEndKey(entry.fd))),
+    masters: new Set(descriptors.map((entry) => entry.fd.ttyIndex).filter((index) => index >= 0)),
   };
-  for (const { pid, fd } of held) {
-    const verdict = judge({ pid, fd }, outside, unit);
+  for (const { pid, fd } of descriptors) {
+    const verdict = classifyDescriptor({ pid, fd }, outside, tree);
     if (verdict === 'carried') continue;
     if ('reason' in verdict)
       return {
@@ -168,22 +170,22 @@ export function planDescriptors(held: readonly HeldFd[], outside: Outside): Desc
     addChannel(channels, { pid, fd }, verdict.channel, outside);
   }
   const all = [...channels.values()];
-  const reason = limitReason(all) ?? listenerReason(held, all, outside);
+  const reason = limitReason(all) ?? listenerReason(descriptors, all, outside);
   return { channels: reason === undefined ? all.map((channel) => withRestoreKey(channel, all)) : [], reason };
 }
 
 // Several descriptors of one thing are one channel; the first is the one that the deputy keeps.
 function addChannel(
   channels: Map<string, ChannelPlan>,
-  { pid, fd }: HeldFd,
-  found: Found,
-  outside: Outside,
+  { pid, fd }: ProcessFd,
+  found: ChannelCandidate,
+  outside: OutsideFacts,
 ): void {
   const { kind, direction, key, path = '' } = found;
-  const one = found.one ?? (kind === 'pipe' ? `${key} ${direction}` : key);
-  const known = channels.get(one);
-  if (known === undefined)
-    channels.set(one, {
+  const identity = found.identity ?? (kind === 'pipe' ? `${key} ${direction}` : key);
+  const existing = channels.get(identity);
+  if (existing === undefined)
+    channels.set(identity, {
       id: channels.size,
       kind,
       direction,
@@ -194,46 +196,48 @@ function addChannel(
       path,
       shared: found.shared ?? isShared(kind, fd, outside),
     });
-  else if (known.direction !== direction) channels.set(one, { ...known, direction: 'io' });
+  else if (existing.direction !== direction) channels.set(identity, { ...existing, direction: 'io' });
 }
 
 function limitReason(channels: readonly ChannelPlan[]): Refusal | undefined {
-  if (channels.length > MOST_CHANNELS)
-    return refusal('too-many-shared-descriptors', { count: channels.length, limit: MOST_CHANNELS });
-  const [one, other] = channels.filter((channel) => channel.kind === 'tty');
-  return one === undefined || other === undefined
+  if (channels.length > MAX_CHANNELS)
+    return refusal('too-many-shared-descriptors', { count: channels.length, limit: MAX_CHANNELS });
+  const [first, second] = channels.filter((channel) => channel.kind === 'tty');
+  return first === undefined || second === undefined
     ? undefined
-    : refusal('multiple-terminals', { path: one.path, otherPath: other.path });
+    : refusal('multiple-terminals', { path: first.path, otherPath: second.path });
 }
 
 // Who talks with a member by more than its standard streams, as a parent with a worker process, may know the name.
 // On another node than that it is no use to him.
 function listenerReason(
-  held: readonly HeldFd[],
+  descriptors: readonly ProcessFd[],
   channels: readonly ChannelPlan[],
-  { ownListeners, links, allSeen }: Outside,
+  { privateListeners, links, isComplete }: OutsideFacts,
 ): Refusal | undefined {
   const listener =
-    ownListeners.size === 0 || allSeen ? undefined : held.find(({ fd }) => ownListeners.has(fd.inode));
-  const told = channels.find(
-    ({ kind, fd, key }) => fd > LAST_STANDARD && (kind === 'sock' || (kind === 'pipe' && links.has(key))),
+    privateListeners.size === 0 || isComplete
+      ? undefined
+      : descriptors.find(({ fd }) => privateListeners.has(fd.inode));
+  const sideChannel = channels.find(
+    ({ kind, fd, key }) => fd > LAST_STDIO_FD && (kind === 'sock' || (kind === 'pipe' && links.has(key))),
   );
-  return listener === undefined || told === undefined
+  return listener === undefined || sideChannel === undefined
     ? undefined
     : refusal('listener-used-by-peer', {
-        path: ownListeners.get(listener.fd.inode) ?? '',
-        pid: told.pid,
-        fd: told.fd,
+        path: privateListeners.get(listener.fd.inode) ?? '',
+        pid: sideChannel.pid,
+        fd: sideChannel.fd,
       });
 }
 
 // CRIU knows one descriptor for each name, and the two ends of a pipe have the same one.
 function withRestoreKey(channel: ChannelPlan, all: readonly ChannelPlan[]): ChannelPlan {
-  const second =
+  const isSecondEnd =
     channel.kind === 'pipe' &&
     channel.direction === 'out' &&
     all.some((other) => other !== channel && other.key === channel.key);
-  if (!second) return channel;
+  if (!isSecondEnd) return channel;
   return {
     ...channel,
     restoreKey: channel.key.startsWith('pipe:[')
@@ -243,48 +247,51 @@ function withRestoreKey(channel: ChannelPlan, all: readonly ChannelPlan[]): Chan
 }
 
 // A terminal always is: by the shell that owns it. Nobody out of sight of the agent counts.
-function isShared(kind: ChannelKind, fd: ProcFd, outside: Outside): boolean {
-  return kind === 'pipe' ? outside.ends.has(endOf(fd)) : kind === 'tty' || outside.links.has(fd.link);
+function isShared(kind: ChannelKind, fd: ProcFd, outside: OutsideFacts): boolean {
+  return kind === 'pipe'
+    ? outside.pipeEnds.has(pipeEndKey(fd))
+    : kind === 'tty' || outside.links.has(fd.link);
 }
 
 /** What the unit itself holds: inodes, pipe ends ("pipe:[1] in"), terminals by the number of their master. */
-interface Inside {
+interface TreeInodes {
   readonly inodes: ReadonlySet<number>;
-  readonly ends: ReadonlySet<string>;
+  readonly pipeEnds: ReadonlySet<string>;
   readonly masters: ReadonlySet<number>;
 }
 
-function endOf(fd: ProcFd): string {
+function pipeEndKey(fd: ProcFd): string {
   return `${fd.link} ${directionOf(fd)}`;
 }
 
-function judge(held: HeldFd, outside: Outside, unit: Inside): Verdict {
-  const { pid, fd } = held;
-  const locked = fileLockReason(pid, fd, outside.keptLocks.has(descriptorName(held)));
+function classifyDescriptor(descriptor: ProcessFd, outside: OutsideFacts, tree: TreeInodes): Verdict {
+  const { pid, fd } = descriptor;
+  const locked = fileLockReason(pid, fd, outside.keptLocks.has(descriptorKey(descriptor)));
   if (locked !== undefined) return { reason: locked, isLock: true };
-  if (fd.link.startsWith('pipe:[')) return judgePipe({ pid, fd }, outside, unit);
-  if (isSocket(fd)) return judgeSocket({ pid, fd }, outside, unit.inodes);
-  if (fd.link.startsWith('anon_inode:')) return judgeAnonymous({ pid, fd });
+  if (fd.link.startsWith('pipe:[')) return classifyPipe({ pid, fd }, outside, tree);
+  if (isSocket(fd)) return classifySocket({ pid, fd }, outside, tree.inodes);
+  if (fd.link.startsWith('anon_inode:')) return classifyAnonInode({ pid, fd });
   const type = fd.mode & S_IFMT;
-  if (type === S_IFCHR || type === S_IFBLK) return judgeDevice({ pid, fd }, unit.masters);
-  if (isPipe(fd)) return judgePipe({ pid, fd }, outside, unit);
-  return judgeFile(held, outside);
+  if (type === S_IFCHR || type === S_IFBLK) return classifyDevice({ pid, fd }, tree.masters);
+  if (isPipe(fd)) return classifyPipe({ pid, fd }, outside, tree);
+  return classifyFile(descriptor, outside);
 }
 
 // A pipe of the unit's own is CRIU's, unless it has a name: what is in it must not be there twice. One with a
 // single end here leads outside, even if nobody can be seen at its other end.
-function judgePipe({ pid, fd }: HeldFd, outside: Outside, unit: Inside): Verdict {
-  const named = fd.link.startsWith('/');
+function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeInodes): Verdict {
+  const isFifo = fd.link.startsWith('/');
   const hasBothEnds =
-    unit.ends.has(`${fd.link} io`) || (unit.ends.has(`${fd.link} in`) && unit.ends.has(`${fd.link} out`));
-  const own = outside.allSeen || (!named && hasBothEnds);
-  if (own && !outside.links.has(fd.link)) return 'carried';
+    tree.pipeEnds.has(`${fd.link} io`) ||
+    (tree.pipeEnds.has(`${fd.link} in`) && tree.pipeEnds.has(`${fd.link} out`));
+  const isInternal = outside.isComplete || (!isFifo && hasBothEnds);
+  if (isInternal && !outside.links.has(fd.link)) return 'carried';
   const direction = directionOf(fd);
   const key = channelKey('pipe', fd);
   // Only a socket takes what is written apart from what is read, as the pipe at home does for who is away. Where nobody
   // else reads, what is written there at once is read at once.
-  if (named && unit.ends.has(`${fd.link} io`))
-    return { channel: { kind: 'sock', direction: 'io', key, shared: outside.ends.has(`${fd.link} in`) } };
+  if (isFifo && tree.pipeEnds.has(`${fd.link} io`))
+    return { channel: { kind: 'sock', direction: 'io', key, shared: outside.pipeEnds.has(`${fd.link} in`) } };
   if (direction === 'io')
     return {
       reason: refusal('shared-read-write-pipe', { pid, fd: fd.fd, path: fd.link }),
@@ -293,36 +300,40 @@ function judgePipe({ pid, fd }: HeldFd, outside: Outside, unit: Inside): Verdict
 }
 
 // `name`: what it is in a sentence.
-function judgeFixedSocket(
-  { pid, fd: { fd, inode, link } }: HeldFd,
+function classifyFixedSocket(
+  { pid, fd: { fd, inode, link } }: ProcessFd,
   name: string,
-  { homeSockets, links }: Outside,
+  { homeSockets, links }: OutsideFacts,
 ): Verdict {
   if (!homeSockets.has(inode)) return { reason: refusal('socket-not-migratable', { pid, fd, socket: name }) };
   return links.has(link) ? { reason: refusal('shared-socket', { pid, fd, socket: name }) } : 'carried';
 }
 
-function judgeSocket({ pid, fd }: HeldFd, outside: Outside, inside: ReadonlySet<number>): Verdict {
-  if (outside.ownListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'carried';
+function classifySocket(
+  { pid, fd }: ProcessFd,
+  outside: OutsideFacts,
+  treeInodes: ReadonlySet<number>,
+): Verdict {
+  if (outside.privateListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'carried';
   const fixed = outside.fixedSockets.get(fd.inode);
-  if (fixed !== undefined) return judgeFixedSocket({ pid, fd }, fixed, outside);
+  if (fixed !== undefined) return classifyFixedSocket({ pid, fd }, fixed, outside);
   const peer = outside.unixPeers.get(fd.inode);
   if (peer === undefined)
     return isIdleSocket(fd) ? 'carried' : { reason: refusal('unknown-socket', { pid, fd: fd.fd }) };
-  const needsNobody = peer === 0 || inside.has(peer) || outside.logSockets.has(fd.inode);
-  if (needsNobody && !outside.links.has(fd.link)) return 'carried';
+  const isSelfContained = peer === 0 || treeInodes.has(peer) || outside.logSockets.has(fd.inode);
+  if (isSelfContained && !outside.links.has(fd.link)) return 'carried';
   const packets = outside.packetSockets.get(fd.inode);
   if (packets !== undefined)
     return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };
   return { channel: { kind: 'sock', direction: 'io', key: channelKey('sock', fd) } };
 }
 
-function judgeAnonymous({ pid, fd }: HeldFd): Verdict {
-  if (CARRIED_ANON.test(fd.link)) return 'carried';
-  return { reason: uncarriedReason(fd.link, { pid, fd: fd.fd }) };
+function classifyAnonInode({ pid, fd }: ProcessFd): Verdict {
+  if (SUPPORTED_ANON_INODES.test(fd.link)) return 'carried';
+  return { reason: unsupportedObjectReason(fd.link, { pid, fd: fd.fd }) };
 }
 
-function judgeDevice({ pid, fd }: HeldFd, masters: ReadonlySet<number>): Verdict {
+function classifyDevice({ pid, fd }: ProcessFd, masters: ReadonlySet<number>): Verdict {
   if (HARMLESS_DEVICES.has(fd.link)) return 'carried';
   if (/^\/dev\/(pts\/)?ptmx$/.test(fd.link)) return 'carried';
   const slave = /^\/dev\/pts\/(\d+)$/.exec(fd.link);
@@ -331,31 +342,33 @@ function judgeDevice({ pid, fd }: HeldFd, masters: ReadonlySet<number>): Verdict
   if (slave !== null || /^\/dev\/(tty|console)\w*$/.test(fd.link)) {
     return { channel: { kind: 'tty', direction: 'io', key: channelKey('tty', fd), path: fd.link } };
   }
-  const [, gone] = /^(\/dev\/pts\/\d+) \(deleted\)$/.exec(fd.link) ?? [];
-  if (gone !== undefined) return { reason: refusal('terminal-hung-up', { pid, fd: fd.fd, path: gone }) };
+  const [, closedTerminal] = /^(\/dev\/pts\/\d+) \(deleted\)$/.exec(fd.link) ?? [];
+  if (closedTerminal !== undefined)
+    return { reason: refusal('terminal-hung-up', { pid, fd: fd.fd, path: closedTerminal }) };
   return { reason: refusal('device-open', { pid, fd: fd.fd, path: fd.link }) };
 }
 
 const SHARED_MEMORY = /^\/memfd:|^\/dev\/zero \(deleted\)$/;
 
-function judgeFile(held: HeldFd, outside: Outside): Verdict {
-  const { pid, fd } = held;
+function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
+  const { pid, fd } = descriptor;
   if (SHARED_MEMORY.test(fd.link)) return 'carried'; // of a mount that no namespace has
   if (/^\w+:\[\d+\]$/.test(fd.link))
     return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
   if (fd.mountId >= 0 && !outside.mounts.has(fd.mountId))
     return { reason: refusal('file-from-other-mount-namespace', { pid, fd: fd.fd, path: fd.link }) };
-  const one = outside.sharedFiles.get(descriptorName(held));
-  if (outside.outputFiles.has(descriptorName(held)))
+  const identity = outside.sharedFiles.get(descriptorKey(descriptor));
+  if (outside.outputFiles.has(descriptorKey(descriptor)))
     return { channel: { kind: 'pipe', direction: 'out', key: channelKey('file', fd), shared: true } };
-  if (outside.closedFiles.has(descriptorName(held))) return judgeClosedFile({ pid, fd }, one !== undefined);
-  return one === undefined ? 'carried' : judgeSharedFile({ pid, fd }, one, outside);
+  if (outside.restrictedFiles.has(descriptorKey(descriptor)))
+    return classifyRestrictedFile({ pid, fd }, identity !== undefined);
+  return identity === undefined ? 'carried' : classifySharedFile({ pid, fd }, identity, outside);
 }
 
 // The deputy keeps it, and reads or writes there what its program reads or writes, from one end to the other. Standard
 // output and errors are written, whatever else they are open for, as those of jobs of at(1).
-function judgeClosedFile({ pid, fd }: HeldFd, shared: boolean): Verdict {
-  const isOutput = fd.fd > 0 && fd.fd <= LAST_STANDARD && writesAtEnd(fd);
+function classifyRestrictedFile({ pid, fd }: ProcessFd, shared: boolean): Verdict {
+  const isOutput = fd.fd > 0 && fd.fd <= LAST_STDIO_FD && writesAtEnd(fd);
   const direction = isOutput ? 'out' : directionOf(fd);
   return direction === 'io'
     ? { reason: refusal('restricted-read-write-file', { pid, fd: fd.fd, path: fd.link }) }
@@ -364,16 +377,18 @@ function judgeClosedFile({ pid, fd }: HeldFd, shared: boolean): Verdict {
 
 // Who appends does so here and there alike, and needs nothing. A place in the middle of a file cannot be kept
 // in step. A descriptor that never moved is a lock, or serves pread.
-function judgeSharedFile({ pid, fd }: HeldFd, one: string, outside: Outside): Verdict {
+function classifySharedFile({ pid, fd }: ProcessFd, identity: string, outside: OutsideFacts): Verdict {
   const direction = directionOf(fd);
   const appends = (fd.flags & O_APPEND) !== 0;
-  const byKrg = appends && outside.appended.has(fileName(fd));
-  if (appends && !byKrg && direction === 'out') return 'carried';
-  const shared = direction !== 'in' && (appends ? byKrg : fd.pos >= fd.size);
-  const known = one === channelKey('file', fd); // a body's: what holds for it was found out at home
-  if (direction !== 'in' && !shared && !appends && !known && fd.pos !== 0)
+  const isAppendSetByKrg = appends && outside.appended.has(fileKey(fd));
+  if (appends && !isAppendSetByKrg && direction === 'out') return 'carried';
+  const shared = direction !== 'in' && (appends ? isAppendSetByKrg : fd.pos >= fd.size);
+  const isGuestChannel = identity === channelKey('file', fd); // a body's: what holds for it was found out at home
+  if (direction !== 'in' && !shared && !appends && !isGuestChannel && fd.pos !== 0)
     return {
       reason: refusal('shared-file-offset', { pid, fd: fd.fd, path: fd.link }),
     };
-  return { channel: { kind: 'file', direction, key: channelKey('file', fd), path: fd.link, one, shared } };
+  return {
+    channel: { kind: 'file', direction, key: channelKey('file', fd), path: fd.link, identity, shared },
+  };
 }

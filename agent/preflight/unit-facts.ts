@@ -1,33 +1,33 @@
 // Everything in /proc that decides whether and how a unit can move, and why not: the preflight on the source,
 // run before the freeze and once more after it.
-import type { Terminals, UserRights__Output } from '../../proto';
+import type { Terminals, UserCredentials__Output } from '../../proto';
 import type { CapabilityRecord } from '../../proto/capability-cgroup';
 import { textOf } from '../../proto/byte-text';
 import { refusal, withContext, type Refusal } from '../../proto/errors';
 import {
   channelKey,
-  descriptorName,
-  fileName,
+  descriptorKey,
+  fileKey,
   isPipe,
   isIdleSocket,
   isSocket,
   isRegular,
   planDescriptors,
-  type Outside,
+  type OutsideFacts,
 } from './plan-descriptors';
-import { type ChannelPlan, type HeldFd } from '../native/channel';
+import { type ChannelPlan, type ProcessFd } from '../native/channel';
 import type { FoundFile, UserFiles } from '../native/user-files';
-import { noteLinks, type DescriptorIndex } from './descriptor-index';
-import { listenersOf, ownListeners } from './own-sockets';
+import { cacheLinks, type DescriptorIndex } from './descriptor-index';
+import { findListeners, findPrivateListeners } from './own-sockets';
 import { ipcReason } from './sysv-ipc';
 import { hasHome, type NodeProcess, type ProcessTable } from '../linux/process-table';
 import {
-  fixedUnixText,
+  describeUnmigratableUnixSocket,
   isLogSocket,
-  isRoomsService,
-  SERVICE,
-  isScreen,
-  NETLINK,
+  isNetproxySocket,
+  SERVICE_DESCRIPTION,
+  isDisplayServer,
+  NETLINK_DESCRIPTION,
   type UnixSockets,
 } from '../linux/sockets';
 import {
@@ -38,56 +38,56 @@ import {
   readStat,
   readStatus,
   readStatusText,
-  readWatched,
+  readEpollTargets,
   readWorkingDirectory,
   rootOf,
   type NetworkSocket,
   type ProcFd,
   type ProcMap,
 } from '../linux/proc/proc';
-import { unitUser, type FileUser } from '../linux/proc/user-rights';
-import { closedFiles, renamedStreams } from './closed-files';
-import { terminalsReason, unitTerminals } from './unit-terminals';
-import { outputFiles, tiesReason, type Unit } from './outside-ties';
+import { treeUser, type FileUser } from '../linux/proc/user-rights';
+import { findRestrictedFiles, findRenamedStreams } from './closed-files';
+import { terminalsReason, describeTerminals } from './unit-terminals';
+import { findOutputFiles, sharedResourceReason, type TreeResources } from './outside-ties';
 import { overlayReason } from './overlays';
-import { removedReason } from './removed-files';
-import { uncarriedReason } from './unsupported';
-import { namelessReason, unitFiles, type UnitFile } from './unit-files';
+import { unreadableUnlinkedFileReason } from './removed-files';
+import { unsupportedObjectReason } from './unsupported';
+import { unlinkedFileReason, listTreeFiles, type TreeFile } from './unit-files';
 
-const KERNEL_THREAD = 0x00200000; // PF_KTHREAD
-const EXITING = 0x00000004; // PF_EXITING
-const MOST_MAPS_BYTES = 16 << 20; // of one member: the kernel allows some 65,000 mappings
+const PF_KTHREAD = 0x00200000; // PF_KTHREAD
+const PF_EXITING = 0x00000004; // PF_EXITING
+const MAX_MAPS_BYTES = 16 << 20; // of one member: the kernel allows some 65,000 mappings
 const NAMESPACES = ['mnt', 'net', 'uts', 'user', 'pid', 'cgroup'] as const;
 
-export interface UnitFacts {
-  readonly members: readonly NodeProcess[];
+export interface TreeFacts {
+  readonly processes: readonly NodeProcess[];
   readonly channels: readonly ChannelPlan[];
-  readonly files: readonly UnitFile[];
+  readonly files: readonly TreeFile[];
   readonly maps: readonly ProcMap[];
   /** Descriptors with locks, which stay at home, and with those that go along. */
-  readonly locked: readonly HeldFd[];
-  readonly going: readonly HeldFd[];
+  readonly locked: readonly ProcessFd[];
+  readonly transferredLocks: readonly ProcessFd[];
   /** Of the latter, all descriptors of files on which their process has POSIX locks. */
-  readonly ownLocked: readonly HeldFd[];
+  readonly ownLocked: readonly ProcessFd[];
   /** Paths of the Unix sockets on which it listens for its members. */
   readonly listening: readonly string[];
   /** Connections and ports that its home keeps for it. */
   readonly sockets: readonly HomeSocket[];
   /** All its sockets of TCP, UDP and ping, once each. */
-  readonly internetSockets: readonly HeldFd[];
+  readonly internetSockets: readonly ProcessFd[];
   /** Descriptors by which it writes to the system's log. */
-  readonly logging: readonly HeldFd[];
+  readonly syslogSockets: readonly ProcessFd[];
   /** What has gone over its connections. */
   readonly socketBytes: number;
   /** It shows something on a screen. */
   readonly hasWindow: boolean;
   /** Paths of files that were opened in another mount namespace and are there in this one, by CRIU's names of them. */
-  readonly elsewhere: ReadonlyMap<string, string>;
+  readonly foreignMountFiles: ReadonlyMap<string, string>;
   readonly terminals: Terminals | null;
   /** Of its open descriptors. */
   readonly highestDescriptor: number;
   /** Whose rights all members have; null: root's. */
-  readonly user: UserRights__Output | null;
+  readonly user: UserCredentials__Output | null;
   /** Why it cannot move; undefined when it can. */
   readonly reason: Refusal | undefined;
   /** That is nothing but a lock on a file. */
@@ -100,21 +100,21 @@ export interface HomeSocket extends NetworkSocket {
   readonly fd: number;
   readonly inode: number;
   /** It is at home, and krg-network does not stand for whom it leads to. */
-  readonly isOwn: boolean;
+  readonly isDirect: boolean;
 }
 
 /** Which locks on files, by kind and path, need not keep a unit. */
 export type IgnoredLocks = (kind: string, path: string) => boolean;
 
 /** What the source knows and /proc does not tell. */
-export interface Surroundings {
+export interface PreflightContext {
   readonly table: ProcessTable;
   readonly index: DescriptorIndex;
   readonly files: UserFiles;
   /** A process whose namespaces the unit must share: the agent or the guest init. */
   readonly reference: number | 'self';
   /** The capability record of a member, also while it is frozen in another cgroup. */
-  readonly record: (member: NodeProcess) => CapabilityRecord | undefined;
+  readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
   /** None, if it is missing. */
   readonly ignoresLock?: IgnoredLocks | undefined;
   /** Files that its user may not open himself are none that he finds where the unit goes. Undefined: it may go anywhere. */
@@ -122,171 +122,190 @@ export interface Surroundings {
   /** It has its home's network where it goes. */
   readonly keepsNetwork?: boolean;
   /** It is saved where it is: a lock, which keeps it there, does not matter. */
-  readonly staysHere?: boolean;
+  readonly isCheckpoint?: boolean;
   readonly isAtHome?: boolean;
   /** Its network is a room's. */
-  readonly isInRoom?: boolean;
+  readonly isInSandbox?: boolean;
   /** Where the body of this deputy runs. */
   readonly nodeName: (pid: number) => string;
 }
 
 /** What processes outside the unit have to do with its files and sockets. */
 type Sharing = Pick<
-  Outside,
-  'sharedFiles' | 'keptLocks' | 'appended' | 'ownListeners' | 'closedFiles' | 'outputFiles'
+  OutsideFacts,
+  'sharedFiles' | 'keptLocks' | 'appended' | 'privateListeners' | 'restrictedFiles' | 'outputFiles'
 >;
 /** Of that, what is about files that have a name. */
-type NamedSharing = Omit<Sharing, 'ownListeners' | 'closedFiles' | 'outputFiles'>;
+type NamedSharing = Omit<Sharing, 'privateListeners' | 'restrictedFiles' | 'outputFiles'>;
 
 /** Facts of a unit that is where it was born. */
-export function gatherNative(root: NodeProcess, around: Surroundings): Promise<UnitFacts> {
-  return gather(root, around, async ({ members, held, maps }, user, sockets) => ({
-    ...(await sharingOfNative(members, held, around.index)),
-    outputFiles: await outputFiles({ members, held, maps }, around.index.outsideTies),
-    closedFiles:
-      around.isServed === true ? await closedFiles(around.files, user, held) : renamedStreams(held),
-    ownListeners: await ownListeners(around.files, root, held, sockets),
+export function gatherLocalFacts(root: NodeProcess, context: PreflightContext): Promise<TreeFacts> {
+  return gatherFacts(root, context, async ({ processes, descriptors, maps }, user, sockets) => ({
+    ...(await sharingOfLocal(processes, descriptors, context.index)),
+    outputFiles: await findOutputFiles({ processes, descriptors, maps }, context.index.sharedResources),
+    restrictedFiles:
+      context.isServed === true
+        ? await findRestrictedFiles(context.files, user, descriptors)
+        : findRenamedStreams(descriptors),
+    privateListeners: await findPrivateListeners(context.files, root, descriptors, sockets),
   }));
 }
 
 /** Facts of a body; `channelKeys`: CRIU's names of the channels that it has to its home. */
-export function gatherBody(
+export function gatherGuestFacts(
   root: NodeProcess,
-  around: Surroundings,
+  context: PreflightContext,
   channelKeys: ReadonlySet<string>,
-): Promise<UnitFacts> {
-  const sharingOf = ({ held }: Unit, _: unknown, sockets: UnixSockets): Sharing => ({
-    ...sharingOfBody(held, channelKeys),
-    ownListeners: listenersOf(held, sockets),
-    closedFiles: new Set(),
+): Promise<TreeFacts> {
+  const sharingOf = ({ descriptors }: TreeResources, _: unknown, sockets: UnixSockets): Sharing => ({
+    ...sharingOfGuest(descriptors, channelKeys),
+    privateListeners: findListeners(descriptors, sockets),
+    restrictedFiles: new Set(),
     outputFiles: new Set(),
   });
-  return gather(root, around, sharingOf, channelKeys);
+  return gatherFacts(root, context, sharingOf, channelKeys);
 }
 
 /** What processes have mapped. `isWhole`: each of them could be looked at. */
 export async function readMaps(
-  files: Pick<UserFiles, 'memory'>,
-  members: readonly NodeProcess[],
-): Promise<{ readonly maps: readonly ProcMap[]; readonly isWhole: boolean }> {
-  const texts = await files.memory.read('maps', members, MOST_MAPS_BYTES);
+  files: Pick<UserFiles, 'quota'>,
+  processes: readonly NodeProcess[],
+): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
+  const texts = await files.quota.read('maps', processes, MAX_MAPS_BYTES);
   return {
-    maps: members.flatMap(({ hostPid }, at) => parseMaps(textOf(texts[at] ?? Buffer.alloc(0)), hostPid)),
-    isWhole: !texts.includes(undefined),
+    maps: processes.flatMap(({ outerPid }, index) =>
+      parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
+    ),
+    isComplete: !texts.includes(undefined),
   };
 }
 
-async function gather(
+async function gatherFacts(
   root: NodeProcess,
-  around: Surroundings,
-  sharingOf: (unit: Unit, user: FileUser | null, sockets: UnixSockets) => Sharing | Promise<Sharing>,
+  context: PreflightContext,
+  sharingOf: (tree: TreeResources, user: FileUser | null, sockets: UnixSockets) => Sharing | Promise<Sharing>,
   channelKeys?: ReadonlySet<string>,
-): Promise<UnitFacts> {
-  const { table, index, reference } = around;
-  const members = table.unitOf(root);
-  const whose = unitUser(members.flatMap((member) => readStatusText(member.hostPid) ?? []));
-  const { user } = whose;
-  const stays = (reason: Refusal): UnitFacts => ({
-    members,
+): Promise<TreeFacts> {
+  const { table, index, reference } = context;
+  const processes = table.treeOf(root);
+  const credentials = treeUser(processes.flatMap((proc) => readStatusText(proc.outerPid) ?? []));
+  const { user } = credentials;
+  const blockedFacts = (reason: Refusal): TreeFacts => ({
+    processes,
     channels: [],
     files: [],
     maps: [],
     locked: [],
-    going: [],
+    transferredLocks: [],
     ownLocked: [],
     listening: [],
     sockets: [],
     internetSockets: [],
-    logging: [],
+    syslogSockets: [],
     socketBytes: 0,
     hasWindow: false,
-    elsewhere: new Map(),
+    foreignMountFiles: new Map(),
     terminals: null,
     highestDescriptor: 0,
     user,
     reason,
   });
-  const early = membersReason(members, around) ?? whose.reason;
-  if (early !== undefined) return stays(early);
-  const found = await around.files.descriptors(members.map(({ hostPid }) => hostPid));
-  if ('reason' in found) return stays(found.reason);
-  const all = heldBy(members, found.open);
-  const elsewhere = await findElsewhere(all, around);
-  const held = all.map((one) => withoutLocks(asOpenedHere(one, elsewhere), around.ignoresLock));
-  const { maps, isWhole } = await readMaps(around.files, members);
-  const sockets = await index.unixSockets(root.hostPid, held);
-  const sharing = await sharingOf({ members, held, maps }, user, sockets);
-  const services = serviceSockets(held, around, sockets, channelKeys);
-  const kept = keptSockets(members, held, around, services);
-  const outside = { ...(await outsideOf(members, held, index, reference, kept.inodes)), ...sharing };
-  const plan = planDescriptors(held, outside);
-  const renamed = renamedStreams(held);
-  const isKept = (one: HeldFd): boolean =>
-    sharing.outputFiles.has(descriptorName(one)) ||
-    (renamed.has(descriptorName(one)) &&
-      (around.isServed !== false || sharing.closedFiles.has(descriptorName(one))));
-  const taken = held.filter((one) => !isKept(one)); // by the unit, wherever it goes
+  const processReason = processesReason(processes, context) ?? credentials.reason;
+  if (processReason !== undefined) return blockedFacts(processReason);
+  const found = await context.files.descriptors(processes.map(({ outerPid }) => outerPid));
+  if ('reason' in found) return blockedFacts(found.reason);
+  const all = pairWithPids(processes, found.open);
+  const foreignMountFiles = await findForeignMountFiles(all, context);
+  const descriptors = all.map((item) =>
+    withoutLocks(withLocalMountId(item, foreignMountFiles), context.ignoresLock),
+  );
+  const { maps, isComplete } = await readMaps(context.files, processes);
+  const sockets = await index.unixSockets(root.outerPid, descriptors);
+  const sharing = await sharingOf({ processes, descriptors, maps }, user, sockets);
+  const services = findServiceSockets(descriptors, context, sockets, channelKeys);
+  const homeSockets = findHomeSockets(processes, descriptors, context, services);
+  const outside = {
+    ...(await gatherOutsideFacts(processes, descriptors, index, reference, homeSockets.inodes)),
+    ...sharing,
+  };
+  const plan = planDescriptors(descriptors, outside);
+  const renamed = findRenamedStreams(descriptors);
+  const staysAtHome = (item: ProcessFd): boolean =>
+    sharing.outputFiles.has(descriptorKey(item)) ||
+    (renamed.has(descriptorKey(item)) &&
+      (context.isServed !== false || sharing.restrictedFiles.has(descriptorKey(item))));
+  const migratingFds = descriptors.filter((item) => !staysAtHome(item)); // by the unit, wherever it goes
   const reason =
     plan.reason ??
-    (isWhole ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
-    kernelObjectsReason(members, held) ??
-    namelessReason(taken) ??
-    (await mappedReason(around, root.pid, maps, channelKeys !== undefined)) ??
-    ipcReason({ members, maps, user }, table, reference) ??
-    (await tiesReason({ members, held: taken, maps }, index.outsideTies)) ??
-    (await removedReason(around.files, user, taken, maps));
-  const workingDirectories = members.flatMap((member) => readWorkingDirectory(member.hostPid) ?? []);
-  const going = all.filter(({ fd }, at) => fd.locks.length > (held[at]?.fd.locks.length ?? 0));
+    (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
+    kernelObjectsReason(processes, descriptors) ??
+    unlinkedFileReason(migratingFds) ??
+    (await mappingReason(context, root.pid, maps, channelKeys !== undefined)) ??
+    ipcReason({ processes, maps, user }, table, reference) ??
+    (await sharedResourceReason({ processes, descriptors: migratingFds, maps }, index.sharedResources)) ??
+    (await unreadableUnlinkedFileReason(context.files, user, migratingFds, maps));
+  const workingDirectories = processes.flatMap((proc) => readWorkingDirectory(proc.outerPid) ?? []);
+  const transferredLocks = all.filter(
+    ({ fd }, index) => fd.locks.length > (descriptors[index]?.fd.locks.length ?? 0),
+  );
   return {
-    members,
+    processes,
     channels: plan.channels,
-    files: unitFiles(held, maps, workingDirectories),
+    files: listTreeFiles(descriptors, maps, workingDirectories),
     maps,
-    locked: held.filter(({ fd }) => fd.locks.length > 0),
-    going,
-    ownLocked: ownLocked(all, going),
-    listening: [...sharing.ownListeners.values()],
-    sockets: kept.sockets,
-    internetSockets: internetSockets(root, held, index),
-    logging: held.filter(({ fd }) => outside.logSockets.has(fd.inode)),
-    socketBytes: kept.bytes,
-    hasWindow: hasWindow(held, kept, sockets),
-    elsewhere: new Map([...elsewhere].map(([key, { path }]) => [key, path])),
-    terminals: unitTerminals(members, held, plan.channels),
-    highestDescriptor: held.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
+    locked: descriptors.filter(({ fd }) => fd.locks.length > 0),
+    transferredLocks,
+    ownLocked: ownLocked(all, transferredLocks),
+    listening: [...sharing.privateListeners.values()],
+    sockets: homeSockets.sockets,
+    internetSockets: internetSockets(root, descriptors, index),
+    syslogSockets: descriptors.filter(({ fd }) => outside.logSockets.has(fd.inode)),
+    socketBytes: homeSockets.bytes,
+    hasWindow: hasWindow(descriptors, homeSockets, sockets),
+    foreignMountFiles: new Map([...foreignMountFiles].map(([key, { path }]) => [key, path])),
+    terminals: describeTerminals(processes, descriptors, plan.channels),
+    highestDescriptor: descriptors.reduce((highest, { fd }) => Math.max(highest, fd.fd), 0),
     user,
     reason,
     isLocked: plan.isLock === true,
   };
 }
 
-async function mappedReason(
-  { files, reference }: Surroundings,
+async function mappingReason(
+  { files, reference }: PreflightContext,
   pid: number,
   maps: readonly ProcMap[],
-  isBody: boolean,
+  isGuest: boolean,
 ): Promise<Refusal | undefined> {
-  return mapsReason(pid, maps) ?? (isBody ? undefined : await overlayReason(files, reference, maps));
+  return mapsReason(pid, maps) ?? (isGuest ? undefined : await overlayReason(files, reference, maps));
 }
 
-function heldBy(members: readonly NodeProcess[], open: readonly (readonly ProcFd[])[]): HeldFd[] {
-  for (const [at, member] of members.entries()) noteLinks(member, open[at] ?? []);
-  return members.flatMap(({ pid }, at) => open[at]?.map((fd): HeldFd => ({ pid, fd })) ?? []);
+function pairWithPids(processes: readonly NodeProcess[], open: readonly (readonly ProcFd[])[]): ProcessFd[] {
+  for (const [index, proc] of processes.entries()) cacheLinks(proc, open[index] ?? []);
+  return processes.flatMap(({ pid }, index) => open[index]?.map((fd): ProcessFd => ({ pid, fd })) ?? []);
 }
 
 // Closing any descriptor of such a file would cost the process its locks.
-function ownLocked(all: readonly HeldFd[], going: readonly HeldFd[]): HeldFd[] {
-  const nameOf = ({ pid, fd }: HeldFd): string => `${pid} ${fileName(fd)}`;
-  const files = new Set(going.filter(({ fd }) => fd.locks.includes('POSIX')).map(nameOf));
-  return all.filter((held) => files.has(nameOf(held)));
+function ownLocked(all: readonly ProcessFd[], transferredLocks: readonly ProcessFd[]): ProcessFd[] {
+  const keyOf = ({ pid, fd }: ProcessFd): string => `${pid} ${fileKey(fd)}`;
+  const files = new Set(transferredLocks.filter(({ fd }) => fd.locks.includes('POSIX')).map(keyOf));
+  return all.filter((descriptor) => files.has(keyOf(descriptor)));
 }
 
-function hasWindow(held: readonly HeldFd[], { sockets }: KeptSockets, unix: UnixSockets): boolean {
-  const peers = held.map(({ fd }) => (isSocket(fd) ? unix.get(unix.get(fd.inode)?.peer ?? 0)?.path : ''));
-  return [...sockets.map(({ remote }) => remote), ...peers].some((peer) => isScreen(peer ?? ''));
+function hasWindow(
+  descriptors: readonly ProcessFd[],
+  { sockets }: HomeSocketSet,
+  unix: UnixSockets,
+): boolean {
+  const peers = descriptors.map(({ fd }) =>
+    isSocket(fd) ? unix.get(unix.get(fd.inode)?.peer ?? 0)?.path : '',
+  );
+  return [...sockets.map(({ remote: remoteChild }) => remoteChild), ...peers].some((peer) =>
+    isDisplayServer(peer ?? ''),
+  );
 }
 
-interface KeptSockets {
+interface HomeSocketSet {
   readonly inodes: ReadonlySet<number>;
   readonly sockets: readonly HomeSocket[];
   /** What has gone over them. */
@@ -295,26 +314,37 @@ interface KeptSockets {
 
 // Those that the unit has wherever it goes, once each: whoever has one besides is one of the unit. Netlink sockets ask
 // the kernel about the network, which is the same everywhere.
-function keptSockets(
+function findHomeSockets(
   [root]: readonly NodeProcess[],
-  held: readonly HeldFd[],
-  { index, keepsNetwork, isInRoom }: Surroundings,
+  descriptors: readonly ProcessFd[],
+  { index, keepsNetwork, isInSandbox }: PreflightContext,
   services: readonly HomeSocket[],
-): KeptSockets {
-  const open = held.filter(({ fd }) => isSocket(fd));
+): HomeSocketSet {
+  const open = descriptors.filter(({ fd }) => isSocket(fd));
   if (root === undefined || keepsNetwork !== true || open.length === 0)
     return { inodes: new Set(), sockets: [], bytes: 0 };
-  const { pings, texts } = index.otherSockets(root.hostPid);
-  const own = new Map(open.map((one) => [one.fd.inode, one]));
-  const found = [...own.values()].flatMap(({ pid, fd }) => {
+  const { pings, descriptions } = index.otherSockets(root.outerPid);
+  const socketsByInode = new Map(open.map((item) => [item.fd.inode, item]));
+  const found = [...socketsByInode.values()].flatMap(({ pid, fd }) => {
     const socket = fd.internet ?? pings.get(fd.inode);
     if (socket === undefined) return [];
-    const { local, remote, state } = socket;
+    const { local, remote: remoteChild, state } = socket;
     return [
-      { local, remote, state, pid, fd: fd.fd, inode: fd.inode, isOwn: isInRoom !== true, bytes: fd.pos },
+      {
+        local,
+        remote: remoteChild,
+        state,
+        pid,
+        fd: fd.fd,
+        inode: fd.inode,
+        isDirect: isInSandbox !== true,
+        bytes: fd.pos,
+      },
     ];
   });
-  const netlink = [...own.keys()].filter((inode) => texts.get(inode) === NETLINK);
+  const netlink = [...socketsByInode.keys()].filter(
+    (inode) => descriptions.get(inode) === NETLINK_DESCRIPTION,
+  );
   return {
     inodes: new Set([...[...found, ...services].map(({ inode }) => inode), ...netlink]),
     sockets: [...found, ...services],
@@ -323,12 +353,12 @@ function keptSockets(
 }
 
 function internetSockets(
-  { hostPid }: NodeProcess,
-  held: readonly HeldFd[],
+  { outerPid }: NodeProcess,
+  descriptors: readonly ProcessFd[],
   index: DescriptorIndex,
-): readonly HeldFd[] {
-  const open = new Map(held.filter(({ fd }) => isSocket(fd)).map((one) => [one.fd.inode, one]));
-  const pings = open.size === 0 ? open : index.otherSockets(hostPid).pings;
+): readonly ProcessFd[] {
+  const open = new Map(descriptors.filter(({ fd }) => isSocket(fd)).map((item) => [item.fd.inode, item]));
+  const pings = open.size === 0 ? open : index.otherSockets(outerPid).pings;
   return [...open.values()].filter(
     ({ fd }) => isIdleSocket(fd) || fd.internet !== undefined || pings.has(fd.inode),
   );
@@ -336,127 +366,143 @@ function internetSockets(
 
 // Connections that a body has made itself by Unix sockets: with krg-network, which stands for services of its home, or at
 // home with whomever it likes.
-function serviceSockets(
-  held: readonly HeldFd[],
-  { isAtHome, isInRoom }: Surroundings,
+function findServiceSockets(
+  descriptors: readonly ProcessFd[],
+  { isAtHome, isInSandbox }: PreflightContext,
   sockets: UnixSockets,
   channelKeys: ReadonlySet<string> | undefined,
 ): HomeSocket[] {
   if (channelKeys === undefined) return []; // at its birthplace they are channels
-  const inside = new Set(held.map(({ fd }) => fd.inode));
-  const own = new Map(held.filter(({ fd }) => isSocket(fd)).map((one) => [one.fd.inode, one]));
-  return [...own.values()].flatMap(({ pid, fd: { fd, inode } }) => {
-    const { peer = 0, packets } = sockets.get(inode) ?? {};
-    if (peer === 0 || packets !== undefined || inside.has(peer) || channelKeys.has(`unix[${inode}]`))
+  const inside = new Set(descriptors.map(({ fd }) => fd.inode));
+  const socketsByInode = new Map(
+    descriptors.filter(({ fd }) => isSocket(fd)).map((item) => [item.fd.inode, item]),
+  );
+  return [...socketsByInode.values()].flatMap(({ pid, fd: { fd, inode } }) => {
+    const { peer = 0, packetType } = sockets.get(inode) ?? {};
+    if (peer === 0 || packetType !== undefined || inside.has(peer) || channelKeys.has(`unix[${inode}]`))
       return [];
-    const isOwn = isInRoom !== true || !isRoomsService(sockets.get(peer)?.path ?? '');
-    return isOwn && isAtHome !== true
+    const isDirect = isInSandbox !== true || !isNetproxySocket(sockets.get(peer)?.path ?? '');
+    return isDirect && isAtHome !== true
       ? []
-      : [{ local: '', remote: String(peer), state: '', pid, fd, inode, isOwn }];
+      : [{ local: '', remote: String(peer), state: '', pid, fd, inode, isDirect }];
   });
 }
 
 // Terminals; and epoll descriptors that whoever started a member has left it without what they watch, of which CRIU
 // does not know what that was.
-function kernelObjectsReason(members: readonly NodeProcess[], held: readonly HeldFd[]): Refusal | undefined {
-  const terminals = terminalsReason(held, members);
+function kernelObjectsReason(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+): Refusal | undefined {
+  const terminals = terminalsReason(descriptors, processes);
   if (terminals !== undefined) return terminals;
-  const hostPids = new Map(members.map(({ pid, hostPid }) => [pid, hostPid]));
-  const left = held.find(({ pid, fd }) => {
+  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const inheritedEpoll = descriptors.find(({ pid, fd }) => {
     if (fd.link !== 'anon_inode:[eventpoll]') return false;
-    const own = held.filter((other) => other.pid === pid);
-    return readWatched(hostPids.get(pid) ?? 0, fd.fd).some(
-      (watched) => !own.some((other) => other.fd.fd === watched.fd || other.fd.inode === watched.inode),
+    const processFds = descriptors.filter((other) => other.pid === pid);
+    return readEpollTargets(outerPids.get(pid) ?? 0, fd.fd).some(
+      (watched) =>
+        !processFds.some((other) => other.fd.fd === watched.fd || other.fd.inode === watched.inode),
     );
   });
-  return left === undefined ? undefined : refusal('inherited-epoll', { pid: left.pid, fd: left.fd.fd });
+  return inheritedEpoll === undefined
+    ? undefined
+    : refusal('inherited-epoll', { pid: inheritedEpoll.pid, fd: inheritedEpoll.fd.fd });
 }
 
 // What came home with its lock was opened by the home's server, with mounts of its own.
-async function findElsewhere(
-  held: readonly HeldFd[],
-  { files, reference }: Surroundings,
+async function findForeignMountFiles(
+  descriptors: readonly ProcessFd[],
+  { files, reference }: PreflightContext,
 ): Promise<Map<string, FoundFile>> {
   const mounts = readMounts(reference);
-  const strange = held.filter(
+  const foreign = descriptors.filter(
     ({ fd }) => isRegular(fd) && fd.link.startsWith('/') && fd.mountId >= 0 && !mounts.has(fd.mountId),
   );
-  const paths = strange.map(({ fd }) => fd.link);
+  const paths = foreign.map(({ fd }) => fd.link);
   const found = await files.find(null, rootOf(reference), paths);
   return new Map(
-    strange.flatMap(({ fd }, at): [string, FoundFile][] => {
-      const there = found[at];
-      const isSame = there?.dev === fd.dev && there.inode === fd.inode && there.path === fd.link;
-      return isSame ? [[channelKey('file', fd), there]] : [];
+    foreign.flatMap(({ fd }, index): [string, FoundFile][] => {
+      const file = found[index];
+      const isSame = file?.dev === fd.dev && file.inode === fd.inode && file.path === fd.link;
+      return isSame ? [[channelKey('file', fd), file]] : [];
     }),
   );
 }
 
-function asOpenedHere(held: HeldFd, elsewhere: ReadonlyMap<string, FoundFile>): HeldFd {
-  const { pid, fd } = held;
-  if (elsewhere.size === 0) return held;
-  const mountId = elsewhere.get(channelKey('file', fd))?.mountId ?? fd.mountId;
+function withLocalMountId(
+  descriptor: ProcessFd,
+  foreignMountFiles: ReadonlyMap<string, FoundFile>,
+): ProcessFd {
+  const { pid, fd } = descriptor;
+  if (foreignMountFiles.size === 0) return descriptor;
+  const mountId = foreignMountFiles.get(channelKey('file', fd))?.mountId ?? fd.mountId;
   return { pid, fd: { ...fd, mountId } };
 }
 
-function withoutLocks(held: HeldFd, isIgnored: IgnoredLocks | undefined): HeldFd {
-  const { pid, fd } = held;
-  if (isIgnored === undefined || fd.locks.length === 0) return held;
+function withoutLocks(descriptor: ProcessFd, isIgnored: IgnoredLocks | undefined): ProcessFd {
+  const { pid, fd } = descriptor;
+  if (isIgnored === undefined || fd.locks.length === 0) return descriptor;
   return { pid, fd: { ...fd, locks: fd.locks.filter((kind) => !isIgnored(kind, fd.link)) } };
 }
 
 /** What of the world around it decides about the descriptors of a single process that was born here. */
-export async function outsideOfNative(
+export async function outsideFactsOfLocal(
   process: NodeProcess,
-  held: readonly HeldFd[],
+  descriptors: readonly ProcessFd[],
   index: DescriptorIndex,
-): Promise<Outside> {
+): Promise<OutsideFacts> {
   return {
-    ...(await outsideOf([process], held, index, 'self', new Set())),
-    ...(await sharingOfNative([process], held, index)),
-    ownListeners: new Map(),
-    closedFiles: new Set(),
+    ...(await gatherOutsideFacts([process], descriptors, index, 'self', new Set())),
+    ...(await sharingOfLocal([process], descriptors, index)),
+    privateListeners: new Map(),
+    restrictedFiles: new Set(),
     outputFiles: new Set(),
   };
 }
 
-async function outsideOf(
-  members: readonly NodeProcess[],
-  held: readonly HeldFd[],
+async function gatherOutsideFacts(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
   index: DescriptorIndex,
   reference: number | 'self',
   homeSockets: ReadonlySet<number>,
-): Promise<Omit<Outside, keyof Sharing>> {
-  const [root] = members;
-  const hostPids = new Set(members.map((member) => member.hostPid));
-  const links = new Set(held.map((entry) => entry.fd.link));
-  const pipes = new Set(held.filter((entry) => isPipe(entry.fd)).map((entry) => entry.fd.link));
-  const sockets = held.filter(({ fd }) => isSocket(fd));
-  const unix = await index.unixSockets(root?.hostPid ?? 0, sockets);
-  const own = sockets.flatMap(({ fd }) => unix.get(fd.inode) ?? []);
-  const isGuest = root?.place === 'guest';
-  const others = root === undefined || sockets.length === 0 ? [] : index.otherSockets(root.hostPid).texts;
+): Promise<Omit<OutsideFacts, keyof Sharing>> {
+  const [root] = processes;
+  const outerPids = new Set(processes.map((proc) => proc.outerPid));
+  const links = new Set(descriptors.map((entry) => entry.fd.link));
+  const pipes = new Set(descriptors.filter((entry) => isPipe(entry.fd)).map((entry) => entry.fd.link));
+  const sockets = descriptors.filter(({ fd }) => isSocket(fd));
+  const unix = await index.unixSockets(root?.outerPid ?? 0, sockets);
+  const unixEntries = sockets.flatMap(({ fd }) => unix.get(fd.inode) ?? []);
+  const isGuest = root?.kind === 'guest';
+  const otherSocketTexts =
+    root === undefined || sockets.length === 0 ? [] : index.otherSockets(root.outerPid).descriptions;
   return {
     // the agent may itself live in a namespace of a larger machine, the guests are all its own
-    allSeen: isGuest,
-    links: await index.heldOutside(links, hostPids),
-    ends: await index.endsOutside(pipes, hostPids),
+    isComplete: isGuest,
+    links: await index.linksHeldOutside(links, outerPids),
+    pipeEnds: await index.pipeEndsOutside(pipes, outerPids),
     homeSockets,
-    unixPeers: new Map(own.map(({ inode, peer }) => [inode, peer])),
-    logSockets: new Set(own.filter((one) => isLogSocket(one, unix, isGuest)).map(({ inode }) => inode)),
+    unixPeers: new Map(unixEntries.map(({ inode, peer }) => [inode, peer])),
+    logSockets: new Set(
+      unixEntries.filter((item) => isLogSocket(item, unix, isGuest)).map(({ inode }) => inode),
+    ),
     fixedSockets: new Map([
-      ...others,
+      ...otherSocketTexts,
       ...sockets.flatMap(({ fd }): [number, string][] =>
-        fd.internet === undefined ? [] : [[fd.inode, fd.internet.text]],
+        fd.internet === undefined ? [] : [[fd.inode, fd.internet.description]],
       ),
-      ...own.flatMap((one): [number, string][] => {
-        const text = fixedUnixText(one) ?? (homeSockets.has(one.inode) ? SERVICE : undefined);
-        return text === undefined ? [] : [[one.inode, text]];
+      ...unixEntries.flatMap((item): [number, string][] => {
+        const text =
+          describeUnmigratableUnixSocket(item) ??
+          (homeSockets.has(item.inode) ? SERVICE_DESCRIPTION : undefined);
+        return text === undefined ? [] : [[item.inode, text]];
       }),
     ]),
     packetSockets: new Map(
-      own.flatMap(({ inode, packets }) =>
-        packets === undefined ? [] : [[inode, `a Unix ${packets} socket`]],
+      unixEntries.flatMap(({ inode, packetType }) =>
+        packetType === undefined ? [] : [[inode, `a Unix ${packetType} socket`]],
       ),
     ),
     mounts: new Set(readMounts(reference).keys()),
@@ -464,66 +510,69 @@ async function outsideOf(
 }
 
 // A body's parent is its shim; which files it shares with home was found out there. Its locks are of its node.
-function sharingOfBody(held: readonly HeldFd[], channelKeys: ReadonlySet<string>): NamedSharing {
-  const shared = held.filter(({ fd }) => isRegular(fd) && channelKeys.has(channelKey('file', fd)));
+function sharingOfGuest(descriptors: readonly ProcessFd[], channelKeys: ReadonlySet<string>): NamedSharing {
+  const shared = descriptors.filter(({ fd }) => isRegular(fd) && channelKeys.has(channelKey('file', fd)));
   return {
-    sharedFiles: new Map(shared.map((entry) => [descriptorName(entry), channelKey('file', entry.fd)])),
+    sharedFiles: new Map(shared.map((entry) => [descriptorKey(entry), channelKey('file', entry.fd)])),
     keptLocks: new Set(),
-    appended: new Set(shared.map(({ fd }) => fileName(fd))),
+    appended: new Set(shared.map(({ fd }) => fileKey(fd))),
   };
 }
 
-async function sharingOfNative(
-  members: readonly NodeProcess[],
-  held: readonly HeldFd[],
+async function sharingOfLocal(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
   index: DescriptorIndex,
 ): Promise<NamedSharing> {
-  const hostPids = new Map(members.map((member) => [member.pid, member.hostPid]));
-  const unit = new Set(hostPids.values());
+  const outerPids = new Map(processes.map((proc) => [proc.pid, proc.outerPid]));
+  const treePids = new Set(outerPids.values());
   const sharedOpenFile = await index.sharedOpenFiles(
-    held.filter(({ fd }) => isRegular(fd) || fd.locks.length > 0).map(({ fd }) => fd.link),
-    unit,
+    descriptors.filter(({ fd }) => isRegular(fd) || fd.locks.length > 0).map(({ fd }) => fd.link),
+    treePids,
   );
-  const openFileOf = ({ pid, fd: { fd, link } }: HeldFd): string | undefined =>
-    sharedOpenFile({ hostPid: hostPids.get(pid) ?? 0, fd }, link);
-  const shared = held
+  const openFileOf = ({ pid, fd: { fd, link } }: ProcessFd): string | undefined =>
+    sharedOpenFile({ outerPid: outerPids.get(pid) ?? 0, fd }, link);
+  const shared = descriptors
     .filter(({ fd }) => isRegular(fd))
     .flatMap((entry): [string, string][] => {
       const name = openFileOf(entry);
-      return name === undefined ? [] : [[descriptorName(entry), name]];
+      return name === undefined ? [] : [[descriptorKey(entry), name]];
     });
-  const kept = held.filter(
+  const keptLocks = descriptors.filter(
     (entry) =>
       entry.fd.locks.length > 0 &&
       // one that is not frozen yet may have ended or closed the file since, so that nobody else was found to have it
-      (openFileOf(entry) !== undefined || !holdsLocks(hostPids.get(entry.pid) ?? 0, entry.fd.fd)),
+      (openFileOf(entry) !== undefined || !holdsLocks(outerPids.get(entry.pid) ?? 0, entry.fd.fd)),
   );
-  const appended = held.filter(({ fd }) => isRegular(fd) && index.isAppended(channelKey('file', fd)));
+  const appended = descriptors.filter(({ fd }) => isRegular(fd) && index.isAppended(channelKey('file', fd)));
   return {
     sharedFiles: new Map(shared),
-    keptLocks: new Set(kept.map(descriptorName)),
-    appended: new Set(appended.map(({ fd }) => fileName(fd))),
+    keptLocks: new Set(keptLocks.map(descriptorKey)),
+    appended: new Set(appended.map(({ fd }) => fileKey(fd))),
   };
 }
 
 /** Why these processes cannot move, whatever they have open. */
-export function membersReason(members: readonly NodeProcess[], around: Surroundings): Refusal | undefined {
-  for (const member of members) {
-    const reason = memberReason(member, around);
+export function processesReason(
+  processes: readonly NodeProcess[],
+  context: PreflightContext,
+): Refusal | undefined {
+  for (const proc of processes) {
+    const reason = singleProcessReason(proc, context);
     // what was read of it means nothing
-    if (reason !== undefined && member !== members[0] && hasEnded(member)) continue;
+    if (reason !== undefined && proc !== processes[0] && hasEnded(proc)) continue;
     if (reason !== undefined)
-      return member === members[0]
+      return proc === processes[0]
         ? reason
-        : withContext(`blocked by child ${member.pid} (${member.stat.comm})`, reason);
+        : withContext(`blocked by child ${proc.pid} (${proc.stat.comm})`, reason);
   }
-  const remote = around.table.deputiesBelow(members)[0];
-  if (remote === undefined) return undefined;
+  const remoteChild = context.table.deputiesBelow(processes)[0];
+  if (remoteChild === undefined) return undefined;
   // its deputy cannot move, and is there also when it has come home
   return refusal('child-is-remote', {
-    pid: remote.pid,
-    comm: remote.stat.comm,
-    node: around.nodeName(remote.pid),
+    pid: remoteChild.pid,
+    comm: remoteChild.stat.comm,
+    node: context.nodeName(remoteChild.pid),
   });
 }
 
@@ -531,62 +580,62 @@ export function membersReason(members: readonly NodeProcess[], around: Surroundi
  * Whether it has ended since the table was read, or is about to: every link of such a process reads as missing. Closing
  * its files in a room takes a while.
  */
-export function hasEnded(member: NodeProcess): boolean {
-  const stat = readStat(member.hostPid);
-  if (stat === undefined || stat.startTicks !== member.stat.startTicks) return true;
-  return stat.state === 'Z' || (stat.flags & EXITING) !== 0;
+export function hasEnded(proc: NodeProcess): boolean {
+  const stat = readStat(proc.outerPid);
+  if (stat === undefined || stat.startTicks !== proc.stat.startTicks) return true;
+  return stat.state === 'Z' || (stat.flags & PF_EXITING) !== 0;
 }
 
-function memberReason(
-  member: NodeProcess,
-  { table, reference, record, staysHere = false }: Surroundings,
+function singleProcessReason(
+  proc: NodeProcess,
+  { table, reference, record, isCheckpoint = false }: PreflightContext,
 ): Refusal | undefined {
-  const { pid } = member;
-  if ((member.stat.flags & KERNEL_THREAD) !== 0) return refusal('kernel-thread', { pid });
-  if (!hasHome(member)) return refusal('started-before-krg', { pid });
-  if (member.hostPid === process.pid) return refusal('process-is-agent', { pid });
-  if (member.stat.state === 'Z') return refusal('zombie-process', { pid });
-  const known = record(member);
-  if (known?.locked === true && !staysHere) return lockReason(member.pid);
-  return statusReason(member, table, known?.filtered ?? false) ?? placeReason(member, reference);
+  const { pid } = proc;
+  if ((proc.stat.flags & PF_KTHREAD) !== 0) return refusal('kernel-thread', { pid });
+  if (!hasHome(proc)) return refusal('started-before-krg', { pid });
+  if (proc.outerPid === process.pid) return refusal('process-is-agent', { pid });
+  if (proc.stat.state === 'Z') return refusal('zombie-process', { pid });
+  const capabilities = record(proc);
+  if (capabilities?.locked === true && !isCheckpoint) return userLockReason(proc.pid);
+  return statusReason(proc, table, capabilities?.filtered ?? false) ?? namespaceReason(proc, reference);
 }
 
 /** Why a process that its user wants to stay does, and how to let it go. */
-export function lockReason(pid: number): Refusal {
+export function userLockReason(pid: number): Refusal {
   return refusal('locked-by-user', { pid });
 }
 
 // The filter of krgrun lets the deputy live; any other might kill it at its first system call. Filters cannot
 // be taken off again, so where krgrun left one and there is one, it is that.
-function statusReason(member: NodeProcess, table: ProcessTable, filtered: boolean): Refusal | undefined {
-  const status = readStatus(member.hostPid);
-  if (status === undefined) return refusal('exited-during-preflight', { pid: member.pid });
-  const tracer = table.byHostPid(status.tracerPid);
+function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean): Refusal | undefined {
+  const status = readStatus(proc.outerPid);
+  if (status === undefined) return refusal('exited-during-preflight', { pid: proc.pid });
+  const tracer = table.byOuterPid(status.tracerPid);
   if (status.tracerPid !== 0)
     return refusal('being-traced', {
-      pid: member.pid,
+      pid: proc.pid,
       tracer: tracer?.pid ?? status.tracerPid,
       comm: tracer?.stat.comm ?? 'in another PID namespace',
     });
-  if (status.seccomp.strict) return refusal('seccomp-strict', { pid: member.pid });
+  if (status.seccomp.strict) return refusal('seccomp-strict', { pid: proc.pid });
   return status.seccomp.filters > (filtered ? 1 : 0)
-    ? refusal('seccomp-filter', { pid: member.pid })
+    ? refusal('seccomp-filter', { pid: proc.pid })
     : undefined;
 }
 
-function placeReason(member: NodeProcess, reference: number | 'self'): Refusal | undefined {
-  if (readProcLink(member.hostPid, 'root') !== '/') return refusal('uses-chroot', { pid: member.pid });
+function namespaceReason(proc: NodeProcess, reference: number | 'self'): Refusal | undefined {
+  if (readProcLink(proc.outerPid, 'root') !== '/') return refusal('uses-chroot', { pid: proc.pid });
   const foreign = NAMESPACES.find(
-    (name) => readProcLink(member.hostPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),
+    (name) => readProcLink(proc.outerPid, `ns/${name}`) !== readProcLink(reference, `ns/${name}`),
   );
   return foreign === undefined
     ? undefined
-    : refusal('private-namespace', { pid: member.pid, namespace: foreign });
+    : refusal('private-namespace', { pid: proc.pid, namespace: foreign });
 }
 
 function mapsReason(pid: number, maps: readonly ProcMap[]): Refusal | undefined {
   for (const { path } of maps) {
-    if (path.startsWith('anon_inode:')) return uncarriedReason(path, { pid });
+    if (path.startsWith('anon_inode:')) return unsupportedObjectReason(path, { pid });
     if (/^\/dev\/(?!zero|shm\/)/.test(path)) return refusal('device-mapped', { path });
     if (path.startsWith('/sys/')) return refusal('device-mapped', { path });
   }

@@ -2,7 +2,7 @@
 // travel in the images. Pure.
 import { constants } from 'node:fs';
 import { deletedFileReason } from '../criu/criu';
-import type { HeldFd } from '../native/channel';
+import type { ProcessFd } from '../native/channel';
 import type { ProcFd, ProcMap } from '../linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
 import type { Refusal } from '../../proto/errors';
@@ -18,11 +18,11 @@ export type FileUse =
   | 'directory'
   | 'cwd';
 
-export interface UnitFile {
+export interface TreeFile {
   readonly path: string;
   readonly use: FileUse;
   /** A name in /proc that leads to the very file. */
-  readonly at: string;
+  readonly procPath: string;
   readonly inode?: number;
 }
 
@@ -35,37 +35,45 @@ const STRICTEST_FIRST: readonly FileUse[] = [
   'directory',
   'cwd',
 ];
-const NAMELESS = / \(deleted\)$|^\/(SYSV|memfd:)/;
+const UNLINKED_PATTERN = / \(deleted\)$|^\/(SYSV|memfd:)/;
 // CRIU knows what to do with these, or they were refused as devices
-const OF_THE_KERNEL = /^\/(proc|sys|dev\/(?!shm\/))/;
+const KERNEL_PATH_PATTERN = /^\/(proc|sys|dev\/(?!shm\/))/;
 
 /** Every file once, with the use that asks most of it. */
-export function unitFiles(
-  held: readonly HeldFd[],
+export function listTreeFiles(
+  descriptors: readonly ProcessFd[],
   maps: readonly ProcMap[],
-  workingDirectories: readonly Omit<UnitFile, 'use'>[],
-): UnitFile[] {
-  const uses: UnitFile[] = [
+  workingDirectories: readonly Omit<TreeFile, 'use'>[],
+): TreeFile[] {
+  const uses: TreeFile[] = [
     ...maps
       .filter((map) => map.path.startsWith('/'))
-      .map((map): UnitFile => ({ path: map.path, use: useOfMap(map), at: map.at, inode: map.inode })),
-    ...held.flatMap(({ fd }) => openFile(fd)),
-    ...workingDirectories.map(({ path, at }): UnitFile => ({ path, use: 'cwd', at })),
+      .map((map): TreeFile => ({
+        path: map.path,
+        use: useOfMap(map),
+        procPath: map.procPath,
+        inode: map.inode,
+      })),
+    ...descriptors.flatMap(({ fd }) => treeFileOfFd(fd)),
+    ...workingDirectories.map(({ path, procPath }): TreeFile => ({ path, use: 'cwd', procPath })),
   ];
-  const files = new Map<string, UnitFile>();
-  const rank = ({ use }: UnitFile): number => STRICTEST_FIRST.indexOf(use);
+  const files = new Map<string, TreeFile>();
+  const rank = ({ use }: TreeFile): number => STRICTEST_FIRST.indexOf(use);
   for (const file of uses) {
-    const known = files.get(file.path);
-    if (known === undefined || rank(file) < rank(known)) files.set(file.path, file);
+    const existing = files.get(file.path);
+    if (existing === undefined || rank(file) < rank(existing)) files.set(file.path, file);
   }
-  return [...files.values()].filter(({ path }) => !NAMELESS.test(path) && !OF_THE_KERNEL.test(path));
+  return [...files.values()].filter(
+    ({ path }) => !UNLINKED_PATTERN.test(path) && !KERNEL_PATH_PATTERN.test(path),
+  );
 }
 
-function openFile(fd: ProcFd): UnitFile[] {
-  const { link: path, at, inode } = fd;
+function treeFileOfFd(fd: ProcFd): TreeFile[] {
+  const { link: path, procPath, inode } = fd;
   if (!path.startsWith('/')) return [];
-  if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR) return [{ path, use: 'directory', at, inode }];
-  return isRegular(fd) ? [{ path, use: useOf(fd), at, inode }] : [];
+  if ((fd.mode & constants.S_IFMT) === constants.S_IFDIR)
+    return [{ path, use: 'directory', procPath, inode }];
+  return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode }] : [];
 }
 
 // What is written through a shared mapping changes while it is compared.
@@ -83,11 +91,11 @@ function useOf(fd: ProcFd): FileUse {
  * Why a file that lost its name keeps the unit where it is: too large for the images, or it has another name
  * that CRIU cannot find.
  */
-export function namelessReason(held: readonly HeldFd[]): Refusal | undefined {
-  for (const { pid, fd } of held) {
+export function unlinkedFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
+  for (const { pid, fd } of descriptors) {
     if (!isRegular(fd) || !/^\/.* \(deleted\)$/.test(fd.link) || /^\/(memfd:|dev\/zero )/.test(fd.link))
       continue;
-    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), fd.allocatedBytes, fd.names, {
+    const reason = deletedFileReason(fd.link.replace(/ \(deleted\)$/, ''), fd.allocatedBytes, fd.linkCount, {
       pid,
       fd: fd.fd,
     });

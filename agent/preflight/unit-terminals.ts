@@ -2,82 +2,92 @@
 // know before CRIU makes the first process (krg-ctty.so). Pure.
 import type { Terminals } from '../../proto';
 import { refusal, type Refusal } from '../../proto/errors';
-import type { ChannelPlan, HeldFd } from '../native/channel';
+import type { ChannelPlan, ProcessFd } from '../native/channel';
 import type { NodeProcess } from '../linux/process-table';
 import { terminalIndex } from '../linux/terminal';
 
-const THE_CHANNEL = -1;
-const MOST_BETWEEN = 31; // CRIU looks no further for the one it wants
+const CHANNEL_TERMINAL_INDEX = -1;
+const MAX_PTY_INDEX_GAP = 31; // CRIU looks no further for the one it wants
 
 /**
  * What a unit has of terminals that CRIU alone would not bring back as they were; null when that is nothing.
  */
-export function unitTerminals(
-  members: readonly NodeProcess[],
-  held: readonly HeldFd[],
+export function describeTerminals(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
   channels: readonly ChannelPlan[],
 ): Terminals | null {
-  const own = ownTerminals(held);
-  const leaders = members.flatMap((member) => leaderOf(member, own, channels));
-  if (own.size === 0 && leaders.length === 0) return null;
-  const led = new Set(
-    members.filter(({ pid }) => leaders.some((leader) => leader.pid === pid)).map(({ hostPid }) => hostPid),
+  const masters = findPtyMasters(descriptors);
+  const sessionLeaders = processes.flatMap((process) => leaderOf(process, masters, channels));
+  if (masters.size === 0 && sessionLeaders.length === 0) return null;
+  const leaderOuterPids = new Set(
+    processes
+      .filter(({ pid }) => sessionLeaders.some((leader) => leader.pid === pid))
+      .map(({ outerPid }) => outerPid),
   );
-  const detached = members
-    .filter(({ hostPid, stat }) => led.has(stat.session) && !led.has(hostPid) && stat.ttyNr === 0)
+  const detached = processes
+    .filter(
+      ({ outerPid, stat }) =>
+        leaderOuterPids.has(stat.session) && !leaderOuterPids.has(outerPid) && stat.ttyNr === 0,
+    )
     .map(({ pid }) => pid);
   return {
-    own: [...own].sort(([one], [other]) => one - other).map(([index, path]) => ({ index, path })),
-    holders: holdersOf(held),
-    leaders,
+    internal: [...masters].sort(([a], [b]) => a - b).map(([index, path]) => ({ index, path })),
+    masterHolders: holdersOf(descriptors),
+    sessionLeaders,
     detached,
   };
 }
 
-function ownTerminals(held: readonly HeldFd[]): Map<number, string> {
-  return new Map(held.filter(({ fd }) => fd.ttyIndex >= 0).map(({ fd }) => [fd.ttyIndex, fd.link]));
+function findPtyMasters(descriptors: readonly ProcessFd[]): Map<number, string> {
+  return new Map(descriptors.filter(({ fd }) => fd.ttyIndex >= 0).map(({ fd }) => [fd.ttyIndex, fd.link]));
 }
 
-function holdersOf(held: readonly HeldFd[]): { pid: number; index: number }[] {
+function holdersOf(descriptors: readonly ProcessFd[]): { pid: number; index: number }[] {
   const all = new Map(
-    held
+    descriptors
       .filter(({ fd }) => fd.ttyIndex >= 0)
       .map(({ pid, fd }) => [`${pid} ${fd.ttyIndex}`, { pid, index: fd.ttyIndex }]),
   );
-  return [...all.values()].sort((one, other) => one.index - other.index || one.pid - other.pid);
+  return [...all.values()].sort((a, b) => a.index - b.index || a.pid - b.pid);
 }
 
 function leaderOf(
-  { pid, hostPid, stat }: NodeProcess,
-  own: ReadonlyMap<number, string>,
+  { pid, outerPid, stat }: NodeProcess,
+  masters: ReadonlyMap<number, string>,
   channels: readonly ChannelPlan[],
 ): { pid: number; index: number }[] {
   const index = terminalIndex(stat.ttyNr);
-  if (stat.session !== hostPid || index < 0) return [];
-  if (own.has(index)) return [{ pid, index }];
+  if (stat.session !== outerPid || index < 0) return [];
+  if (masters.has(index)) return [{ pid, index }];
   const isChannel = channels.some(
     ({ kind, key }) => kind === 'tty' && key.startsWith(`tty[${stat.ttyNr.toString(16)}:`),
   );
-  return isChannel ? [{ pid, index: THE_CHANNEL }] : [];
+  return isChannel ? [{ pid, index: CHANNEL_TERMINAL_INDEX }] : [];
 }
 
 /** Why a unit with these terminals of its own cannot move; undefined when it can. */
 export function terminalsReason(
-  held: readonly HeldFd[],
-  members: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+  processes: readonly NodeProcess[],
 ): Refusal | undefined {
-  const holders = holdersOf(held);
+  const holders = holdersOf(descriptors);
   // CRIU would have the leader open the master, as the first of those that have to do with it
-  for (const { pid, hostPid, stat } of members) {
-    const index = stat.session === hostPid ? terminalIndex(stat.ttyNr) : -1;
+  for (const { pid, outerPid, stat } of processes) {
+    const index = stat.session === outerPid ? terminalIndex(stat.ttyNr) : -1;
     const [first] = holders.filter((holder) => holder.index === index);
     if (index >= 0 && first !== undefined && pid < first.pid)
       return refusal('pty-master-in-later-process', { pid, index, holder: first.pid });
   }
   for (const { pid, index } of holders) {
-    const far = holders.find((other) => other.pid === pid && other.index - index > MOST_BETWEEN);
-    if (far !== undefined)
-      return refusal('pty-numbers-too-far-apart', { pid, index, otherIndex: far.index, limit: MOST_BETWEEN });
+    const distant = holders.find((other) => other.pid === pid && other.index - index > MAX_PTY_INDEX_GAP);
+    if (distant !== undefined)
+      return refusal('pty-numbers-too-far-apart', {
+        pid,
+        index,
+        otherIndex: distant.index,
+        limit: MAX_PTY_INDEX_GAP,
+      });
   }
   return undefined;
 }

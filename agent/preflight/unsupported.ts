@@ -4,7 +4,7 @@
 import type { ProcFd } from '../linux/proc/proc';
 import { refusal, type Refusal } from '../../proto/errors';
 
-const NAMED = [
+const KNOWN_UNSUPPORTED = [
   [/^\[io_uring\]$/, 'uses-io-uring'],
   [/^\[perf_event\]$/, 'uses-perf-event'],
   [/^\[userfaultfd\]$/, 'uses-userfaultfd'],
@@ -20,9 +20,9 @@ const NAMED = [
  * @param link the object's name in /proc, such as `anon_inode:[io_uring]`
  * @param holder the process, and its descriptor unless the object is only mapped
  */
-export function uncarriedReason(link: string, holder: { pid: number; fd?: number }): Refusal {
+export function unsupportedObjectReason(link: string, holder: { pid: number; fd?: number }): Refusal {
   const name = link.replace(/^anon_inode:/, '');
-  const code = NAMED.find(([pattern]) => pattern.test(name))?.[1];
+  const code = KNOWN_UNSUPPORTED.find(([pattern]) => pattern.test(name))?.[1];
   return code === undefined
     ? refusal('unsupported-kernel-object', { ...holder, link })
     : refusal(code, holder);
@@ -32,7 +32,7 @@ export function uncarriedReason(link: string, holder: { pid: number; fd?: number
 // them. Pure.
 
 // whoever has the same open file has the lock; a POSIX lock is its process's own, a lease tells it something
-const OF_AN_OPEN_FILE = new Set(['FLOCK', 'OFDLCK']);
+const OPEN_FILE_LOCK_KINDS = new Set(['FLOCK', 'OFDLCK']);
 
 /**
  * Why the locks held through a descriptor keep the unit where it is; undefined when it has none, or when they
@@ -44,6 +44,6 @@ export function fileLockReason(
   fd: Pick<ProcFd, 'fd' | 'locks' | 'link'>,
   keptAtHome: boolean,
 ): Refusal | undefined {
-  const lock = fd.locks.find((kind) => !keptAtHome || !OF_AN_OPEN_FILE.has(kind));
+  const lock = fd.locks.find((kind) => !keptAtHome || !OPEN_FILE_LOCK_KINDS.has(kind));
   return lock === undefined ? undefined : refusal('holds-file-lock', { pid, fd: fd.fd, lock, path: fd.link });
 }

@@ -2,37 +2,37 @@
 // have such is asked once, and the PID cursors go round them.
 import { join } from 'node:path';
 import { guestRange, homeNode } from '../../proto';
-import type { Machine } from '../units/machine';
+import type { AgentContext } from '../units/machine';
 import { awakeMs } from '../daemon/awake-clock';
-import { readReplaced, replaceFile } from '../daemon/replace-file';
+import { tryReadFile, replaceFile } from '../daemon/replace-file';
 import { execFile } from '../linux/child-process';
-import { partWithout } from '../linux/pid-cursor';
+import { largestFreeRange } from '../linux/pid-cursor';
 
-const FIRST_LIMIT_MS = 300; // nobody is served meanwhile
-const ASK_LIMIT_MS = 2_000;
-const SET_LIMIT_MS = 5_000;
+const STARTUP_QUERY_TIMEOUT_MS = 300; // nobody is served meanwhile
+const QUERY_TIMEOUT_MS = 2_000;
+const SET_CURSOR_TIMEOUT_MS = 5_000;
 
-export class HeldPids {
-  private readonly answered = new Set<number>();
-  private readonly held: number[] = [];
+export class ReservedPids {
+  private readonly answeredNodes = new Set<number>();
+  private readonly reserved: number[] = [];
 
   private readonly startedMs = awakeMs();
   private readonly sinceMs = performance.now();
 
   /** `hasPast`: whether an agent has run with this disk before. */
   private constructor(
-    private readonly agent: Machine,
-    private readonly hasPast: boolean,
+    private readonly agent: AgentContext,
+    private readonly hasRunBefore: boolean,
   ) {}
 
   /**
    * Asks for the first time, before anybody is told that this node does not know a body: it would be ended at
    * once, and yet be there for a moment.
    */
-  static async begin(agent: Machine): Promise<HeldPids> {
-    const held = new HeldPids(agent, noteStart(agent));
-    await held.check(held.startedMs, () => undefined, FIRST_LIMIT_MS);
-    return held;
+  static async start(agent: AgentContext): Promise<ReservedPids> {
+    const reservedPids = new ReservedPids(agent, recordAgentStart(agent));
+    await reservedPids.poll(reservedPids.startedMs, () => undefined, STARTUP_QUERY_TIMEOUT_MS);
+    return reservedPids;
   }
 
   /**
@@ -41,20 +41,20 @@ export class HeldPids {
    * started at once each would connect to all. `nowMs` as awake-clock.ts counts. Periodic.
    * Bodies that nobody looks after stand still after `home_lost_s`, and end when they hear of this node.
    */
-  async check(
+  async poll(
     nowMs: number,
-    guestsOf: (id: number, sinceMs: number) => number | undefined,
-    limitMs = ASK_LIMIT_MS,
+    guestCountOf: (id: number, sinceMs: number) => number | undefined,
+    timeoutMs = QUERY_TIMEOUT_MS,
   ): Promise<void> {
-    if (nowMs - this.startedMs > 1000 * this.agent.config.limits.home_lost_s) return this.finish();
-    const mayHaveSome = (guests: number | undefined): boolean =>
-      guests === undefined ? this.hasPast : guests > 0;
-    const asked = this.agent.peers.others.filter(
-      ({ id }) => !this.answered.has(id) && mayHaveSome(guestsOf(id, this.sinceMs)),
+    if (nowMs - this.startedMs > 1000 * this.agent.config.limits.home_lost_s) return this.releaseAll();
+    const mayHaveGuests = (guests: number | undefined): boolean =>
+      guests === undefined ? this.hasRunBefore : guests > 0;
+    const targets = this.agent.peers.otherNodes.filter(
+      ({ id }) => !this.answeredNodes.has(id) && mayHaveGuests(guestCountOf(id, this.sinceMs)),
     );
-    const found = (await Promise.all(asked.map(({ id }) => this.ask(id, limitMs)))).flat();
+    const found = (await Promise.all(targets.map(({ id }) => this.queryNode(id, timeoutMs)))).flat();
     if (found.length === 0) return;
-    this.held.push(...found);
+    this.reserved.push(...found);
     this.agent.journal.add(
       'note',
       `other nodes still have ${found.length} programs from before ${this.agent.peers.self.name} was started: their PIDs are not given out again`,
@@ -63,45 +63,45 @@ export class HeldPids {
     await this.setGuestCursor();
   }
 
-  private async ask(id: number, limitMs: number): Promise<number[]> {
+  private async queryNode(id: number, timeoutMs: number): Promise<number[]> {
     const { self } = this.agent.peers;
-    const answer = await this.agent.peers.ask(
+    const answer = await this.agent.peers.call(
       id,
       'ListProcesses',
       { pids: [], withReasons: false, node: id },
-      limitMs,
+      timeoutMs,
     );
     if (!answer.ok) return [];
-    this.answered.add(id);
-    const known = new Set(this.agent.awayUnits.all().flatMap(({ record }) => record.members));
+    this.answeredNodes.add(id);
+    const trackedPids = new Set(this.agent.remoteTrees.all().flatMap(({ record }) => record.pids));
     return answer.value.processes
       .map(({ pid }) => pid)
-      .filter((pid) => homeNode(pid) === self.id && !known.has(pid));
+      .filter((pid) => homeNode(pid) === self.id && !trackedPids.has(pid));
   }
 
   // Children born in bodies have the other half; krg-init keeps that cursor, which goes on from where it is
   // put.
   private async setGuestCursor(): Promise<void> {
     const range = guestRange(this.agent.peers.self.id);
-    const part = partWithout(range, this.held);
-    if (part.low === range.low) return;
-    const [program = '', ...rest] = this.agent.guest.enter;
-    await execFile(program, [...rest, 'sh', '-c', `echo ${part.low} >/proc/sys/kernel/ns_last_pid`], {
-      timeout: SET_LIMIT_MS,
+    const freeRange = largestFreeRange(range, this.reserved);
+    if (freeRange.low === range.low) return;
+    const [program = '', ...rest] = this.agent.guestNamespace.commandPrefix;
+    await execFile(program, [...rest, 'sh', '-c', `echo ${freeRange.low} >/proc/sys/kernel/ns_last_pid`], {
+      timeout: SET_CURSOR_TIMEOUT_MS,
     });
   }
 
-  private finish(): void {
-    for (const { id } of this.agent.peers.others) this.answered.add(id);
-    if (this.held.length > 0) this.agent.pidCursor.release(this.held);
-    this.held.length = 0;
+  private releaseAll(): void {
+    for (const { id } of this.agent.peers.otherNodes) this.answeredNodes.add(id);
+    if (this.reserved.length > 0) this.agent.pidCursor.release(this.reserved);
+    this.reserved.length = 0;
   }
 }
 
 // Whether an earlier start was noted; where this one cannot be, the next could not tell, so each counts as a later one.
-function noteStart({ config }: Machine): boolean {
+function recordAgentStart({ config }: AgentContext): boolean {
   const file = join(config.paths.lib, 'started');
-  if (readReplaced(file) !== undefined) return true;
+  if (tryReadFile(file) !== undefined) return true;
   try {
     replaceFile(file, '');
     return false;

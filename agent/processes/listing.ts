@@ -1,56 +1,56 @@
 // The processes of this node as messages for krgps: under cluster PIDs, deputies left out, reasons on demand.
-import { homeNode, homeOf, type Kinship, type ListRequest__Output, type Process } from '../../proto';
+import { homeNode, homeOf, type ProcessRelations, type ListRequest__Output, type Process } from '../../proto';
 import { formatRefusal } from '../../proto/errors';
-import type { Agent } from '../tasks/agent';
-import type { Around } from '../units/bodies';
+import type { RootAgentContext } from '../tasks/agent';
+import type { EnclosingGuest } from '../units/bodies';
 import type { PostcopyClient } from '../units/postcopy-client';
 import type { CapabilityStore } from '../units/capability-store';
-import type { FrozenUnits } from '../migration/outgoing/frozen-units';
-import { kinshipOf, shownPid } from '../units/process-relations';
-import { isNested } from '../units/nested-units';
+import type { FrozenTrees } from '../migration/outgoing/frozen-units';
+import { processRelationsOf, clusterVisiblePid } from '../units/process-relations';
+import { isNestedRoot } from '../units/nested-units';
 import { isHidden, type NodeProcess } from '../linux/process-table';
 import { readUptimeMs, TICK_MS } from '../linux/proc/proc';
-import type { UnitInspector } from '../migration/outgoing/unit-inspector';
+import type { TreeInspector } from '../migration/outgoing/unit-inspector';
 import type { IncomingMigrations } from '../migration/incoming/incoming-migrations';
-import { guestTask } from '../tasks/task-sample';
+import { guestTaskRow } from '../tasks/task-sample';
 import { terminalName } from '../linux/terminal';
 import { DescriptorIndex } from '../preflight/descriptor-index';
 
-const MOST_CHILDREN = 100; // that are told with their parent
-const AWAITED = 'F'; // it waits for its home, or its home for its host
-const FOLLOWS = 'm'; // part of its memory is still on the node it came from
+const MAX_CHILDREN = 100; // that are told with their parent
+const STATE_WAITING_FOR_NODE = 'F'; // it waits for its home, or its home for its host
+const STATE_POSTCOPY = 'm'; // part of its memory is still on the node it came from
 
 /** The letter of the state with ps' additions: nice, session leader, threads, foreground. */
 export function stateLetters(
   { stat, pid }: Pick<NodeProcess, 'stat' | 'pid'>,
-  { group, session, ttyNr, foreground: front }: Required<Kinship>,
+  { group, session, ttyNr, foreground: foregroundGroup }: Required<ProcessRelations>,
 ): string {
   const nice = stat.nice < 0 ? '<' : stat.nice > 0 ? 'N' : '';
   const leader = session === pid ? 's' : '';
   const threads = stat.threads > 1 ? 'l' : '';
-  const foreground = front === group && ttyNr !== 0 ? '+' : '';
+  const foreground = foregroundGroup === group && ttyNr !== 0 ? '+' : '';
   return `${stat.state}${nice}${leader}${threads}${foreground}`;
 }
 
 // In place of the kernel's letter F: it waits for its home.
-function shownState(letters: string, isInDoubt: boolean, follows: boolean): string {
-  return `${isInDoubt ? `${AWAITED}${letters.slice(1)}` : letters}${follows ? FOLLOWS : ''}`;
+function formatState(letters: string, isInDoubt: boolean, isPostcopyActive: boolean): string {
+  return `${isInDoubt ? `${STATE_WAITING_FOR_NODE}${letters.slice(1)}` : letters}${isPostcopyActive ? STATE_POSTCOPY : ''}`;
 }
 
 /** Who knows of units that are not simply here. */
-export interface Moving {
-  readonly frozen: FrozenUnits;
+export interface MigrationState {
+  readonly frozenTrees: FrozenTrees;
   readonly incomingMigrations: IncomingMigrations;
-  readonly memory: PostcopyClient;
+  readonly postcopyClient: PostcopyClient;
 }
 
-export class Listing {
+export class ProcessListing {
   constructor(
-    private readonly agent: Agent,
-    private readonly unitInspector: UnitInspector,
+    private readonly agent: RootAgentContext,
+    private readonly treeInspector: TreeInspector,
     private readonly capabilities: CapabilityStore,
     private readonly loadOf: (pid: number) => number,
-    private readonly moving: Moving,
+    private readonly migrationState: MigrationState,
   ) {}
 
   /**
@@ -59,177 +59,189 @@ export class Listing {
    */
   async list(request: ListRequest__Output): Promise<Process[]> {
     this.agent.table.refresh();
-    const wanted = new Set(request.pids);
-    const shown = [...this.visible(), ...this.lost()];
-    const isMeant = request.withRelatives ? this.relatedTo(wanted) : undefined;
-    const asked =
-      wanted.size === 0
-        ? shown
-        : shown.filter((process) => wanted.has(this.shown(process)) || isMeant?.(process) === true);
-    const args = await this.agent.files.memory.arguments(asked);
-    const rows = asked.map((process, at) => ({
-      ...this.row(process),
-      ...this.lostRow(process),
-      args: args[at] ?? [],
-      ...this.agent.tasks.shownAs(this.shown(process)),
+    const wantedPids = new Set(request.pids);
+    const candidates = [...this.visibleProcesses(), ...this.deputiesOfUnreachableGuests()];
+    const isRelated = request.withRelatives ? this.makeRelativeFilter(wantedPids) : undefined;
+    const selected =
+      wantedPids.size === 0
+        ? candidates
+        : candidates.filter(
+            (process) => wantedPids.has(this.clusterPid(process)) || isRelated?.(process) === true,
+          );
+    const args = await this.agent.files.quota.arguments(selected);
+    const rows = selected.map((process, index) => ({
+      ...this.toRow(process),
+      ...this.unreachableRowFields(process),
+      args: args[index] ?? [],
+      ...this.agent.tasks.rowOf(this.clusterPid(process)),
     })); // of a task its home tells where it is
-    if (request.withReasons) await this.addReasons(asked, rows);
+    if (request.withReasons) await this.addMigrationReasons(selected, rows);
     return request.node === 0
       ? rows
-      : [...rows.filter(({ node }) => node === request.node), ...this.guestTasks(wanted)];
+      : [...rows.filter(({ node }) => node === request.node), ...this.guestTasks(wantedPids)];
   }
 
   // Whoever has started them here, whether they are still here or away, and whom they have started.
-  private relatedTo(wanted: ReadonlySet<number>): (process: NodeProcess) => boolean {
-    const { bodies, cgroups, table } = this.agent;
-    const above = new Set<number>();
-    for (const one of table.all().filter((process) => wanted.has(this.shown(process)))) {
-      let process: NodeProcess | undefined = one;
-      while (process !== undefined && !isHidden(process) && !above.has(process.hostPid)) {
-        above.add(process.hostPid);
-        const isFirst: boolean = process.stat.session === process.hostPid;
-        process = isFirst ? undefined : table.byHostPid(process.parentHostPid);
+  private makeRelativeFilter(wantedPids: ReadonlySet<number>): (process: NodeProcess) => boolean {
+    const { guests, cgroups, table } = this.agent;
+    const ancestors = new Set<number>();
+    for (const wantedProcess of table.all().filter((process) => wantedPids.has(this.clusterPid(process)))) {
+      let process: NodeProcess | undefined = wantedProcess;
+      while (process !== undefined && !isHidden(process) && !ancestors.has(process.outerPid)) {
+        ancestors.add(process.outerPid);
+        const isSessionLeader: boolean = process.stat.session === process.outerPid;
+        process = isSessionLeader ? undefined : table.byOuterPid(process.parentOuterPid);
       }
     }
-    const bodyOf = ({ place, hostPid }: NodeProcess): Around | undefined =>
-      place === 'guest' ? bodies.ofCgroup(cgroups.nameOf(hostPid)) : undefined;
-    let children = 0;
+    const guestOf = ({ kind, outerPid }: NodeProcess): EnclosingGuest | undefined =>
+      kind === 'guest' ? guests.ofCgroup(cgroups.nameOf(outerPid)) : undefined;
+    let childCount = 0;
     return (process) =>
-      above.has(process.hostPid) ||
-      (wanted.has(this.parentPid(process, bodyOf(process))) && (children += 1) <= MOST_CHILDREN);
+      ancestors.has(process.outerPid) ||
+      (wantedPids.has(this.parentPid(process, guestOf(process))) && (childCount += 1) <= MAX_CHILDREN);
   }
 
-  private async addReasons(asked: readonly NodeProcess[], rows: Process[]): Promise<void> {
+  private async addMigrationReasons(selected: readonly NodeProcess[], rows: Process[]): Promise<void> {
     const index = new DescriptorIndex(this.agent);
-    for (const [at, process] of asked.entries()) {
-      const row = rows[at];
-      if (row?.cantmove !== '') continue;
-      const { reason } = await this.unitInspector.glance(process, index);
-      row.cantmove = reason === undefined ? '' : formatRefusal(reason);
-      const { mayMove, why } = this.capabilities.moveRule(process);
-      row.unasked = mayMove ? '' : why;
+    for (const [position, process] of selected.entries()) {
+      const processRow = rows[position];
+      if (processRow?.cantmove !== '') continue;
+      const { reason } = await this.treeInspector.quickCheck(process, index);
+      processRow.cantmove = reason === undefined ? '' : formatRefusal(reason);
+      const { mayMigrate, reason: why } = this.capabilities.migrationRule(process);
+      processRow.noAutoReason = mayMigrate ? '' : why;
     }
   }
 
   // For who asks for this node alone: else their homes tell of them, and know more.
-  private guestTasks(wanted: ReadonlySet<number>): Process[] {
+  private guestTasks(wantedPids: ReadonlySet<number>): Process[] {
     const {
       taskHost,
       peers: { self },
     } = this.agent;
     return taskHost
-      .running()
-      .filter(({ start: { pid } }) => homeOf(pid) !== self.id && (wanted.size === 0 || wanted.has(pid)))
-      .map((task) => guestTask(task, self.id));
+      .runningTasks()
+      .filter(
+        ({ start: { pid } }) => homeOf(pid) !== self.id && (wantedPids.size === 0 || wantedPids.has(pid)),
+      )
+      .map((task) => guestTaskRow(task, self.id));
   }
 
   /**
    * Those the cluster is to see, as they were read last: no deputies, nothing of krg's own, no copy of which
    * nobody knows yet whether it will run.
    */
-  visible(): NodeProcess[] {
+  visibleProcesses(): NodeProcess[] {
     return this.agent.table
       .all()
       .filter(
         (process) =>
-          process.place === 'native' ||
-          (process.place === 'guest' &&
-            !this.moving.incomingMigrations.hides(process.pid) &&
-            !this.isLeft(process)),
+          process.kind === 'native' ||
+          (process.kind === 'guest' &&
+            !this.migrationState.incomingMigrations.hidesProcess(process.pid) &&
+            !this.isMigratedZombie(process)),
       );
   }
 
   // Of a body that has moved on, and was killed here: its threads end one after the other.
-  private isLeft({ hostPid, stat }: NodeProcess): boolean {
-    const { bodies, cgroups } = this.agent;
-    return stat.state === 'Z' && bodies.ofCgroup(cgroups.nameOf(hostPid)) === undefined;
+  private isMigratedZombie({ outerPid, stat }: NodeProcess): boolean {
+    const { guests, cgroups } = this.agent;
+    return stat.state === 'Z' && guests.ofCgroup(cgroups.nameOf(outerPid)) === undefined;
   }
 
   /** The PID under which the cluster sees it. */
-  shown(process: Pick<NodeProcess, 'pid' | 'hostPid'>): number {
-    return shownPid(this.agent, process);
+  clusterPid(process: Pick<NodeProcess, 'pid' | 'outerPid'>): number {
+    return clusterVisiblePid(this.agent, process);
   }
 
   /** One of them as it was read last, without arguments. */
-  row(process: NodeProcess): Process {
-    const body = this.agent.bodies.ofCgroup(this.agent.cgroups.nameOf(process.hostPid));
-    const isRoot = body?.record.pid === process.pid;
+  toRow(process: NodeProcess): Process {
+    const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
+    const isRoot = guest?.record.pid === process.pid;
     const self = this.agent.peers.self.id;
     const { stat } = process;
-    const kinship = kinshipOf(this.agent, process);
-    const letters = stateLetters({ stat, pid: this.shown(process) }, kinship);
-    const trouble = this.troubleOf(process);
-    const follows = this.moving.memory.troubleOf(body?.record.pid ?? 0);
+    const relations = processRelationsOf(this.agent, process);
+    const letters = stateLetters({ stat, pid: this.clusterPid(process) }, relations);
+    const waitReason = this.waitReasonOf(process);
+    const postcopyStatus = this.migrationState.postcopyClient.problemOf(guest?.record.pid ?? 0);
     return {
-      pid: this.shown(process),
-      ppid: this.parentPid(process, body),
+      pid: this.clusterPid(process),
+      ppid: this.parentPid(process, guest),
       node: self,
       home: homeNode(process.pid) ?? self,
-      nmigs: body?.record.members.includes(process.pid) === true ? body.record.nmigs : 0,
-      state: shownState(letters, trouble !== undefined, follows !== undefined),
-      cpuMs: stat.cpuTicks * TICK_MS + (isRoot ? body.record.cpuMsBefore : 0),
+      nmigs: guest?.record.pids.includes(process.pid) === true ? guest.record.nmigs : 0,
+      state: formatState(letters, waitReason !== undefined, postcopyStatus !== undefined),
+      cpuMs: stat.cpuTicks * TICK_MS + (isRoot ? guest.record.cpuMsBefore : 0),
       comm: stat.comm,
       uid: process.uid,
       rssBytes: stat.rssBytes,
       load: this.loadOf(process.pid),
-      ...this.rights(process),
-      ageMs: isRoot ? Date.now() - body.record.bornMs : readUptimeMs() - stat.startTicks * TICK_MS,
-      unitRoot: this.unitRoot(process, body),
-      tty: terminalName(kinship.ttyNr),
-      cantmove: trouble ?? follows ?? '',
+      ...this.migrationPermissions(process),
+      ageMs: isRoot ? Date.now() - guest.record.startTimeMs : readUptimeMs() - stat.startTicks * TICK_MS,
+      treeRoot: this.treeRootOf(process, guest),
+      tty: terminalName(relations.ttyNr),
+      cantmove: waitReason ?? postcopyStatus ?? '',
     };
   }
 
-  private rights(process: NodeProcess): Pick<Process, 'mayMigrate' | 'locked' | 'allow' | 'deny'> {
-    const { mayMigrate, locked, nodes } = this.capabilities.rights(process);
-    return { mayMigrate, locked, allow: [...(nodes.allow ?? [])], deny: [...(nodes.deny ?? [])] };
+  private migrationPermissions(
+    process: NodeProcess,
+  ): Pick<Process, 'autoMigratable' | 'locked' | 'allow' | 'deny'> {
+    const { mayMigrate: autoMigratable, locked, nodes } = this.capabilities.permissions(process);
+    return { autoMigratable, locked, allow: [...(nodes.allow ?? [])], deny: [...(nodes.deny ?? [])] };
   }
 
   /**
    * Of a copy that waits for its home: what it waits for. Mostly it is no longer, or not yet, a body of which
    * more is known.
    */
-  troubleOf(process: NodeProcess): string | undefined {
-    const frozen = this.moving.frozen
+  waitReasonOf(process: NodeProcess): string | undefined {
+    const frozenTree = this.migrationState.frozenTrees
       .all()
-      .find(({ record }) => record.members.some((member) => member.hostPid === process.hostPid));
-    return frozen?.trouble ?? this.moving.incomingMigrations.troubleOf(process.pid) ?? this.whyStill(process);
+      .find(({ record }) =>
+        record.processes.some((treeProcess) => treeProcess.outerPid === process.outerPid),
+      );
+    return (
+      frozenTree?.problem ??
+      this.migrationState.incomingMigrations.problemOf(process.pid) ??
+      this.leaseWaitReason(process)
+    );
   }
 
-  private whyStill({ place, hostPid }: NodeProcess): string | undefined {
-    const { bodies, peers } = this.agent;
-    const home = place === 'guest' ? bodies.awaitedHome(hostPid) : undefined;
+  private leaseWaitReason({ kind, outerPid }: NodeProcess): string | undefined {
+    const { guests, peers } = this.agent;
+    const home = kind === 'guest' ? guests.awaitedHome(outerPid) : undefined;
     return home === undefined ? undefined : `stands still until its home ${peers.name(home)} answers`;
   }
 
   // Programs of this home whose host is silent, and does not tell of them.
-  private lost(): NodeProcess[] {
-    const { awayUnits, table } = this.agent;
-    const members = awayUnits
+  private deputiesOfUnreachableGuests(): NodeProcess[] {
+    const { remoteTrees, table } = this.agent;
+    const outerPids = remoteTrees
       .all()
-      .filter((unit) => unit.whyLost() !== undefined)
-      .flatMap((unit) => unit.record.members.map((pid) => unit.hostPid(pid)));
-    return members.flatMap((hostPid) => table.byHostPid(hostPid) ?? []);
+      .filter((tree) => tree.describeOutage() !== undefined)
+      .flatMap((tree) => tree.record.pids.map((pid) => tree.outerPid(pid)));
+    return outerPids.flatMap((outerPid) => table.byOuterPid(outerPid) ?? []);
   }
 
   // What is read of a deputy tells nothing of its program but who it is.
-  private lostRow(process: NodeProcess): Partial<Process> {
-    const unit =
-      process.place === 'deputy' ? this.agent.awayUnits.withMember(this.shown(process)) : undefined;
-    if (unit === undefined) return {};
-    const { node, nmigs } = unit.record;
-    return { node, nmigs, state: AWAITED, cantmove: unit.whyLost() ?? '' };
+  private unreachableRowFields(process: NodeProcess): Partial<Process> {
+    const tree =
+      process.kind === 'deputy' ? this.agent.remoteTrees.findByProcess(this.clusterPid(process)) : undefined;
+    if (tree === undefined) return {};
+    const { node, nmigs } = tree.record;
+    return { node, nmigs, state: STATE_WAITING_FOR_NODE, cantmove: tree.describeOutage() ?? '' };
   }
 
   // What was born here in a body can leave by itself.
-  private unitRoot(process: NodeProcess, body: Around | undefined): number {
-    return isNested(this.agent, process) ? process.pid : (body?.record.pid ?? 0);
+  private treeRootOf(process: NodeProcess, guest: EnclosingGuest | undefined): number {
+    return isNestedRoot(this.agent, process) ? process.pid : (guest?.record.pid ?? 0);
   }
 
   /** Its parent's PID; a moved root's is the one it has at home, not its shim. */
-  parentPid(process: NodeProcess, body: Around | undefined): number {
-    if (body?.record.pid === process.pid) return body.record.ppid;
-    const parent = this.agent.table.byHostPid(process.parentHostPid);
-    return parent === undefined || isHidden(parent) ? 0 : this.shown(parent);
+  parentPid(process: NodeProcess, guest: EnclosingGuest | undefined): number {
+    if (guest?.record.pid === process.pid) return guest.record.ppid;
+    const parent = this.agent.table.byOuterPid(process.parentOuterPid);
+    return parent === undefined || isHidden(parent) ? 0 : this.clusterPid(parent);
   }
 }

@@ -14,41 +14,43 @@ import {
   type Result,
 } from '../../proto';
 import { failure, formatRefusal, refusal, refuse, refused, withContext } from '../../proto/errors';
-import { refusalIn, toMessage } from '../cluster/peer-client';
-import { SharedAnswers } from '../daemon/shared-answers';
+import { refusalIn, toRefusalMessage } from '../cluster/peer-client';
+import { RequestCoalescer } from '../daemon/shared-answers';
 import type { Coordinator } from '../migration/home/coordinator';
-import { destinationsOf } from '../migration/home/destinations';
-import { SYSTEM_ACTOR, whyMayNotSignal, type Judged } from '../native/may-signal';
-import type { Agent } from '../tasks/agent';
-import type { Machine } from '../units/machine';
+import { listDestinations } from '../migration/home/destinations';
+import { SYSTEM_ACTOR, checkSignalPermission, type SignalTarget } from '../native/may-signal';
+import type { RootAgentContext } from '../tasks/agent';
+import type { AgentContext } from '../units/machine';
 import type { ClusterRequests } from './cluster-requests';
 
-const LIMIT_MS = 600_000;
-const LOOK_LIMIT_MS = 11_000; // the home waits for the unit's node, and then for all others
-const MOST_REASON = 100;
+const MIGRATE_TIMEOUT_MS = 600_000;
+const DESTINATIONS_TIMEOUT_MS = 11_000; // the home waits for the unit's node, and then for all others
+const MAX_REASON_LENGTH = 100;
 
-type MoveOptions = Partial<Pick<MigrateRequest__Output, 'mode' | 'waitMemory' | 'nodeFiles' | 'nodeNetwork'>>;
+type MigrationOptions = Partial<
+  Pick<MigrateRequest__Output, 'mode' | 'awaitMemory' | 'nodeFiles' | 'nodeNetwork'>
+>;
 
 export class MigrationRequests {
-  private readonly looks = new SharedAnswers<DestinationsReply>();
+  private readonly destinationQueries = new RequestCoalescer<DestinationsReply>();
 
   constructor(
-    private readonly agent: Agent,
-    private readonly coordinator: Pick<Coordinator, 'migrate' | 'resolve'>,
-    private readonly processes: Pick<ClusterRequests, 'ownProcesses' | 'clusterProcesses'>,
+    private readonly agent: RootAgentContext,
+    private readonly coordinator: Pick<Coordinator, 'migrate' | 'resolveTarget'>,
+    private readonly processes: Pick<ClusterRequests, 'localProcesses' | 'clusterProcesses'>,
   ) {}
 
   /** Moves a process or task of any home. */
   async migrate(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { peers } = this.agent;
     try {
-      const home = this.homeAsked(request.pid);
-      if (!home.ok) return { refusal: toMessage(home.error) };
-      if (home.value === peers.self.id) return await this.migrateOwn(request);
-      const answer = await peers.ask(home.value, 'Migrate', request, LIMIT_MS);
-      return answer.ok ? { ...answer.value } : { refusal: toMessage(answer.error) };
+      const home = this.findHomeNode(request.pid);
+      if (!home.ok) return { refusal: toRefusalMessage(home.error) };
+      if (home.value === peers.self.id) return await this.migrateAtHome(request);
+      const answer = await peers.call(home.value, 'Migrate', request, MIGRATE_TIMEOUT_MS);
+      return answer.ok ? { ...answer.value } : { refusal: toRefusalMessage(answer.error) };
     } catch (error) {
-      return { refusal: toMessage(failure(`moving ${request.pid} failed`, error)) };
+      return { refusal: toRefusalMessage(failure(`moving ${request.pid} failed`, error)) };
     }
   }
 
@@ -57,7 +59,7 @@ export class MigrationRequests {
     pid: number,
     target: string,
     reason: string,
-    options: MoveOptions = {},
+    options: MigrationOptions = {},
   ): Promise<Refusal | undefined> {
     return this.migrateAs(SYSTEM_ACTOR, pid, target, reason, options);
   }
@@ -68,116 +70,121 @@ export class MigrationRequests {
     pid: number,
     target: string,
     reason: string,
-    { mode = '', waitMemory = false, nodeFiles = false, nodeNetwork = false }: MoveOptions = {},
+    { mode = '', awaitMemory = false, nodeFiles = false, nodeNetwork = false }: MigrationOptions = {},
   ): Promise<Refusal | undefined> {
-    const asked = { pid, target, reason, mode, waitMemory, nodeFiles, nodeNetwork, actor };
+    const fullRequest = { pid, target, reason, mode, awaitMemory, nodeFiles, nodeNetwork, actor };
     return refusalIn(
-      await this.migrate({ ...asked, automatic: false, limitRunnable: 0, waitsForFiles: false }),
+      await this.migrate({ ...fullRequest, automatic: false, limitRunnable: 0, ioBound: false }),
     );
   }
 
-  private homeAsked(pid: number): Result<number> {
+  private findHomeNode(pid: number): Result<number> {
     const { self, nodes, members } = this.agent.peers;
     if (this.isTask(pid)) return ok(self.id);
-    const ofUser = members.find(({ id, owner }) => owner !== undefined && id === homeOf(pid));
-    if (ofUser !== undefined) return ok(ofUser.id); // which knows its tasks, and all of them may move
+    const rootlessAgent = members.find(({ id, owner }) => owner !== undefined && id === homeOf(pid));
+    if (rootlessAgent !== undefined) return ok(rootlessAgent.id); // which knows its tasks, and all of them may move
     const home = homeNode(pid);
     if (home === undefined || parseAlias(pid) !== undefined)
       return refused(withContext(`${pid} cannot migrate`, refusal('started-before-krg', { pid })));
     return nodes.some(({ id }) => id === home) ? ok(home) : refuse('home-not-in-cluster', { pid, home });
   }
 
-  private async migrateOwn(request: MigrateRequest__Output): Promise<MigrateReply> {
+  private async migrateAtHome(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { pid } = request;
-    const why = await this.whyNotAsked(request);
-    if (why !== undefined) return { refusal: toMessage(why) };
-    const asked = { ...request, reason: reasonOf(request) };
-    if (this.isTask(pid)) return this.migrateTask(asked);
-    const moved = await this.coordinator.migrate(asked);
-    return moved.ok ? { ...moved.value } : { refusal: toMessage(moved.error) };
+    const refusal = await this.checkMigrationRequest(request);
+    if (refusal !== undefined) return { refusal: toRefusalMessage(refusal) };
+    const fullRequest = { ...request, reason: formatReason(request) };
+    if (this.isTask(pid)) return this.migrateTask(fullRequest);
+    const result = await this.coordinator.migrate(fullRequest);
+    return result.ok ? { ...result.value } : { refusal: toRefusalMessage(result.error) };
   }
 
   /** Where a process or task of any home could go, were this actor to move it. */
   destinations(request: DestinationsRequest__Output): Promise<DestinationsReply> {
-    return this.looks.ask(JSON.stringify(request), () => this.findDestinations(request));
+    return this.destinationQueries.run(JSON.stringify(request), () => this.findDestinations(request));
   }
 
   private async findDestinations(request: DestinationsRequest__Output): Promise<DestinationsReply> {
     const { peers } = this.agent;
     const { pid } = request;
-    const home = this.homeAsked(pid);
+    const home = this.findHomeNode(pid);
     if (!home.ok) return { cantmove: formatRefusal(home.error) };
     if (home.value !== peers.self.id) {
-      const answer = await peers.ask(home.value, 'Destinations', request, LOOK_LIMIT_MS);
+      const answer = await peers.call(home.value, 'Destinations', request, DESTINATIONS_TIMEOUT_MS);
       return answer.ok ? answer.value : { cantmove: formatRefusal(answer.error) };
     }
-    const why = await this.whyNotAsked(request);
-    if (why !== undefined) return { cantmove: formatRefusal(why) };
-    if (!this.isTask(pid)) return destinationsOf(this.agent, pid);
-    const others = peers.members.filter(({ id }) => id !== this.agent.tasks.nodeOf(pid));
-    return { nodes: others.map(({ id }) => ({ node: id })) }; // each judges a task when it comes
+    const refusal = await this.checkMigrationRequest(request);
+    if (refusal !== undefined) return { cantmove: formatRefusal(refusal) };
+    if (!this.isTask(pid)) return listDestinations(this.agent, pid);
+    const otherNodes = peers.members.filter(({ id }) => id !== this.agent.tasks.nodeOf(pid));
+    return { nodes: otherNodes.map(({ id }) => ({ node: id })) }; // each judges a task when it comes
   }
 
   private isTask(pid: number): boolean {
-    return this.agent.tasks.hostPid(pid) !== undefined;
+    return this.agent.tasks.outerPid(pid) !== undefined;
   }
 
   // Why this is nobody's to move by itself, or not this actor's.
-  private async whyNotAsked({
+  private async checkMigrationRequest({
     pid,
     actor,
   }: Pick<MigrateRequest__Output, 'pid' | 'actor'>): Promise<Refusal | undefined> {
-    const root = this.isTask(pid) ? pid : await this.unitRootOf(pid);
+    const root = this.isTask(pid) ? pid : await this.findTreeRoot(pid);
     return root === pid
-      ? whyMayNotSignal(this.agent, actor, membersHere(this.agent, pid))
+      ? checkSignalPermission(this.agent, actor, treeProcessesAtHome(this.agent, pid))
       : refusal('part-of-tree', { pid, root });
   }
 
   // Other nodes are asked only about what was born in a body here and went away with that.
-  private async unitRootOf(pid: number): Promise<number> {
-    const { awayUnits, table } = this.agent;
-    const away = awayUnits.all().find(({ record }) => record.pid === pid || record.members.includes(pid));
-    if (away !== undefined) return away.record.pid;
-    table.refreshRan();
-    const here = table.byPid(pid);
-    if (here?.place === 'native') return pid;
+  private async findTreeRoot(pid: number): Promise<number> {
+    const { remoteTrees, table } = this.agent;
+    const remoteTree = remoteTrees
+      .all()
+      .find(({ record }) => record.pid === pid || record.pids.includes(pid));
+    if (remoteTree !== undefined) return remoteTree.record.pid;
+    table.refreshChanged();
+    const localProcess = table.byPid(pid);
+    if (localProcess?.kind === 'native') return pid;
     const request = { pids: [pid], withReasons: false, withRelatives: false, node: 0 };
     const found =
-      here === undefined
+      localProcess === undefined
         ? (await this.processes.clusterProcesses(request)).processes
-        : await this.processes.ownProcesses(request);
-    const root = found?.[0]?.unitRoot ?? 0;
+        : await this.processes.localProcesses(request);
+    const root = found?.[0]?.treeRoot ?? 0;
     return root === 0 ? pid : root;
   }
 
   private async migrateTask(request: MigrateRequest__Output): Promise<MigrateReply> {
-    const isNamed = request.target !== 'home' && request.target !== 'balance';
-    const target = isNamed
+    const isExplicitTarget = request.target !== 'home' && request.target !== 'balance';
+    const target = isExplicitTarget
       ? this.agent.peers.findMember(request.target)
-      : await this.coordinator.resolve(request);
+      : await this.coordinator.resolveTarget(request);
     return target.ok
-      ? this.agent.tasks.move(request.pid, target.value, request.reason, request.limitRunnable)
-      : { refusal: toMessage(target.error) };
+      ? this.agent.tasks.migrate(request.pid, target.value, request.reason, request.limitRunnable)
+      : { refusal: toRefusalMessage(target.error) };
   }
 }
 
 // Every node's log shows it: what a user says there is short, and does not look like somebody else's word.
-function reasonOf({ actor, reason }: MigrateRequest__Output): string {
+function formatReason({ actor, reason }: MigrateRequest__Output): string {
   const uid = actor?.uid ?? 0;
-  return uid === 0 ? reason : `user ${uid} says: ${reason.slice(0, MOST_REASON)}`;
+  return uid === 0 ? reason : `user ${uid} says: ${reason.slice(0, MAX_REASON_LENGTH)}`;
 }
 
 /** The members of a unit whose home is here, or the deputies that stand for them. */
-export function membersHere(
-  { awayUnits, table }: Pick<Machine, 'awayUnits' | 'table'>,
+export function treeProcessesAtHome(
+  { remoteTrees, table }: Pick<AgentContext, 'remoteTrees' | 'table'>,
   pid: number,
-): Judged[] {
-  const away = awayUnits.get(pid);
-  if (away !== undefined)
-    return away.record.members.map((member) => ({ pid: member, hostPid: away.hostPid(member) }));
-  table.refreshRan();
+): SignalTarget[] {
+  const remoteTree = remoteTrees.get(pid);
+  if (remoteTree !== undefined)
+    return remoteTree.record.pids.map((treeProcess) => ({
+      pid: treeProcess,
+      outerPid: remoteTree.outerPid(treeProcess),
+    }));
+  table.refreshChanged();
   const root = table.byPid(pid);
   return root === undefined
     ? []
-    : table.unitOf(root).map((member) => ({ pid: member.pid, hostPid: member.hostPid }));
+    : table.treeOf(root).map((treeProcess) => ({ pid: treeProcess.pid, outerPid: treeProcess.outerPid }));
 }

@@ -9,52 +9,54 @@ import {
   type Process,
 } from '../../proto';
 import { hasCapability, type CapabilitySets } from '../../proto/capabilities';
-import { isNested } from '../units/nested-units';
-import { jointSets, mayRunOn } from '../../proto/node-sets';
+import { isNestedRoot } from '../units/nested-units';
+import { intersectNodeSets, mayRunOn } from '../../proto/node-sets';
 import type { Balancer } from '../balancing/balancer';
-import { toMessage } from '../cluster/peer-client';
+import { toRefusalMessage } from '../cluster/peer-client';
 import type { NodeProcess } from '../linux/process-table';
-import { whyMayNotSignal } from '../native/may-signal';
+import { checkSignalPermission } from '../native/may-signal';
 import type { CapabilityStore } from '../units/capability-store';
-import type { Machine } from '../units/machine';
+import type { AgentContext } from '../units/machine';
 import { ClusterRequests } from './cluster-requests';
-import type { Listing } from './listing';
+import type { ProcessListing } from './listing';
 
-const LIMIT_MS = 2000;
+const RPC_TIMEOUT_MS = 2000;
 
 /** Looks at what is executed on this node, while capabilities and balancing ask for it. */
-export interface ExecPlacing {
-  look(): Promise<void>;
-  watch(): Promise<void>;
+export interface ExecPlacementControl {
+  refresh(): Promise<void>;
+  ensureMonitoring(): Promise<void>;
 }
 
 export class ProcessRequests extends ClusterRequests {
   constructor(
-    private readonly agent: Machine,
-    private readonly listing: Listing,
+    private readonly agent: AgentContext,
+    private readonly listing: ProcessListing,
     balancer: Balancer,
     private readonly capabilities: CapabilityStore,
-    private readonly execPlacement: ExecPlacing,
+    private readonly execPlacement: ExecPlacementControl,
   ) {
     super(agent, balancer);
   }
 
-  override ownProcesses(request: ListRequest__Output): Promise<Process[]> {
+  override localProcesses(request: ListRequest__Output): Promise<Process[]> {
     return this.listing.list(request);
   }
 
-  override setOwnBalance(on: boolean): void {
-    super.setOwnBalance(on);
-    void this.execPlacement.look();
+  override setLocalBalance(on: boolean): void {
+    super.setLocalBalance(on);
+    void this.execPlacement.refresh();
   }
 
   /** Shows or changes the sets of a process, on the node where it runs. */
-  async changeCapabilities(asked: Omit<CapabilityRequest__Output, 'deputy'>): Promise<CapabilityReply> {
-    const request = { ...asked, deputy: false };
-    const own = await this.ownCapabilities(request);
+  async changeCapabilities(
+    clientRequest: Omit<CapabilityRequest__Output, 'deputy'>,
+  ): Promise<CapabilityReply> {
+    const request = { ...clientRequest, deputy: false };
+    const localReply = await this.localCapabilities(request);
     // so that what is executed next is seen
-    if (own !== undefined && request.changes.length > 0) await this.execPlacement.watch();
-    if (own !== undefined) return this.tellHome(request, own);
+    if (localReply !== undefined && request.changes.length > 0) await this.execPlacement.ensureMonitoring();
+    if (localReply !== undefined) return this.updateDeputyCapabilities(request, localReply);
     const { processes } = await this.clusterProcesses({
       pids: [request.pid],
       withReasons: false,
@@ -63,70 +65,78 @@ export class ProcessRequests extends ClusterRequests {
     });
     const node = processes?.[0]?.node;
     if (node === undefined)
-      return { refusal: toMessage(legacyRefuse('not-found', `there is no process ${request.pid}`).error) };
-    const answer = await this.agent.peers.ask(node, 'Capabilities', request, LIMIT_MS);
-    return answer.ok ? this.tellHome(request, answer.value) : { refusal: toMessage(answer.error) };
+      return {
+        refusal: toRefusalMessage(legacyRefuse('not-found', `there is no process ${request.pid}`).error),
+      };
+    const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
+    return answer.ok
+      ? this.updateDeputyCapabilities(request, answer.value)
+      : { refusal: toRefusalMessage(answer.error) };
   }
 
   // Which saves what has SURVIVE, wherever that runs: one that has come home has a deputy there all the same.
-  private async tellHome(
+  private async updateDeputyCapabilities(
     request: CapabilityRequest__Output,
     reply: CapabilityReply,
   ): Promise<CapabilityReply> {
     const home = homeNode(request.pid);
     if (request.changes.length === 0 || reply.refusal || home === undefined) return reply;
-    const same = { ...request, deputy: true };
-    if (home === this.agent.peers.self.id) await this.ownCapabilities(same);
-    else await this.agent.peers.ask(home, 'Capabilities', same, LIMIT_MS);
+    const deputyRequest = { ...request, deputy: true };
+    if (home === this.agent.peers.self.id) await this.localCapabilities(deputyRequest);
+    else await this.agent.peers.call(home, 'Capabilities', deputyRequest, RPC_TIMEOUT_MS);
     return reply;
   }
 
   /** The same for a process that runs here; undefined when none of that PID does. */
-  async ownCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
+  async localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
     const { table, peers } = this.agent;
-    table.refreshRan();
+    table.refreshChanged();
     const alias = parseAlias(request.pid);
-    const hostPid = alias?.node === peers.self.id ? alias.pid : request.deputy ? request.pid : undefined;
-    const process = hostPid === undefined ? table.byPid(request.pid) : table.byHostPid(hostPid);
-    if (process === undefined || (request.deputy && process.place === 'native')) return undefined;
-    const forbidden =
+    const outerPid = alias?.node === peers.self.id ? alias.pid : request.deputy ? request.pid : undefined;
+    const process = outerPid === undefined ? table.byPid(request.pid) : table.byOuterPid(outerPid);
+    if (process === undefined || (request.deputy && process.kind === 'native')) return undefined;
+    const permissionRefusal =
       request.changes.length === 0
         ? undefined
-        : await whyMayNotSignal(this.agent, request.actor, [{ pid: request.pid, hostPid: process.hostPid }]);
-    if (forbidden !== undefined) return { refusal: toMessage(forbidden) };
-    const done = this.capabilities.change(process, request.changes);
-    return done.ok
+        : await checkSignalPermission(this.agent, request.actor, [
+            { pid: request.pid, outerPid: process.outerPid },
+          ]);
+    if (permissionRefusal !== undefined) return { refusal: toRefusalMessage(permissionRefusal) };
+    const result = this.capabilities.change(process, request.changes);
+    return result.ok
       ? {
-          sets: done.value,
-          note: this.whyUnsaved(process, request, done.value) ?? this.noteOf(process, request),
+          sets: result.value,
+          note: this.surviveWarning(process, request, result.value) ?? this.nodeSetNote(process, request),
         }
-      : { refusal: toMessage(done.error) };
+      : { refusal: toRefusalMessage(result.error) };
   }
 
   // Only a process of which its home has a deputy becomes a job there.
-  private whyUnsaved(
+  private surviveWarning(
     process: NodeProcess,
     { changes }: CapabilityRequest__Output,
     { effective }: CapabilitySets,
   ): string | undefined {
-    const isAsked = changes.some(({ spec }) => /^[^-].*SURVIVE|^SURVIVE/.test(spec));
-    const isJob = hasCapability(effective, 'SURVIVE') && !isNested(this.agent, process);
-    return isAsked && process.place === 'guest' && !isJob
+    const requestsSurvive = changes.some(({ spec }) => /^[^-].*SURVIVE|^SURVIVE/.test(spec));
+    const isJob = hasCapability(effective, 'SURVIVE') && !isNestedRoot(this.agent, process);
+    return requestsSurvive && process.kind === 'guest' && !isJob
       ? 'what a program starts after it has been moved is saved only with that: give SURVIVE to the program itself'
       : undefined;
   }
 
   // What the change of a node set comes to where the process is now.
-  private noteOf(process: NodeProcess, { changes }: CapabilityRequest__Output): string {
+  private nodeSetNote(process: NodeProcess, { changes }: CapabilityRequest__Output): string {
     const { peers, table } = this.agent;
-    const sets = jointSets(table.unitOf(process).map((member) => this.capabilities.nodeSets(member)));
+    const sets = intersectNodeSets(
+      table.treeOf(process).map((treeProcess) => this.capabilities.nodeSets(treeProcess)),
+    );
     if (!changes.some(({ set }) => set === 'allow' || set === 'deny') || mayRunOn(sets, peers.self.id))
       return '';
-    const where = `${process.pid} (${process.stat.comm}) is on ${peers.self.name}, where it may not run now`;
+    const locationText = `${process.pid} (${process.stat.comm}) is on ${peers.self.name}, where it may not run now`;
     if (!this.capabilities.mayMigrate(process))
-      return `${where}; nothing moves it by itself, since it has not CAN_MIGRATE: migrate it`;
-    return this.balancer.view.balance
-      ? `${where}, and leaves as soon as it can and another node takes it`
-      : `${where}; automatic migration is off there: migrate it`;
+      return `${locationText}; nothing moves it by itself, since it has not CAN_MIGRATE: migrate it`;
+    return this.balancer.schedulerState.balance
+      ? `${locationText}, and leaves as soon as it can and another node takes it`
+      : `${locationText}; automatic migration is off there: migrate it`;
   }
 }

@@ -2,30 +2,30 @@
 // the home of the process, by krg-act with that user's rights: the kernel judges, and the deputy passes it on.
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import type { ActReply, ActRequest__Output, ActResult, ActTarget__Output } from '../../proto';
+import type { ControlReply, ControlRequest__Output, ControlResult, ControlTarget__Output } from '../../proto';
 import { failure } from '../../proto/errors';
 import { execFile } from '../linux/child-process';
-import type { Machine } from '../units/machine';
-import type { Priorities } from '../units/priorities';
-import { hostGroupOf, hostPidOf, nodeAskedFor } from '../units/resolve-pid';
+import type { AgentContext } from '../units/machine';
+import type { PrioritySync } from '../units/priorities';
+import { outerGroupOf, outerPidOf, responsibleNodeOf } from '../units/resolve-pid';
 import { ThreadResolver } from '../units/thread-resolver';
 
-const ACT_LIMIT_MS = 5_000;
+const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
 const { ESRCH } = constants.errno;
-const NOBODY = 65534;
-const NO_SUCH_PROCESS: ActResult = { errno: ESRCH };
-const KILLED = ['process', 'group'];
-const RENICED = [...KILLED, 'user'];
+const NOBODY_ID = 65534;
+const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
+const KILL_TARGET_KINDS = ['process', 'group'];
+const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
 
 /** What became of each target; one that is not in it was not found. */
-type Results = ReadonlyMap<ActTarget__Output, ActResult>;
+type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
 
 export class Signals {
   readonly threadResolver: ThreadResolver;
 
   constructor(
-    private readonly agent: Machine,
-    private readonly priorities: Priorities,
+    private readonly agent: AgentContext,
+    private readonly priorities: PrioritySync,
   ) {
     this.threadResolver = new ThreadResolver(agent);
   }
@@ -34,135 +34,149 @@ export class Signals {
    * Does it wherever each process has its home; what a user is to be done to, on all nodes. A signal to a
    * thread is one to its process. What its home does not know any more is looked for.
    */
-  async cluster(request: ActRequest__Output): Promise<ActReply> {
+  async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets } = request;
-    const results = await this.spread(request, targets, (target) => nodeAskedFor(this.agent, target.id));
+    const results = await this.dispatch(request, targets, (target) =>
+      responsibleNodeOf(this.agent, target.id),
+    );
     const missing = targets.filter(
       (target) => target.kind !== 'user' && resultOf(results, target).errno === ESRCH,
     );
-    const found = await this.find(request, missing);
+    const found = await this.locateTargets(request, missing);
     const nodes = new Map([...found.values()].map(({ process, node }) => [process, node]));
-    const again = await this.spread(request, [...nodes.keys()], (target) => nodes.get(target));
+    const retryResults = await this.dispatch(request, [...nodes.keys()], (target) => nodes.get(target));
     return {
       results: targets.map((target) => {
         const process = found.get(target)?.process;
-        return process === undefined ? resultOf(results, target) : resultOf(again, process);
+        return process === undefined ? resultOf(results, target) : resultOf(retryResults, process);
       }),
     };
   }
 
   // Those of the targets that are there, and who is to be asked: the home of a thread's process, or else where it runs.
-  private async find(
-    { act }: ActRequest__Output,
-    targets: readonly ActTarget__Output[],
-  ): Promise<Map<ActTarget__Output, { process: ActTarget__Output; node: number | undefined }>> {
-    const found = targets.length === 0 ? [] : await this.threadResolver.cluster(targets.map(({ id }) => id));
+  private async locateTargets(
+    { action }: ControlRequest__Output,
+    targets: readonly ControlTarget__Output[],
+  ): Promise<Map<ControlTarget__Output, { process: ControlTarget__Output; node: number | undefined }>> {
+    const found =
+      targets.length === 0 ? [] : await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
     return new Map(
       targets.flatMap((target, index) => {
         const { pid = 0, node } = found[index] ?? {};
         if (pid === target.id) return [[target, { process: { ...target }, node }] as const];
-        if (pid === 0 || act !== 'kill' || target.kind !== 'process') return [];
-        return [[target, { process: { ...target, id: pid }, node: nodeAskedFor(this.agent, pid) }] as const];
+        if (pid === 0 || action !== 'kill' || target.kind !== 'process') return [];
+        return [
+          [target, { process: { ...target, id: pid }, node: responsibleNodeOf(this.agent, pid) }] as const,
+        ];
       }),
     );
   }
 
-  private async spread(
-    request: ActRequest__Output,
-    targets: readonly ActTarget__Output[],
-    nodeOf: (target: ActTarget__Output) => number | undefined,
-  ): Promise<Results> {
-    const results = new Map<ActTarget__Output, ActResult>();
+  private async dispatch(
+    request: ControlRequest__Output,
+    targets: readonly ControlTarget__Output[],
+    nodeOf: (target: ControlTarget__Output) => number | undefined,
+  ): Promise<ResultsByTarget> {
+    const results = new Map<ControlTarget__Output, ControlResult>();
     await Promise.all(
       this.agent.peers.members.map(async ({ id, owner }) => {
-        const meant = targets.filter((target) =>
+        const nodeTargets = targets.filter((target) =>
           target.kind === 'user' ? owner === undefined : nodeOf(target) === id,
         );
-        if (meant.length === 0) return;
-        for (const [target, result] of await this.at(id, { ...request, targets: meant }))
-          results.set(target, better(resultOf(results, target), result));
+        if (nodeTargets.length === 0) return;
+        for (const [target, result] of await this.actOnNode(id, { ...request, targets: nodeTargets }))
+          results.set(target, mergeResults(resultOf(results, target), result));
       }),
     );
     return results;
   }
 
-  private async at(node: number, request: ActRequest__Output): Promise<Results> {
+  private async actOnNode(node: number, request: ControlRequest__Output): Promise<ResultsByTarget> {
     const { peers } = this.agent;
     const { targets } = request;
-    if (node === peers.self.id) return matched(targets, (await this.own(request)).results ?? []);
-    const answer = await peers.ask(node, 'Act', request, ACT_LIMIT_MS);
+    if (node === peers.self.id) return zipResults(targets, (await this.actLocally(request)).results ?? []);
+    const answer = await peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
     return answer.ok
-      ? matched(targets, answer.value.results)
-      : new Map(targets.map((target) => [target, { sentence: answer.error.sentence }]));
+      ? zipResults(targets, answer.value.results)
+      : new Map(targets.map((target) => [target, { message: answer.error.message }]));
   }
 
   /** The same for processes whose home is this node. */
-  async own(request: ActRequest__Output): Promise<ActReply> {
-    const { targets, actor, act } = request;
+  async actLocally(request: ControlRequest__Output): Promise<ControlReply> {
+    const { targets, actor, action } = request;
     if (actor === null)
-      return { results: targets.map(() => ({ sentence: 'nobody says in whose name this is asked' })) };
-    const results = new Map<ActTarget__Output, ActResult>();
-    for (const kind of act === 'kill' ? KILLED : RENICED) {
-      const numbers = new Map<ActTarget__Output, number>();
+      return { results: targets.map(() => ({ message: 'nobody says in whose name this is asked' })) };
+    const results = new Map<ControlTarget__Output, ControlResult>();
+    for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
+      const kernelIds = new Map<ControlTarget__Output, number>();
       for (const target of targets) {
-        const number = target.kind === kind ? this.numberOf(target) : undefined;
-        if (number !== undefined) numbers.set(target, number);
+        const kernelId = target.kind === kind ? this.kernelIdOf(target) : undefined;
+        if (kernelId !== undefined) kernelIds.set(target, kernelId);
       }
-      if (numbers.size === 0) continue;
-      const done = await this.run(request, kind, [...numbers.values()]);
-      for (const [target, result] of matched([...numbers.keys()], done)) results.set(target, result);
+      if (kernelIds.size === 0) continue;
+      const helperResults = await this.runProcessControl(request, kind, [...kernelIds.values()]);
+      for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
+        results.set(target, result);
     }
     // bodies follow before anybody is told that it is done
-    if (act === 'renice') await this.priorities.look();
+    if (action === 'renice') await this.priorities.poll();
     return { results: targets.map((target) => resultOf(results, target)) };
   }
 
-  private numberOf({ kind, id }: ActTarget__Output): number | undefined {
+  private kernelIdOf({ kind, id }: ControlTarget__Output): number | undefined {
     if (kind === 'user') return id;
-    return kind === 'group' ? hostGroupOf(this.agent, id) : hostPidOf(this.agent, id);
+    return kind === 'group' ? outerGroupOf(this.agent, id) : outerPidOf(this.agent, id);
   }
 
   // One line of krg-act for each number: errno, and of a priority what it was before.
-  private async run(
-    { act, value, actor }: ActRequest__Output,
+  private async runProcessControl(
+    { action, value, actor }: ControlRequest__Output,
     kind: string,
-    numbers: readonly number[],
-  ): Promise<readonly ActResult[]> {
-    const who = [actor?.uid ?? NOBODY, actor?.gid ?? NOBODY];
-    const words =
-      act === 'kill'
-        ? [actor?.pid ?? 0, value, ...numbers.map((number) => (kind === 'group' ? `-${number}` : number))]
-        : [kind, value, ...numbers];
+    kernelIds: readonly number[],
+  ): Promise<readonly ControlResult[]> {
+    const credentials = [actor?.uid ?? NOBODY_ID, actor?.gid ?? NOBODY_ID];
+    const args =
+      action === 'kill'
+        ? [
+            actor?.pid ?? 0,
+            value,
+            ...kernelIds.map((kernelId) => (kind === 'group' ? `-${kernelId}` : kernelId)),
+          ]
+        : [kind, value, ...kernelIds];
     try {
       const { stdout } = await execFile(
         join(this.agent.nativeDirectory, 'krg-act'),
-        [act, ...who, ...words].map(String),
-        { timeout: ACT_LIMIT_MS },
+        [action, ...credentials, ...args].map(String),
+        { timeout: PROCESS_CONTROL_TIMEOUT_MS },
       );
       return stdout
         .trim()
         .split('\n')
         .map((line) => line.split(' ').map(Number))
-        .map(([errno = ESRCH, before = 0]) => ({ errno, before }));
+        .map(([errno = ESRCH, oldPriority = 0]) => ({ errno, oldPriority }));
     } catch (error) {
-      const { sentence } = failure(`${this.agent.peers.self.name} could not do it`, error);
-      return numbers.map(() => ({ sentence }));
+      const { message } = failure(`${this.agent.peers.self.name} could not do it`, error);
+      return kernelIds.map(() => ({ message }));
     }
   }
 }
 
-function matched(targets: readonly ActTarget__Output[], results: readonly ActResult[]): Results {
+function zipResults(
+  targets: readonly ControlTarget__Output[],
+  results: readonly ControlResult[],
+): ResultsByTarget {
   return new Map(targets.map((target, index) => [target, results[index] ?? NO_SUCH_PROCESS]));
 }
 
-function resultOf(results: Results, target: ActTarget__Output): ActResult {
+function resultOf(results: ResultsByTarget, target: ControlTarget__Output): ControlResult {
   return results.get(target) ?? NO_SUCH_PROCESS;
 }
 
 // Of what several nodes say of one user: done anywhere is done, and any other reason says more than that
 // there is nobody.
-function better(left: ActResult, right: ActResult): ActResult {
-  const isDone = (result: ActResult): boolean => (result.errno ?? 0) === 0 && (result.sentence ?? '') === '';
-  if (isDone(left) || isDone(right)) return isDone(left) ? left : right;
+function mergeResults(left: ControlResult, right: ControlResult): ControlResult {
+  const isSuccess = (result: ControlResult): boolean =>
+    (result.errno ?? 0) === 0 && (result.message ?? '') === '';
+  if (isSuccess(left) || isSuccess(right)) return isSuccess(left) ? left : right;
   return left.errno === ESRCH ? right : left;
 }

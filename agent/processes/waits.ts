@@ -3,113 +3,128 @@
 import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Actor__Output, AwaitReply, AwaitReply__Output, AwaitRequest__Output } from '../../proto';
-import type { Machine } from '../units/machine';
+import type {
+  Actor__Output,
+  AwaitExitReply,
+  AwaitExitReply__Output,
+  AwaitExitRequest__Output,
+} from '../../proto';
+import type { AgentContext } from '../units/machine';
 import { startProgram } from '../linux/child-process';
-import { nodeAskedFor, hostPidOf } from '../units/resolve-pid';
+import { responsibleNodeOf, outerPidOf } from '../units/resolve-pid';
 import { ThreadResolver } from '../units/thread-resolver';
-import { sentenceOf, toMessage } from '../cluster/peer-client';
+import { describeCallError, toRefusalMessage } from '../cluster/peer-client';
 import { legacyRefusal, failure } from '../../proto/errors';
 import type { HomeTasks } from '../tasks/home-tasks';
 import type { Peers } from '../cluster/peers';
 
-export type AwaitCall = ServerUnaryCall<AwaitRequest__Output, AwaitReply>;
-export type AwaitAnswer = sendUnaryData<AwaitReply>;
+export type AwaitCall = ServerUnaryCall<AwaitExitRequest__Output, AwaitExitReply>;
+export type AwaitCallback = sendUnaryData<AwaitExitReply>;
 
-export class Waits {
+export class ProcessWaits {
   private readonly threadResolver: ThreadResolver;
 
   constructor(
-    private readonly agent: Pick<Machine, 'peers' | 'nativeDirectory' | 'awayUnits' | 'table' | 'guest'>,
+    private readonly agent: Pick<
+      AgentContext,
+      'peers' | 'nativeDirectory' | 'remoteTrees' | 'table' | 'guestNamespace'
+    >,
   ) {
     this.threadResolver = new ThreadResolver(agent);
   }
 
   /** Waits for a process of any node, in the name of a user. */
-  cluster(call: AwaitCall, actor: Actor__Output | null, answer: AwaitAnswer): void {
+  waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
     const { pid } = call.request;
-    const node = nodeAskedFor(this.agent, pid);
-    if (node === undefined) return answer(null, nobody(pid));
-    this.at(node, call, actor, (error, reply, ...more) => {
-      if (reply?.refusal?.kind !== 'not-found') return answer(error, reply, ...more);
-      void this.threadResolver.cluster([pid]).then(([found]) => {
-        if (found?.pid === pid && found.node !== node) this.at(found.node, call, actor, answer);
-        else answer(null, reply);
+    const node = responsibleNodeOf(this.agent, pid);
+    if (node === undefined) return respond(null, notFoundReply(pid));
+    this.waitOnNode(node, call, actor, (error, reply, ...rest) => {
+      if (reply?.refusal?.kind !== 'not-found') return respond(error, reply, ...rest);
+      void this.threadResolver.resolveInCluster([pid]).then(([found]) => {
+        if (found?.pid === pid && found.node !== node) this.waitOnNode(found.node, call, actor, respond);
+        else respond(null, reply);
       });
     });
   }
 
-  private at(node: number, call: AwaitCall, actor: Actor__Output | null, answer: AwaitAnswer): void {
+  private waitOnNode(
+    node: number,
+    call: AwaitCall,
+    actor: Actor__Output | null,
+    respond: AwaitCallback,
+  ): void {
     const { peers } = this.agent;
-    if (node === peers.self.id) return this.own(call, actor, answer);
-    awaitAt(peers, node, call.request.pid, actor, call, answer);
+    if (node === peers.self.id) return this.waitLocally(call, actor, respond);
+    awaitOnNode(peers, node, call.request.pid, actor, call, respond);
   }
 
   /** Waits for a process whose home is this node. */
-  own(call: AwaitCall, actor: Actor__Output | null, answer: AwaitAnswer): void {
+  waitLocally(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
     const { pid } = call.request;
-    const hostPid = hostPidOf(this.agent, pid);
-    if (hostPid === undefined) return answer(null, nobody(pid));
-    if (actor === null) return answer(null, forbidden(pid));
-    const words = ['wait', actor.uid, actor.gid, hostPid].map(String);
-    startProgram(join(this.agent.nativeDirectory, 'krg-act'), words, { streams: ['stdout'] })
+    const outerPid = outerPidOf(this.agent, pid);
+    if (outerPid === undefined) return respond(null, notFoundReply(pid));
+    if (actor === null) return respond(null, notPermittedReply(pid));
+    const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
+    startProgram(join(this.agent.nativeDirectory, 'krg-act'), args, { streams: ['stdout'] })
       .then(async ({ stdout, kill }) => {
         call.on('cancelled', () => kill('SIGTERM'));
         if (call.cancelled) kill('SIGTERM');
-        answer(null, replyOf(pid, await text(stdout)));
+        respond(null, parseWaitOutput(pid, await text(stdout)));
       })
       .catch((error: unknown) =>
-        answer(null, { refusal: toMessage(failure(`cannot wait for ${pid}`, error)) }),
+        respond(null, { refusal: toRefusalMessage(failure(`cannot wait for ${pid}`, error)) }),
       );
   }
 }
 
-function nobody(pid: number): AwaitReply {
-  return { refusal: toMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
+function notFoundReply(pid: number): AwaitExitReply {
+  return { refusal: toRefusalMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
 }
 
-function forbidden(pid: number): AwaitReply {
-  return { refusal: toMessage(legacyRefusal('not-permitted', `(${pid}): Operation not permitted`)) };
+function notPermittedReply(pid: number): AwaitExitReply {
+  return { refusal: toRefusalMessage(legacyRefusal('not-permitted', `(${pid}): Operation not permitted`)) };
 }
 
 /** What krg-act said, as an answer. */
-export function replyOf(pid: number, said: string): AwaitReply {
-  const ended = /^ended ?(?<status>\d*)$/m.exec(said)?.groups;
-  if (ended !== undefined) return { known: ended['status'] !== '', status: Number(ended['status']) };
-  if (said.startsWith('forbidden')) return forbidden(pid);
-  return said === ''
-    ? nobody(pid)
-    : { refusal: toMessage(legacyRefusal('failed', `who waited for ${pid} was ended`)) };
+export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
+  const ended = /^ended ?(?<status>\d*)$/m.exec(output)?.groups;
+  if (ended !== undefined) return { statusKnown: ended['status'] !== '', status: Number(ended['status']) };
+  if (output.startsWith('forbidden')) return notPermittedReply(pid);
+  return output === ''
+    ? notFoundReply(pid)
+    : { refusal: toRefusalMessage(legacyRefusal('failed', `who waited for ${pid} was ended`)) };
 }
 
 /** Answers when the task of this home has ended; at once when there is none. */
-export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, answer: AwaitAnswer): void {
-  const giveUp = tasks.onceEnded(pid, (status) =>
-    answer(null, { known: status !== undefined, status: status ?? 0 }),
+export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respond: AwaitCallback): void {
+  const unsubscribe = tasks.onceEnded(pid, (status) =>
+    respond(null, { statusKnown: status !== undefined, status: status ?? 0 }),
   );
-  if (giveUp === undefined)
-    return answer(null, { refusal: toMessage(legacyRefusal('not-found', `there is no task ${pid}`)) });
-  call.on('cancelled', giveUp);
+  if (unsubscribe === undefined)
+    return respond(null, {
+      refusal: toRefusalMessage(legacyRefusal('not-found', `there is no task ${pid}`)),
+    });
+  call.on('cancelled', unsubscribe);
 }
 
 /**
  * Waits at another node, the home of a process or task. There is no deadline, since a job may take weeks: the
  * connection's own pings tell when the other end is gone.
  */
-export function awaitAt(
+export function awaitOnNode(
   peers: Peers,
   node: number,
   pid: number,
   actor: Actor__Output | null,
   call: AwaitCall,
-  answer: AwaitAnswer,
+  respond: AwaitCallback,
 ): void {
-  const there = peers
+  const upstream = peers
     .client(node)
-    .await({ pid, actor }, (error: ServiceError | null, reply?: AwaitReply__Output) => {
-      if (error === null && reply !== undefined) return answer(null, { ...reply });
-      const sentence = `cannot wait for ${pid} any longer: ${sentenceOf(error, peers.name(node), 0)}`;
-      answer(null, { refusal: toMessage(legacyRefusal('unreachable', sentence)) });
+    .awaitExit({ pid, actor }, (error: ServiceError | null, reply?: AwaitExitReply__Output) => {
+      if (error === null && reply !== undefined) return respond(null, { ...reply });
+      const message = `cannot wait for ${pid} any longer: ${describeCallError(error, peers.name(node), 0)}`;
+      respond(null, { refusal: toRefusalMessage(legacyRefusal('unreachable', message)) });
     });
-  call.on('cancelled', () => there.cancel());
+  call.on('cancelled', () => upstream.cancel());
 }

@@ -1,26 +1,26 @@
 // How the clocks of the nodes stand to each other, so that a start time means the same everywhere. The answer
 // that was fastest tells best when a node read its uptime. Pure.
 
-interface Offset {
+interface ClockOffset {
   /** A node's uptime less that of this node. */
   readonly offsetMs: number;
   /** How long the call took from which it is known: it is right within half of that. */
   readonly roundTripMs: number;
 }
 
-const SAME_BOOT_MS = 1000; // clocks of machines that were not rebooted do not part by more in a while
+const SAME_BOOT_TOLERANCE_MS = 1000; // clocks of machines that were not rebooted do not part by more in a while
 
 export class ViewClocks {
-  private readonly offsets = new Map<number, Offset>();
+  private readonly offsets = new Map<number, ClockOffset>();
 
   /** A node answered with its uptime; our own was this when it was asked and when the answer was there. */
-  heard(node: number, uptimeMs: number, askedMs: number, answeredMs: number): void {
-    const roundTripMs = answeredMs - askedMs;
-    const offsetMs = uptimeMs - (askedMs + answeredMs) / 2;
-    const known = this.offsets.get(node);
+  recordSample(node: number, uptimeMs: number, sentMs: number, receivedMs: number): void {
+    const roundTripMs = receivedMs - sentMs;
+    const offsetMs = uptimeMs - (sentMs + receivedMs) / 2;
+    const previous = this.offsets.get(node);
     const isSameBoot =
-      known !== undefined && Math.abs(known.offsetMs - offsetMs) < SAME_BOOT_MS + roundTripMs;
-    if (!isSameBoot || roundTripMs < known.roundTripMs) this.offsets.set(node, { offsetMs, roundTripMs });
+      previous !== undefined && Math.abs(previous.offsetMs - offsetMs) < SAME_BOOT_TOLERANCE_MS + roundTripMs;
+    if (!isSameBoot || roundTripMs < previous.roundTripMs) this.offsets.set(node, { offsetMs, roundTripMs });
   }
 
   /**

@@ -2,10 +2,10 @@
 // that show it.
 import { join } from 'node:path/posix';
 import type { Logger } from 'pino';
-import type { Agent } from '../tasks/agent';
+import type { RootAgentContext } from '../tasks/agent';
 import { spawn } from '../linux/child-process';
-import type { Listing } from '../processes/listing';
-import { ViewCluster } from './cluster-view';
+import type { ProcessListing } from '../processes/listing';
+import { ClusterView } from './cluster-view';
 import { ViewServer } from './server';
 import { ViewSource } from './node-view';
 
@@ -16,17 +16,17 @@ export class ClusterProcfs {
   readonly server: ViewServer;
 
   constructor(
-    private readonly agent: Agent,
-    listing: Listing,
+    private readonly agent: RootAgentContext,
+    listing: ProcessListing,
   ) {
     this.source = new ViewSource(agent, listing);
-    this.server = new ViewServer(new ViewCluster(agent, this.source));
+    this.server = new ViewServer(new ClusterView(agent, this.source));
   }
 
   /** Mounts /run/krg/proc. */
-  show(): void {
+  mount(): void {
     const { config, nativeDirectory, log } = this.agent;
-    showView(config.paths.run, nativeDirectory, log);
+    mountClusterProc(config.paths.run, nativeDirectory, log);
   }
 }
 
@@ -37,7 +37,7 @@ export class ClusterProcfs {
  * Mounts the view anew; one that an earlier agent has left is replaced, and whoever has it open keeps it.
  * What goes wrong is logged: krg works without.
  */
-export function showView(runDirectory: string, nativeDirectory: string, log: Logger): void {
+export function mountClusterProc(runDirectory: string, nativeDirectory: string, log: Logger): void {
   const directory = join(runDirectory, 'proc');
   // Detached: whoever looks while the agent is restarted sees what was known last.
   const child = spawn(join(nativeDirectory, 'krg-procfs'), [directory], {

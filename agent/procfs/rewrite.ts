@@ -13,7 +13,7 @@ export interface Relations {
   /** In place of the kernel's letter; empty: the kernel's. */
   readonly state: string;
   /** What it used on the nodes it was on before, in ticks. */
-  readonly ticksBefore: number;
+  readonly priorCpuTicks: number;
   /** In place of the kernel's start time, which for a body is when it arrived; in ticks of the same clock. */
   readonly startTicks: number | undefined;
 }
@@ -44,52 +44,52 @@ const TAIL_ADDRESSES = { before: 5, zeros: 8 };
 
 /** A line of /proc/PID/stat for the cluster. Fields behind the processor are missing in old kernels. */
 export function splitStat(text: string, relations: Relations): SplitStat {
-  const close = text.lastIndexOf(')');
-  const start = endOfField(text, close + 1, FIELD.startTicks - FIELD.state) + 1;
+  const commEnd = text.lastIndexOf(')');
+  const start = endOfField(text, commEnd + 1, FIELD.startTicks - FIELD.state) + 1;
   const middle = text.indexOf(' ', start) + 1;
   const processor = endOfField(text, middle, FIELD.processor - FIELD.startTicks - 1) + 1;
   const end = text.indexOf(' ', processor);
   return {
-    head: `${relations.pid} ${text.slice(text.indexOf('('), close + 1)} ${relateHead(text.slice(close + 2, start - 1), relations)}`,
+    head: `${relations.pid} ${text.slice(text.indexOf('('), commEnd + 1)} ${rewriteStatHead(text.slice(commEnd + 2, start - 1), relations)}`,
     startTicks: relations.startTicks ?? Number(text.slice(start, middle - 1)),
-    middle: withoutAddresses(text.slice(middle, processor - 1), MIDDLE_ADDRESSES),
+    middle: zeroAddressFields(text.slice(middle, processor - 1), MIDDLE_ADDRESSES),
     processor: Number(end < 0 ? text.slice(processor) : text.slice(processor, end)),
-    tail: end < 0 ? '' : withoutAddresses(text.slice(end + 1).trimEnd(), TAIL_ADDRESSES),
+    tail: end < 0 ? '' : zeroAddressFields(text.slice(end + 1).trimEnd(), TAIL_ADDRESSES),
   };
 }
 
 // Where a program has its code and stack the kernel tells nobody who may not read its memory: in the view
 // nobody, root included.
-function withoutAddresses(text: string, { before, zeros }: typeof MIDDLE_ADDRESSES): string {
+function zeroAddressFields(text: string, { before, zeros }: typeof MIDDLE_ADDRESSES): string {
   const from = endOfField(text, 0, before);
   if (from < 0) return text;
   let to = from;
-  for (let left = zeros; left > 0 && to >= 0; left--) to = text.indexOf(' ', to + 1);
+  for (let remaining = zeros; remaining > 0 && to >= 0; remaining--) to = text.indexOf(' ', to + 1);
   return `${text.slice(0, from)}${' 0'.repeat(zeros)}${to < 0 ? '' : text.slice(to)}`;
 }
 
 // Where the field ends that is `count` fields behind the one that begins at `from`: the place of a blank. A
 // search for blanks, because a list of all fifty fields of thousands of lines costs more than reading them.
 function endOfField(text: string, from: number, count: number): number {
-  let at = from;
-  for (let left = count; left > 0; left--) at = text.indexOf(' ', at + 1);
-  return at;
+  let offset = from;
+  for (let remaining = count; remaining > 0; remaining--) offset = text.indexOf(' ', offset + 1);
+  return offset;
 }
 
 // The fields from the state to the one before the start time.
-function relateHead(text: string, relations: Relations): string {
+function rewriteStatHead(text: string, relations: Relations): string {
   const fields = text.split(' ');
-  const put = (field: number, value: number | string): void => {
+  const setField = (field: number, value: number | string): void => {
     fields[field - FIELD.state] = String(value);
   };
-  if (relations.state !== '') put(FIELD.state, relations.state);
-  put(FIELD.ppid, relations.ppid);
-  put(FIELD.pgrp, relations.pgrp);
-  put(FIELD.session, relations.session);
-  put(FIELD.ttyNr, relations.ttyNr);
-  put(FIELD.tpgid, relations.tpgid);
-  if (relations.ticksBefore > 0)
-    put(FIELD.userTicks, Number(fields[FIELD.userTicks - FIELD.state]) + relations.ticksBefore);
+  if (relations.state !== '') setField(FIELD.state, relations.state);
+  setField(FIELD.ppid, relations.ppid);
+  setField(FIELD.pgrp, relations.pgrp);
+  setField(FIELD.session, relations.session);
+  setField(FIELD.ttyNr, relations.ttyNr);
+  setField(FIELD.tpgid, relations.tpgid);
+  if (relations.priorCpuTicks > 0)
+    setField(FIELD.userTicks, Number(fields[FIELD.userTicks - FIELD.state]) + relations.priorCpuTicks);
   return fields.join(' ');
 }
 
@@ -120,10 +120,10 @@ export function rewriteStatus(text: string, relations: Relations): string {
   );
 }
 
-const UID = /^Uid:\t\d+\t(\d+)/m;
-const GID = /^Gid:\t\d+\t(\d+)/m;
+const UID_PATTERN = /^Uid:\t\d+\t(\d+)/m;
+const GID_PATTERN = /^Gid:\t\d+\t(\d+)/m;
 
 /** Effective user and group of a status file, who own the directory of the process. */
 export function ownerOf(status: string): { uid: number; gid: number } {
-  return { uid: Number(UID.exec(status)?.[1] ?? 0), gid: Number(GID.exec(status)?.[1] ?? 0) };
+  return { uid: Number(UID_PATTERN.exec(status)?.[1] ?? 0), gid: Number(GID_PATTERN.exec(status)?.[1] ?? 0) };
 }

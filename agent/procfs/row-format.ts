@@ -25,7 +25,7 @@ const FIXED_BYTES = 32;
 const PART_HEADER_BYTES = 5;
 
 /** The number a file or link travels under; undefined for one that is not shown. */
-export function partOf(name: string): number | undefined {
+export function partNumberOf(name: string): number | undefined {
   const index = ([...VIEW_FILES, ...VIEW_LINKS] as readonly string[]).indexOf(name);
   return index < 0 ? undefined : PART.files + index;
 }
@@ -38,22 +38,22 @@ export function rowKey(row: Buffer): bigint {
 /** Rows that stand one after the other. */
 export function splitRows(bytes: Buffer): Buffer[] {
   const rows: Buffer[] = [];
-  for (let at = 0; at + FIXED_BYTES <= bytes.length; at += bytes.readUInt32LE(at))
-    rows.push(bytes.subarray(at, at + bytes.readUInt32LE(at)));
+  for (let offset = 0; offset + FIXED_BYTES <= bytes.length; offset += bytes.readUInt32LE(offset))
+    rows.push(bytes.subarray(offset, offset + bytes.readUInt32LE(offset)));
   return rows;
 }
 
 /** A row without these parts. */
-export function withoutParts(row: Buffer, numbers: ReadonlySet<number>): Buffer {
-  const kept = [row.subarray(0, FIXED_BYTES)];
-  for (let at = FIXED_BYTES; at < row.length;) {
-    const end = at + PART_HEADER_BYTES + row.readUInt32LE(at + 1);
-    if (!numbers.has(row.readUInt8(at))) kept.push(row.subarray(at, end));
-    at = end;
+export function withoutParts(row: Buffer, partNumbers: ReadonlySet<number>): Buffer {
+  const retained = [row.subarray(0, FIXED_BYTES)];
+  for (let offset = FIXED_BYTES; offset < row.length;) {
+    const end = offset + PART_HEADER_BYTES + row.readUInt32LE(offset + 1);
+    if (!partNumbers.has(row.readUInt8(offset))) retained.push(row.subarray(offset, end));
+    offset = end;
   }
-  const shorter = Buffer.concat(kept);
-  shorter.writeUInt32LE(shorter.length, 0);
-  return shorter;
+  const filtered = Buffer.concat(retained);
+  filtered.writeUInt32LE(filtered.length, 0);
+  return filtered;
 }
 
 /**
@@ -68,18 +68,18 @@ export function encodeRow(row: ViewRow): Buffer {
     [PART.status, row.status],
     [PART.cmdline, row.cmdline],
   ];
-  for (const [name, text] of row.files) parts.push([partOf(name) ?? 0, text]);
+  for (const [name, text] of row.files) parts.push([partNumberOf(name) ?? 0, text]);
   const size = FIXED_BYTES + parts.reduce((sum, [, text]) => sum + PART_HEADER_BYTES + text.length, 0);
   const bytes = Buffer.allocUnsafe(size);
   bytes.writeUInt32LE(size, 0);
   [row.pid, row.tgid, row.uid, row.gid].forEach((value, index) => bytes.writeUInt32LE(value, 4 + 4 * index));
   bytes.writeDoubleLE(row.startTicks, 20);
   bytes.writeUInt32LE(row.processor, 28);
-  let at = FIXED_BYTES;
+  let offset = FIXED_BYTES;
   for (const [part, text] of parts) {
-    at = bytes.writeUInt8(part, at);
-    at = bytes.writeUInt32LE(text.length, at);
-    at += bytes.write(text, at, 'latin1');
+    offset = bytes.writeUInt8(part, offset);
+    offset = bytes.writeUInt32LE(text.length, offset);
+    offset += bytes.write(text, offset, 'latin1');
   }
   return bytes;
 }

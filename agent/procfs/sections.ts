@@ -7,7 +7,7 @@ import {
   sumLoad,
   sumStat,
   sumUptime,
-  type NodeMachine,
+  type NodeSystemFiles,
   type ViewClock,
 } from './totals';
 
@@ -15,10 +15,10 @@ const SECTION = { node: 1, text: 2 } as const;
 const NODE_HEADER_BYTES = 15;
 
 /** What one node said. */
-export interface NodePart extends NodeMachine {
+export interface NodePart extends NodeSystemFiles {
   readonly id: number;
   /** It did not answer; this is what it said before, if anything. */
-  readonly isSilent: boolean;
+  readonly isStale: boolean;
   readonly rows: readonly Buffer[];
   readonly cpus: number;
 }
@@ -29,7 +29,7 @@ export interface NodePart extends NodeMachine {
  */
 export function encodeView(
   parts: readonly NodePart[],
-  self: number,
+  selfId: number,
   clockMs: { uptimeMs: number; nowMs: number },
   shiftTicks: (node: number) => number,
 ): Buffer {
@@ -41,25 +41,25 @@ export function encodeView(
   const nodes = parts.flatMap((part) => {
     const header = Buffer.alloc(NODE_HEADER_BYTES);
     header.writeUInt8(part.id, 0);
-    header.writeUInt8(part.isSilent ? 1 : 0, 1);
+    header.writeUInt8(part.isStale ? 1 : 0, 1);
     header.writeDoubleLE(shiftTicks(part.id), 2);
     header.writeUInt32LE(cpuBase, 10);
     header.writeUInt8(part.name.length, 14);
     cpuBase += part.cpus;
-    return section(SECTION.node, [header, Buffer.from(part.name, 'latin1'), ...part.rows]);
+    return encodeSection(SECTION.node, [header, Buffer.from(part.name, 'latin1'), ...part.rows]);
   });
   const texts = [
     ...clusterTexts(parts, clock),
     ...nodeTexts(parts),
     ...localTexts(
-      parts.find(({ id }) => id === self),
+      parts.find(({ id }) => id === selfId),
       clock,
     ),
   ];
   return Buffer.concat([
     ...nodes,
     ...texts.flatMap(([path, text]) =>
-      section(SECTION.text, [
+      encodeSection(SECTION.text, [
         Buffer.from([path.length]),
         Buffer.from(path, 'latin1'),
         Buffer.from(text, 'latin1'),
@@ -68,7 +68,7 @@ export function encodeView(
   ]);
 }
 
-function section(kind: number, contents: readonly Buffer[]): Buffer[] {
+function encodeSection(kind: number, contents: readonly Buffer[]): Buffer[] {
   const header = Buffer.alloc(5);
   header.writeUInt8(kind, 0);
   header.writeUInt32LE(
@@ -78,18 +78,18 @@ function section(kind: number, contents: readonly Buffer[]): Buffer[] {
   return [header, ...contents];
 }
 
-type Text = readonly [path: string, text: string];
+type VirtualFile = readonly [path: string, text: string];
 
-function clusterTexts(parts: readonly NodePart[], clock: ViewClock): Text[] {
-  const texts: Text[] = [
+function clusterTexts(parts: readonly NodePart[], clock: ViewClock): VirtualFile[] {
+  const texts: VirtualFile[] = [
     ['stat', sumStat(parts, clock)],
     ['uptime', sumUptime(parts, clock)],
     ['loadavg', sumLoad(parts)],
     ['meminfo', sumLines(parts, 'meminfo')],
   ];
-  const hasMore = parts.some(({ texts: files }) => files.has('cpuinfo'));
+  const hasCpuInfo = parts.some(({ texts: files }) => files.has('cpuinfo'));
   // ps wants the file without looking for more in it than how many there are.
-  if (!hasMore)
+  if (!hasCpuInfo)
     return [
       ...texts,
       [
@@ -103,16 +103,16 @@ function clusterTexts(parts: readonly NodePart[], clock: ViewClock): Text[] {
   return [...texts, ['cpuinfo', joinCpuInfo(parts)], ['vmstat', sumLines(parts, 'vmstat')]];
 }
 
-function nodeTexts(parts: readonly NodePart[]): Text[] {
+function nodeTexts(parts: readonly NodePart[]): VirtualFile[] {
   return parts.flatMap(({ name, texts }) =>
-    [...texts].map(([file, text]): Text => [`nodes/${name}/${file}`, text]),
+    [...texts].map(([file, text]): VirtualFile => [`nodes/${name}/${file}`, text]),
   );
 }
 
 // For who has the capability SEE_LOCAL_PROC_STAT. The uptime stays that of the view, because the start times
 // count on it.
-function localTexts(own: NodePart | undefined, clock: ViewClock): Text[] {
-  return [...(own?.texts ?? [])]
+function localTexts(localPart: NodePart | undefined, clock: ViewClock): VirtualFile[] {
+  return [...(localPart?.texts ?? [])]
     .filter(([file]) => file !== 'uptime')
     .map(([file, text]) => [`local/${file}`, file === 'stat' ? localStat(text, clock) : text]);
 }

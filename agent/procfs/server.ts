@@ -1,15 +1,15 @@
 // Serves the cluster's /proc to the programs that show it (native/view, native/procfs), to each what he may
 // know. Lines and bytes, because starting gRPC would take longer than a whole ps.
 import type { Socket } from 'node:net';
-import type { ViewFileReply } from '../../proto';
+import type { ProcFileReply } from '../../proto';
 import type { Caller } from '../native/peer-credentials';
-import { mapUsers } from './user-namespace';
-import type { ViewCluster } from './cluster-view';
+import { writeIdMaps } from './user-namespace';
+import type { ClusterView } from './cluster-view';
 
-const MOST_LINE = 1024;
+const MAX_LINE_LENGTH = 1024;
 
 export class ViewServer {
-  constructor(private readonly cluster: ViewCluster) {}
+  constructor(private readonly cluster: ClusterView) {}
 
   /** Closes a connection that is not served: whoever asks sees that nobody answers. */
   refuse(socket: Socket): void {
@@ -18,34 +18,34 @@ export class ViewServer {
 
   /** Answers what is asked on this connection. */
   serve(socket: Socket, caller: Caller): void {
-    this.talk(socket, caller).catch(() => socket.destroy()); // whoever asked has ended
+    this.readRequests(socket, caller).catch(() => socket.destroy()); // whoever asked has ended
   }
 
   // The next question is not read before the last answer has gone out: what waits for a reader who does not
   // read is one answer.
-  private async talk(socket: Socket, caller: Caller): Promise<void> {
+  private async readRequests(socket: Socket, caller: Caller): Promise<void> {
     let line = '';
     socket.setEncoding('latin1');
     for await (const text of socket) {
       line += String(text);
       for (let end = line.indexOf('\n'); end >= 0; end = line.indexOf('\n')) {
-        const question = line.slice(0, end);
+        const requestLine = line.slice(0, end);
         line = line.slice(end + 1);
-        await this.answer(question, socket, caller);
+        await this.handleRequest(requestLine, socket, caller);
       }
-      if (line.length > MOST_LINE) socket.destroy();
+      if (line.length > MAX_LINE_LENGTH) socket.destroy();
     }
   }
 
-  private async answer(question: string, socket: Socket, caller: Caller): Promise<void> {
-    const [verb = '', ...words] = question.split(' ');
+  private async handleRequest(requestLine: string, socket: Socket, caller: Caller): Promise<void> {
+    const [verb = '', ...tokens] = requestLine.split(' ');
     const fields = new Map(
-      words.map((word) => [word.slice(0, word.indexOf('=')), word.slice(word.indexOf('=') + 1)]),
+      tokens.map((token) => [token.slice(0, token.indexOf('=')), token.slice(token.indexOf('=') + 1)]),
     );
-    if (verb === 'map') return send(socket, encodeFile({ error: mapUsers(caller) }));
+    if (verb === 'map') return send(socket, encodeFile({ error: writeIdMaps(caller) }));
     if (verb === 'view')
-      return send(socket, await this.cluster.view((fields.get('kinds') ?? '').split(','), caller));
-    const reply = await this.cluster.file(
+      return send(socket, await this.cluster.snapshot((fields.get('kinds') ?? '').split(','), caller));
+    const reply = await this.cluster.readFile(
       Number(fields.get('node')),
       { pid: Number(fields.get('pid')), tid: Number(fields.get('tid')), name: fields.get('name') ?? '' },
       caller,
@@ -55,7 +55,7 @@ export class ViewServer {
 }
 
 // Error, user, group (u32 each), bytes.
-function encodeFile({ error, uid, gid, text }: ViewFileReply): Buffer {
+function encodeFile({ error, uid, gid, text }: ProcFileReply): Buffer {
   const header = Buffer.alloc(12);
   [error, uid, gid].forEach((value, index) => header.writeUInt32LE(value ?? 0, 4 * index));
   return Buffer.concat([header, Buffer.from((text ?? Buffer.alloc(0)) as Uint8Array)]);

@@ -2,7 +2,7 @@
 // Pure: texts in, text out.
 
 /** One node's figures and how its clock stands to that of the view. */
-export interface NodeMachine {
+export interface NodeSystemFiles {
   readonly name: string;
   readonly texts: ReadonlyMap<string, string>;
 }
@@ -25,19 +25,20 @@ export function countCpus(stat: string): number {
  * /proc/stat: the first line is the sum, the CPUs are numbered through, counters are summed. Interrupts only
  * as a sum: their numbers mean something else on every machine.
  */
-export function sumStat(nodes: readonly NodeMachine[], clock: ViewClock): string {
+export function sumStat(nodes: readonly NodeSystemFiles[], clock: ViewClock): string {
   const texts = nodes.map(({ texts: files }) => files.get('stat') ?? '');
-  const total = texts.map((text) => numbers(/^cpu +(.*)$/m.exec(text)?.[1])).reduce(addLists, []);
+  const total = texts.map((text) => parseNumbers(/^cpu +(.*)$/m.exec(text)?.[1])).reduce(addLists, []);
   const cpus = texts.flatMap((text) => [...text.matchAll(/^cpu\d+ (.*)$/gm)].map((match) => match[1] ?? ''));
   const sum = (name: string): number =>
     texts.reduce(
-      (all, text) => all + (numbers(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1])[0] ?? 0),
+      (accumulated, text) =>
+        accumulated + (parseNumbers(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1])[0] ?? 0),
       0,
     );
   const counters = (names: readonly string[]): string[] => names.map((name) => `${name} ${sum(name)}`);
   return [
     `cpu  ${total.join(' ')}`,
-    ...cpus.map((figures, index) => `cpu${index} ${figures}`),
+    ...cpus.map((values, index) => `cpu${index} ${values}`),
     ...counters(['intr', 'ctxt']),
     `btime ${clock.bootS}`,
     ...counters(['processes', 'procs_running', 'procs_blocked', 'softirq']),
@@ -51,30 +52,31 @@ export function localStat(stat: string, clock: ViewClock): string {
 }
 
 /** /proc/cpuinfo: the CPUs are numbered through. */
-export function joinCpuInfo(nodes: readonly NodeMachine[]): string {
+export function joinCpuInfo(nodes: readonly NodeSystemFiles[]): string {
   let count = 0;
   return nodes
     .map(({ texts }) =>
       (texts.get('cpuinfo') ?? '').replace(
         /^processor(\s*): \d+$/gm,
-        (_line, gap: string) => `processor${gap}: ${count++}`,
+        (_line, separator: string) => `processor${separator}: ${count++}`,
       ),
     )
     .join('');
 }
 
 /** /proc/loadavg: averages and counts are summed, the last PID is the largest. */
-export function sumLoad(nodes: readonly NodeMachine[]): string {
+export function sumLoad(nodes: readonly NodeSystemFiles[]): string {
   const texts = nodes.map(({ texts: files }) => (files.get('loadavg') ?? '').split(/[ /\n]/).map(Number));
-  const sum = (index: number): number => texts.reduce((all, figures) => all + (figures[index] ?? 0), 0);
-  const last = Math.max(0, ...texts.map((figures) => figures[5] ?? 0));
-  return `${sum(0).toFixed(2)} ${sum(1).toFixed(2)} ${sum(2).toFixed(2)} ${sum(3)}/${sum(4)} ${last}\n`;
+  const sum = (index: number): number =>
+    texts.reduce((accumulated, values) => accumulated + (values[index] ?? 0), 0);
+  const lastPid = Math.max(0, ...texts.map((values) => values[5] ?? 0));
+  return `${sum(0).toFixed(2)} ${sum(1).toFixed(2)} ${sum(2).toFixed(2)} ${sum(3)}/${sum(4)} ${lastPid}\n`;
 }
 
 /** /proc/uptime: since the first of these nodes was booted; idle time is summed. */
-export function sumUptime(nodes: readonly NodeMachine[], clock: ViewClock): string {
+export function sumUptime(nodes: readonly NodeSystemFiles[], clock: ViewClock): string {
   const idle = nodes.reduce(
-    (all, { texts }) => all + Number((texts.get('uptime') ?? '').split(' ')[1] ?? 0),
+    (accumulated, { texts }) => accumulated + Number((texts.get('uptime') ?? '').split(' ')[1] ?? 0),
     0,
   );
   return `${clock.uptimeS.toFixed(2)} ${idle.toFixed(2)}\n`;
@@ -84,32 +86,32 @@ export function sumUptime(nodes: readonly NodeMachine[], clock: ViewClock): stri
  * meminfo and vmstat: every figure summed, in the words of the first node that has the line. Sizes of pages
  * are no sums.
  */
-export function sumLines(nodes: readonly NodeMachine[], file: string): string {
-  const sums = new Map<string, { before: string; width: number; sum: number; after: string }>();
+export function sumLines(nodes: readonly NodeSystemFiles[], file: string): string {
+  const sums = new Map<string, { prefix: string; width: number; sum: number; suffix: string }>();
   for (const { texts } of nodes) {
-    for (const [, name = '', gap = '', figure = '', after = ''] of (texts.get(file) ?? '').matchAll(
+    for (const [, name = '', separator = '', value = '', suffix = ''] of (texts.get(file) ?? '').matchAll(
       /^(\S+?)(:? +)(\d+)(.*)$/gm,
     )) {
-      const known = sums.get(name);
-      if (known === undefined)
+      const existing = sums.get(name);
+      if (existing === undefined)
         sums.set(name, {
-          before: `${name}${gap.trimEnd()}`,
-          width: gap.trimEnd() === '' ? figure.length : (gap + figure).length - 1,
-          sum: Number(figure),
-          after,
+          prefix: `${name}${separator.trimEnd()}`,
+          width: separator.trimEnd() === '' ? value.length : (separator + value).length - 1,
+          sum: Number(value),
+          suffix,
         });
-      else if (name !== 'Hugepagesize') known.sum += Number(figure);
+      else if (name !== 'Hugepagesize') existing.sum += Number(value);
     }
   }
   return [...sums.values()]
     .map(
-      ({ before, width, sum, after }) =>
-        `${before}${before.endsWith(':') ? String(sum).padStart(width) : ` ${sum}`}${after}\n`,
+      ({ prefix, width, sum, suffix }) =>
+        `${prefix}${prefix.endsWith(':') ? String(sum).padStart(width) : ` ${sum}`}${suffix}\n`,
     )
     .join('');
 }
 
-function numbers(text: string | undefined): number[] {
+function parseNumbers(text: string | undefined): number[] {
   return (text ?? '').trim().split(' ').map(Number);
 }
 

@@ -5,8 +5,8 @@ import type { Caller } from '../native/peer-credentials';
 import { attempt, readProcLink } from '../linux/proc/proc';
 
 // from here on users are nobody's: Linux leaves them alone, since old programs take them for negative
-const NOBODYS = 2 ** 31;
-const MOST = NOBODYS - 1; // the last number of 32 bits means "none"
+const FIRST_UNUSED_ID = 2 ** 31;
+const MAX_MAPPED_IDS = FIRST_UNUSED_ID - 1; // the last number of 32 bits means "none"
 const EPERM = 1;
 const EINVAL = 22;
 
@@ -14,17 +14,18 @@ const EINVAL = 22;
  * The map in which `id` is itself and every other number somebody who owns nothing. Undefined where that
  * cannot be. Pure.
  */
-export function idMap(id: number): string | undefined {
-  if (id >= MOST) return undefined;
-  const before = id > 0 ? `0 ${NOBODYS} ${id}\n` : '';
-  const after = id + 1 < MOST ? `${id + 1} ${NOBODYS + id + 1} ${MOST - id - 1}\n` : '';
-  return `${before}${id} ${id} 1\n${after}`;
+export function buildIdMap(id: number): string | undefined {
+  if (id >= MAX_MAPPED_IDS) return undefined;
+  const lowerRange = id > 0 ? `0 ${FIRST_UNUSED_ID} ${id}\n` : '';
+  const upperRange =
+    id + 1 < MAX_MAPPED_IDS ? `${id + 1} ${FIRST_UNUSED_ID + id + 1} ${MAX_MAPPED_IDS - id - 1}\n` : '';
+  return `${lowerRange}${id} ${id} 1\n${upperRange}`;
 }
 
 /** Gives the namespace that this caller has just made its users and groups. Returns an errno, 0: done. */
-export function mapUsers({ uid, gid, pid }: Caller): number {
-  const users = idMap(uid);
-  const groups = idMap(gid);
+export function writeIdMaps({ uid, gid, pid }: Caller): number {
+  const users = buildIdMap(uid);
+  const groups = buildIdMap(gid);
   if (users === undefined || groups === undefined || uid === 0) return EINVAL;
   return (
     attempt(() => {
@@ -33,7 +34,7 @@ export function mapUsers({ uid, gid, pid }: Caller): number {
       const texts = { uid_map: users, setgroups: 'deny', gid_map: groups };
       try {
         for (const name of Object.keys(texts)) files.push(openSync(`/proc/${pid}/${name}`, 'w'));
-        if (!isOwn(uid, pid)) return EPERM;
+        if (!isCallersNewNamespace(uid, pid)) return EPERM;
         Object.values(texts).forEach((text, index) => writeSync(files[index] ?? -1, text));
         return 0;
       } finally {
@@ -43,11 +44,11 @@ export function mapUsers({ uid, gid, pid }: Caller): number {
   );
 }
 
-function isOwn(uid: number, pid: number): boolean {
+function isCallersNewNamespace(uid: number, pid: number): boolean {
   const status = readFileSync(`/proc/${pid}/status`, 'latin1');
-  const isTheirs = new RegExp(`^Uid:\\t${uid}\\t${uid}\\t${uid}\\t`, 'm').test(status);
+  const hasCallerUid = new RegExp(`^Uid:\\t${uid}\\t${uid}\\t${uid}\\t`, 'm').test(status);
   return (
-    isTheirs &&
+    hasCallerUid &&
     readFileSync(`/proc/${pid}/uid_map`, 'latin1') === '' &&
     readProcLink(pid, 'ns/user') !== readProcLink('self', 'ns/user')
   );

@@ -1,23 +1,23 @@
 // Whether and how a program can begin on another node, from the krgrun that is about to execute it. What the
 // exec closes and what krgrun has in memory does not count.
-import { legacyRefuse, ok, type Result, type UnitDescription } from '../../proto';
+import { legacyRefuse, ok, type Result, type TreeDescription } from '../../proto';
 import { decodeSets, encodeSets } from '../../proto/capability-cgroup';
 import { refused } from '../../proto/errors';
 import type { HomeRecord } from '../daemon/record-store';
-import type { Machine } from '../units/machine';
-import { mayBeOne, planBirth, type BirthPlan } from './program-descriptors';
-import type { BornProgram } from './program';
-import type { Wish } from './run-request';
-import type { HeldFd } from '../native/channel';
-import { executableFiles } from './executable';
-import { closedFiles } from '../preflight/closed-files';
+import type { AgentContext } from '../units/machine';
+import { groupPossibleDuplicates, planLaunch, type LaunchPlan } from './program-descriptors';
+import type { ProgramSpec } from './program';
+import type { RunRequest } from './run-request';
+import type { ProcessFd } from '../native/channel';
+import { resolveExecutables } from './executable';
+import { findRestrictedFiles } from '../preflight/closed-files';
 import { DescriptorIndex } from '../preflight/descriptor-index';
-import { identify } from '../preflight/file-identity';
+import { identifyFiles } from '../preflight/file-identity';
 import { whyUnserved } from '../units/unit-room';
-import { kinshipOf } from '../units/process-relations';
+import { processRelationsOf } from '../units/process-relations';
 import { compareOpenFiles } from '../native/open-files';
 import {
-  readFileRights,
+  readFileCredentials,
   readProcLink,
   readUptimeMs,
   readWorkingDirectory,
@@ -26,17 +26,17 @@ import {
 } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { NodeProcess } from '../linux/process-table';
-import { toldName } from '../linux/user-names';
-import { membersReason, outsideOfNative } from '../preflight/unit-facts';
-import { unitFiles } from '../preflight/unit-files';
+import { reportedUserName } from '../linux/user-names';
+import { processesReason, outsideFactsOfLocal } from '../preflight/unit-facts';
+import { listTreeFiles } from '../preflight/unit-files';
 
 /** What a program keeps of the process that becomes it. */
-export interface BirthFacts extends BirthPlan {
+export interface LaunchFacts extends LaunchPlan {
   readonly process: NodeProcess;
   /** Whose rights it has; null: root's. */
   readonly user: FileUser | null;
   /** Descriptors with locks, which stay at home. */
-  readonly kept: readonly number[];
+  readonly keptFds: readonly number[];
 }
 
 /**
@@ -44,86 +44,97 @@ export interface BirthFacts extends BirthPlan {
  * descriptor that the exec closes, that to the agent; /proc would show others as such that are not
  * (of a pty opened by TIOCGPTPEER with O_CLOEXEC, for ever).
  */
-export async function gatherBirth(
-  agent: Pick<Machine, 'table' | 'files' | 'awayUnits' | 'cgroups'>,
+export async function gatherLaunchFacts(
+  agent: Pick<AgentContext, 'table' | 'files' | 'remoteTrees' | 'cgroups'>,
   process: NodeProcess,
-  { connection, nodeFiles }: Pick<Wish, 'connection' | 'nodeFiles'>,
-): Promise<Result<BirthFacts>> {
+  { connection, nodeFiles }: Pick<RunRequest, 'connection' | 'nodeFiles'>,
+): Promise<Result<LaunchFacts>> {
   const { table } = agent;
   const index = new DescriptorIndex(agent);
-  const around = {
+  const context = {
     table,
     index,
     files: agent.files,
     reference: 'self' as const,
     record: () => decodeSets(capabilityName(agent, process)),
-    nodeName: (pid: number) => agent.awayUnits.nodeNameOf(pid),
+    nodeName: (pid: number) => agent.remoteTrees.nodeNameOf(pid),
   };
-  const early =
-    (process.place === 'native' ? undefined : 'it was born in the guest namespace') ??
-    familyReason(agent, process) ??
-    membersReason([process], around) ??
+  const blocker =
+    (process.kind === 'native' ? undefined : 'it was born in the guest namespace') ??
+    childrenReason(agent, process) ??
+    processesReason([process], context) ??
     namespaceReason(process);
-  if (early !== undefined)
-    return typeof early === 'string' ? legacyRefuse('cannot-move', early) : refused(early);
-  const found = await agent.files.descriptors([process.hostPid]);
+  if (blocker !== undefined)
+    return typeof blocker === 'string' ? legacyRefuse('cannot-move', blocker) : refused(blocker);
+  const found = await agent.files.descriptors([process.outerPid]);
   if ('reason' in found) return refused(found.reason);
-  const held = found.open.flat().filter(({ fd }) => fd !== connection);
-  const named: HeldFd[] = held.map((fd) => ({ pid: process.pid, fd }));
-  const rights = readFileRights(process.hostPid);
-  const user = rights.uid === 0 ? null : rights;
+  const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
+  const descriptors: ProcessFd[] = inheritedFds.map((fd) => ({ pid: process.pid, fd }));
+  const credentials = readFileCredentials(process.outerPid);
+  const user = credentials.uid === 0 ? null : credentials;
   const outside = {
-    ...(await outsideOfNative(process, named, index)),
-    closedFiles: await closedFiles(agent.files, user, named),
+    ...(await outsideFactsOfLocal(process, descriptors, index)),
+    restrictedFiles: await findRestrictedFiles(agent.files, user, descriptors),
   };
-  const plan = planBirth(named, outside, await oneOpenFile(agent, process, held), nodeFiles);
+  const plan = planLaunch(
+    descriptors,
+    outside,
+    await findDuplicatedFds(agent, process, inheritedFds),
+    nodeFiles,
+  );
   if (!plan.ok) return plan;
   return ok({
     process,
     user,
-    kept: held.filter((fd) => fd.locks.length > 0).map((fd) => fd.fd),
+    keptFds: inheritedFds.filter((fd) => fd.locks.length > 0).map((fd) => fd.fd),
     ...plan.value,
   });
 }
 
 // Children would have to come along, also those that only wait to be asked for.
-function familyReason({ table }: Pick<Machine, 'table'>, { hostPid }: NodeProcess): string | undefined {
-  const child = table.all().find((other) => other.parentHostPid === hostPid);
+function childrenReason(
+  { table }: Pick<AgentContext, 'table'>,
+  { outerPid }: NodeProcess,
+): string | undefined {
+  const child = table.all().find((other) => other.parentOuterPid === outerPid);
   return child === undefined ? undefined : `it has a child already, ${child.pid} (${child.stat.comm})`;
 }
 
-function namespaceReason({ hostPid }: NodeProcess): string | undefined {
+function namespaceReason({ outerPid }: NodeProcess): string | undefined {
   const foreign = ['ipc', 'time', 'time_for_children', 'pid_for_children'].find(
-    (name) => readProcLink(hostPid, `ns/${name}`) !== readProcLink('self', `ns/${name}`),
+    (name) => readProcLink(outerPid, `ns/${name}`) !== readProcLink('self', `ns/${name}`),
   );
   return foreign === undefined ? undefined : `it runs in a namespace of its own (${foreign})`;
 }
 
-async function oneOpenFile(
-  { files }: Pick<Machine, 'files'>,
-  { hostPid }: NodeProcess,
-  held: readonly ProcFd[],
+async function findDuplicatedFds(
+  { files }: Pick<AgentContext, 'files'>,
+  { outerPid }: NodeProcess,
+  inheritedFds: readonly ProcFd[],
 ): Promise<Map<number, number>> {
-  const groups = mayBeOne(held);
+  const groups = groupPossibleDuplicates(inheritedFds);
   const found = await compareOpenFiles(
     files,
-    groups.map((group) => group.map(({ fd }) => ({ hostPid, fd }))),
+    groups.map((group) => group.map(({ fd }) => ({ outerPid, fd }))),
   );
   return new Map(
     groups
-      .flatMap((group, at) =>
-        group.map(({ fd }, index): [number, number] => [fd, group[found[at]?.[index] ?? index]?.fd ?? fd]),
+      .flatMap((group, groupIndex) =>
+        group.map(({ fd }, index): [number, number] => [
+          fd,
+          group[found[groupIndex]?.[index] ?? index]?.fd ?? fd,
+        ]),
       )
       .filter(([fd, first]) => fd !== first),
   );
 }
 
-function capabilityName(agent: Pick<Machine, 'cgroups'>, { hostPid }: NodeProcess): string {
-  return agent.cgroups.recordAt(agent.cgroups.pathOf(hostPid));
+function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: NodeProcess): string {
+  return agent.cgroups.recordAt(agent.cgroups.pathOf(outerPid));
 }
 
 // Whoever is born elsewhere is locked there: nothing is moved any more.
-function lockedName(name: string): string {
+function withLockFlag(name: string): string {
   const record = decodeSets(name);
   return record === undefined
     ? name
@@ -131,67 +142,67 @@ function lockedName(name: string): string {
 }
 
 /** The program as a target is asked to take it. `nodeFiles`: what is executed, and where, it finds there. */
-export async function describeBirth(
-  agent: Pick<Machine, 'table' | 'cgroups' | 'bodies' | 'peers' | 'files'>,
-  facts: BirthFacts,
-  program: BornProgram,
-  wish: { move: number; locked: boolean; nodeFiles: boolean },
-): Promise<UnitDescription & Pick<HomeRecord, 'limits'>> {
+export async function describeLaunch(
+  agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
+  facts: LaunchFacts,
+  program: ProgramSpec,
+  options: { migrationId: number; locked: boolean; nodeFiles: boolean },
+): Promise<TreeDescription & Pick<HomeRecord, 'limits'>> {
   const { process } = facts;
-  const { pid, hostPid, parentHostPid, stat } = process;
+  const { pid, outerPid, parentOuterPid, stat } = process;
   const name = capabilityName(agent, process);
-  const user = readFileRights(hostPid);
-  const held = unitFiles(
-    facts.held.map((fd) => ({ pid, fd })),
+  const user = readFileCredentials(outerPid);
+  const openFiles = listTreeFiles(
+    facts.inheritedFds.map((fd) => ({ pid, fd })),
     [],
-    wish.nodeFiles ? [] : [readWorkingDirectory(hostPid) ?? []].flat(),
+    options.nodeFiles ? [] : [readWorkingDirectory(outerPid) ?? []].flat(),
   );
-  const executed = wish.nodeFiles ? [] : await executableFiles(agent.files, user, program);
-  const ppid = agent.table.byHostPid(parentHostPid)?.pid ?? 0;
+  const executed = options.nodeFiles ? [] : await resolveExecutables(agent.files, user, program);
+  const ppid = agent.table.byOuterPid(parentOuterPid)?.pid ?? 0;
   return {
-    unit: { pid, incarnation: 0, move: wish.move },
-    members: [
+    tree: { pid, generation: 0, migrationId: options.migrationId },
+    processes: [
       {
         pid,
         ppid,
         comm: program.comm,
         args: program.args,
-        capabilities: wish.locked ? lockedName(name) : name,
+        capabilities: options.locked ? withLockFlag(name) : name,
         uid: user.uid,
-        userName: toldName(user.uid),
+        userName: reportedUserName(user.uid),
       },
     ],
     channels: await Promise.all(
       facts.channels.map(async (channel) => ({
         ...channel,
         key: channel.restoreKey,
-        tty: channel.kind === 'tty' ? await agent.files.terminal(hostPid, channel.fd) : '',
+        tty: channel.kind === 'tty' ? await agent.files.terminal(outerPid, channel.fd) : '',
       })),
     ),
     files: [
-      ...(await identify(
+      ...(await identifyFiles(
         agent.files,
-        (names, withBeginning) => agent.files.follow(names, withBeginning),
+        (names, withHeader) => agent.files.follow(names, withHeader),
         'self',
-        held,
+        openFiles,
       )),
-      ...(await identify(
+      ...(await identifyFiles(
         agent.files,
-        (names, withBeginning) => agent.files.find(user, '/', names, withBeginning),
+        (names, withHeader) => agent.files.find(user, '/', names, withHeader),
         'self',
-        executed.map((path) => ({ path, use: 'executed', at: path })),
+        executed.map((path) => ({ path, use: 'executed', procPath: path })),
       )),
     ],
     user: user.uid === 0 ? null : user,
-    unserved: whyUnserved([hostPid], user.uid === 0 ? null : user),
+    homefsObstacle: whyUnserved([outerPid], user.uid === 0 ? null : user),
     rssBytes: stat.rssBytes,
     hugePagesBytes: 0,
     cpuFeatures: [],
     criuVersion: '',
     cpuMs: 0,
     ppid,
-    kinship: kinshipOf(agent, process),
-    limits: agent.cgroups.limitsAt(agent.cgroups.pathOf(hostPid)),
-    bornMs: Math.round(Date.now() - readUptimeMs() + stat.startTicks * TICK_MS),
+    relations: processRelationsOf(agent, process),
+    limits: agent.cgroups.limitsAt(agent.cgroups.pathOf(outerPid)),
+    startTimeMs: Math.round(Date.now() - readUptimeMs() + stat.startTicks * TICK_MS),
   };
 }

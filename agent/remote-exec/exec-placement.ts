@@ -5,37 +5,40 @@ import { hasCapability } from '../../proto/capabilities';
 import { isKrgrun } from '../linux/proc/proc';
 import { decodeSets } from '../../proto/capability-cgroup';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
-import { ProgramNames } from '../../scheduler/load/program-lifetimes';
-import { withoutHosts } from '../cluster/hosts';
+import { ProgramLifetimes } from '../../scheduler/load/program-lifetimes';
+import { applyUntrustedRestrictions } from '../cluster/hosts';
 import type { CapabilityStore } from '../units/capability-store';
-import { jobAbove } from '../units/job-members';
-import type { Machine } from '../units/machine';
+import { findEnclosingJob } from '../units/job-members';
+import type { AgentContext } from '../units/machine';
 import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../linux/cgroups';
-import { ExecWatcher } from '../native/exec-watcher';
+import { ExecMonitor } from '../native/exec-watcher';
 
-const CLAIM_MS = 5_000; // a reservation is held as long
-const RETRY_MS = 600_000; // one that cannot start will not in a second either; one that was killed may
-const MOST_TOLD = 4_000; // native/exec/agent.c keeps 4096
+const RESERVATION_TTL_MS = 5_000; // a reservation is held as long
+const MONITOR_RETRY_DELAY_MS = 600_000; // one that cannot start will not in a second either; one that was killed may
+const MAX_SENT_RULES = 4_000; // native/exec/agent.c keeps 4096
 const UNKNOWN_BYTES = 0; // nobody knows what it will need
 
-interface Claim {
-  readonly place: PlacedDecision;
+interface Reservation {
+  readonly placement: PlacedDecision;
   readonly name: string;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
 export class ExecPlacement {
-  private readonly names = new ProgramNames();
-  private readonly told = new Map<string, boolean>();
-  private readonly claims = new Map<number, Claim>();
-  private readonly bookedHere = new Set<number>();
-  private helper: ExecWatcher | undefined;
+  private readonly programStats = new ProgramLifetimes();
+  private readonly sentRules = new Map<string, boolean>();
+  private readonly reservations = new Map<number, Reservation>();
+  private readonly placedLocally = new Set<number>();
+  private monitor: ExecMonitor | undefined;
   private notBeforeMs = 0;
 
   constructor(
-    private readonly agent: Machine,
-    private readonly balancer: Pick<Balancer, 'view' | 'place' | 'placeProgram' | 'ended'>,
+    private readonly agent: AgentContext,
+    private readonly balancer: Pick<
+      Balancer,
+      'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
+    >,
     private readonly capabilities: Pick<CapabilityStore, 'sets'>,
   ) {}
 
@@ -43,135 +46,142 @@ export class ExecPlacement {
    * Starts krg-exec when it is needed, ends it when it is not. Resolves when what is executed from then on is
    * seen.
    */
-  async look(nowMs = performance.now()): Promise<void> {
-    const isNeeded = this.balancer.view.balance && this.agent.peers.others.length > 0 && this.hasMembers();
-    if (isNeeded && this.helper === undefined && nowMs >= this.notBeforeMs) this.start();
+  async refresh(nowMs = performance.now()): Promise<void> {
+    const isNeeded =
+      this.balancer.schedulerState.balance &&
+      this.agent.peers.otherNodes.length > 0 &&
+      this.hasDistantForkProcesses();
+    if (isNeeded && this.monitor === undefined && nowMs >= this.notBeforeMs) this.startMonitor();
     if (!isNeeded) this.close();
-    await this.helper?.ready;
+    await this.monitor?.ready;
   }
 
   /** Resolves when what is executed from then on is seen, after somebody was given DISTANT_FORK. */
-  async watch(): Promise<void> {
-    await (this.helper === undefined ? this.look() : this.helper.ready);
+  async ensureMonitoring(): Promise<void> {
+    await (this.monitor === undefined ? this.refresh() : this.monitor.ready);
   }
 
   // Whoever has it is in a cgroup whose name says so.
-  private hasMembers(): boolean {
+  private hasDistantForkProcesses(): boolean {
     const { cgroups } = this.agent;
     return cgroups
-      .recorded()
-      .some((path) => givesDistantFork(basename(path)) && Cgroups.members(path).length > 0);
+      .recordPaths()
+      .some((path) => grantsDistantFork(basename(path)) && Cgroups.pidsIn(path).length > 0);
   }
 
-  private start(): void {
-    const helper = new ExecWatcher(this.agent.nativeDirectory);
+  private startMonitor(): void {
+    const monitor = new ExecMonitor(this.agent.nativeDirectory);
     const { log } = this.agent;
-    this.helper = helper;
-    this.told.clear();
-    this.claims.clear();
-    this.bookedHere.clear();
-    const fails = (error: unknown): boolean => (
+    this.monitor = monitor;
+    this.sentRules.clear();
+    this.reservations.clear();
+    this.placedLocally.clear();
+    const logFailure = (error: unknown): boolean => (
       log.error({ error: String(error) }, 'placing a program failed'),
       false
     );
-    helper.on(
+    monitor.on(
       'ask',
       (id, pid, name, workMs) =>
-        void this.decide(pid, name, workMs)
-          .catch(fails)
-          .then((goes) => helper.answer(id, goes)),
+        void this.decidePlacement(pid, name, workMs)
+          .catch(logFailure)
+          .then((isRemote) => monitor.answer(id, isRemote)),
     );
-    helper.on('life', (pid, name, workMs) => this.lived(pid, name, workMs));
-    helper.on('gone', (pid) => this.ended(pid));
-    helper.on('born', (_pid, costMs) => this.names.born(costMs));
-    helper.on('kept', (pid, sentence) => this.refused(pid, sentence));
-    helper.on('close', (sentence, wasReady) => this.closed(helper, sentence, wasReady ? 0 : RETRY_MS));
+    monitor.on('life', (pid, name, workMs) => this.recordLifetime(pid, name, workMs));
+    monitor.on('gone', (pid) => this.onEnded(pid));
+    monitor.on('born', (_pid, costMs) => this.programStats.recordLaunch(costMs));
+    monitor.on('kept', (pid, message) => this.onRefused(pid, message));
+    monitor.on('close', (message, wasReady) =>
+      this.onMonitorClosed(monitor, message, wasReady ? 0 : MONITOR_RETRY_DELAY_MS),
+    );
   }
 
-  private closed(helper: ExecWatcher, sentence: string, waitMs: number): void {
-    if (this.helper !== helper) return;
-    this.helper = undefined;
+  private onMonitorClosed(monitor: ExecMonitor, message: string, waitMs: number): void {
+    if (this.monitor !== monitor) return;
+    this.monitor = undefined;
     this.notBeforeMs = performance.now() + waitMs;
-    this.agent.journal.add('note', `programs are not placed when they are executed: ${sentence}`);
+    this.agent.journal.add('note', `programs are not placed when they are executed: ${message}`);
   }
 
   /** Ends krg-exec; whatever waits for it goes on here. */
   close(): void {
-    const { helper } = this;
-    this.helper = undefined;
-    helper?.end();
+    const { monitor } = this;
+    this.monitor = undefined;
+    monitor?.end();
   }
 
-  private async decide(pid: number, name: string, workMs: number): Promise<boolean> {
+  private async decidePlacement(pid: number, name: string, workMs: number): Promise<boolean> {
     if (isKrgrun(pid)) return false; // it has just been told where its command begins
-    const verdict = this.names.verdict(name, workMs, performance.now());
-    if (verdict === 'never') this.tell(name, false);
+    const verdict = this.programStats.classify(name, workMs, performance.now());
+    if (verdict === 'never') this.sendRule(name, false);
     if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
     const { cgroups } = this.agent;
     const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
     if (record === undefined) return false;
     const { peers } = this.agent;
-    const nodes = withoutHosts(record.nodes, peers, { pid, isRoots: true });
-    const birth = { wish: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;
-    const place = await (this.names.endsSoon(name)
-      ? this.balancer.place(birth)
-      : this.balancer.placeProgram(birth));
-    if (place.nodeId === this.agent.peers.self.id) this.bookedHere.add(pid);
-    if (place.nodeId === this.agent.peers.self.id) return false;
-    this.claims.set(pid, { place, name, untilMs: performance.now() + CLAIM_MS });
+    const nodes = applyUntrustedRestrictions(record.nodes, peers, { pid, isRootOwned: true });
+    const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;
+    const placement = await (this.programStats.isShortLived(name)
+      ? this.balancer.place(request)
+      : this.balancer.placeProgram(request));
+    if (placement.nodeId === this.agent.peers.self.id) this.placedLocally.add(pid);
+    if (placement.nodeId === this.agent.peers.self.id) return false;
+    this.reservations.set(pid, { placement, name, deadlineMs: performance.now() + RESERVATION_TTL_MS });
     return true;
   }
 
-  private isPartOfJob(hostPid: number): boolean {
+  private isPartOfJob(outerPid: number): boolean {
     const { table } = this.agent;
-    table.refreshRan();
-    const process = table.byHostPid(hostPid);
-    return process !== undefined && jobAbove(table, this.capabilities, process) !== undefined;
+    table.refreshChanged();
+    const process = table.byOuterPid(outerPid);
+    return process !== undefined && findEnclosingJob(table, this.capabilities, process) !== undefined;
   }
 
   /** Where krgrun, which the program has become, is to have it born; undefined: here. */
-  reservedNode(pid: number): PlacedDecision | undefined {
-    const claim = this.claims.get(pid);
-    return claim === undefined || claim.untilMs < performance.now() ? undefined : claim.place;
+  reservedPlacement(pid: number): PlacedDecision | undefined {
+    const reservation = this.reservations.get(pid);
+    return reservation === undefined || reservation.deadlineMs < performance.now()
+      ? undefined
+      : reservation.placement;
   }
 
   /** A program that was to go runs here. */
-  refused(pid: number, sentence: string): void {
-    const claim = this.claims.get(pid);
-    if (claim === undefined) return;
-    this.claims.delete(pid);
-    this.names.refused(claim.name, performance.now());
-    this.agent.log.info({ pid, sentence }, 'a program was not born elsewhere');
+  onRefused(pid: number, message: string): void {
+    const reservation = this.reservations.get(pid);
+    if (reservation === undefined) return;
+    this.reservations.delete(pid);
+    this.programStats.recordRefusal(reservation.name, performance.now());
+    this.agent.log.info({ pid, sentence: message }, 'a program was not born elsewhere');
   }
 
-  private ended(pid: number): void {
-    this.claims.delete(pid);
+  private onEnded(pid: number): void {
+    this.reservations.delete(pid);
     // else it would count as load until samples should have shown it
-    if (this.bookedHere.delete(pid)) this.balancer.ended(pid);
+    if (this.placedLocally.delete(pid)) this.balancer.onProcessExited(pid);
   }
 
-  private lived(pid: number, name: string, workMs: number): void {
-    this.ended(pid);
-    this.names.lived(name, workMs);
-    const verdict = this.names.verdict(name, 0, performance.now());
-    this.tell(name, verdict !== 'brief' && verdict !== 'never');
+  private recordLifetime(pid: number, name: string, workMs: number): void {
+    this.onEnded(pid);
+    this.programStats.recordExit(name, workMs);
+    const verdict = this.programStats.classify(name, 0, performance.now());
+    this.sendRule(name, verdict !== 'brief' && verdict !== 'never');
   }
 
-  private forget(): void {
-    this.told.clear();
-    this.helper?.forget();
+  private clearRules(): void {
+    this.sentRules.clear();
+    this.monitor?.resetNames();
   }
 
-  private tell(name: string, asks: boolean): void {
-    if ((this.told.get(name) ?? true) === asks) return;
-    if (this.told.size >= MOST_TOLD) this.forget();
-    this.told.set(name, asks);
-    this.helper?.tell(name, asks);
+  private sendRule(name: string, shouldIntercept: boolean): void {
+    if ((this.sentRules.get(name) ?? true) === shouldIntercept) return;
+    if (this.sentRules.size >= MAX_SENT_RULES) this.clearRules();
+    this.sentRules.set(name, shouldIntercept);
+    this.monitor?.setQueryForName(name, shouldIntercept);
   }
 }
 
 /** Whether some member of this cgroup has DISTANT_FORK in force. */
-export function givesDistantFork(cgroup: string): boolean {
+export function grantsDistantFork(cgroup: string): boolean {
   const record = decodeSets(cgroup);
   if (record === undefined || record.locked) return false;
   const { effective, inheritableEffective, inheritablePermitted } = record.sets;

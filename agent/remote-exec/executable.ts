@@ -3,30 +3,30 @@
 import { join, resolve } from 'node:path';
 import type { FileUser } from '../linux/proc/user-rights';
 import type { FoundFile, UserFiles } from '../native/user-files';
-import type { BornProgram } from './program';
+import type { ProgramSpec } from './program';
 
 const FIRST_LINE_BYTES = 256; // BINPRM_BUF_SIZE of the kernel
-const MOST_INTERPRETERS = 4; // the kernel gives up at the fifth
+const MAX_INTERPRETERS = 4; // the kernel gives up at the fifth
 
-type Place = Pick<BornProgram, 'path' | 'cwd'>;
+type SearchContext = Pick<ProgramSpec, 'path' | 'cwd'>;
 
 /**
  * Real paths of the command and its interpreters; empty when there is no such command here. Rejects when a file
  * system does not answer.
  */
-export async function executableFiles(
+export async function resolveExecutables(
   files: UserFiles,
   user: FileUser,
-  program: Place & Pick<BornProgram, 'args'> & Partial<Pick<BornProgram, 'file'>>,
+  program: SearchContext & Pick<ProgramSpec, 'args'> & Partial<Pick<ProgramSpec, 'file'>>,
 ): Promise<string[]> {
   const find = async (command: string): Promise<string | undefined> =>
-    (await files.find(user, '/', candidates(command, program))).find((there) => there?.isExecutable)?.path;
+    (await files.find(user, '/', candidatePaths(command, program))).find((file) => file?.isExecutable)?.path;
   const found: string[] = [];
   const { file, cwd, args } = program;
   let next = await find(file === undefined ? (args[0] ?? '') : resolve(cwd, file));
-  while (next !== undefined && found.length <= MOST_INTERPRETERS) {
+  while (next !== undefined && found.length <= MAX_INTERPRETERS) {
     found.push(next);
-    const [interpreter = '', argument = ''] = interpreterOf((await files.find(user, '/', [next], true))[0]);
+    const [interpreter = '', argument = ''] = parseShebang((await files.find(user, '/', [next], true))[0]);
     next = await find(interpreter);
     if (next !== undefined && /\/env$/.test(interpreter)) {
       found.push(next);
@@ -36,14 +36,14 @@ export async function executableFiles(
   return found;
 }
 
-function candidates(command: string, { path, cwd }: Place): string[] {
+function candidatePaths(command: string, { path, cwd }: SearchContext): string[] {
   if (command === '') return [];
   return command.includes('/')
     ? [resolve(cwd, command)]
     : path.split(':').map((directory) => join(resolve(cwd, directory), command));
 }
 
-function interpreterOf(file: FoundFile | undefined): string[] {
-  const line = file?.beginning.toString('latin1', 0, FIRST_LINE_BYTES).split('\n')[0] ?? '';
+function parseShebang(file: FoundFile | undefined): string[] {
+  const line = file?.head.toString('latin1', 0, FIRST_LINE_BYTES).split('\n')[0] ?? '';
   return line.startsWith('#!') ? line.slice(2).trim().split(/\s+/) : [];
 }

@@ -5,43 +5,43 @@ import { ok, legacyRefuse, type Result } from '../../proto';
 import { refused } from '../../proto/errors';
 import {
   channelKey,
-  descriptorName,
+  descriptorKey,
   directionOf,
   isPipe,
   isRegular,
   isSocket,
-  MOST_CHANNELS,
+  MAX_CHANNELS,
   planDescriptors,
-  type Outside,
+  type OutsideFacts,
 } from '../preflight/plan-descriptors';
-import type { ChannelPlan, Direction, HeldFd } from '../native/channel';
+import type { ChannelPlan, Direction, ProcessFd } from '../native/channel';
 import type { ProcFd } from '../linux/proc/proc';
 
-const GONE = / \(deleted\)$/;
-const MOST_DESCRIPTORS = 1024; // native/shim/birth-state.h
+const UNLINKED_PATTERN = / \(deleted\)$/;
+const MAX_DESCRIPTORS = 1024; // native/shim/birth-state.h
 
-export interface BirthPlan {
+export interface LaunchPlan {
   readonly channels: readonly ChannelPlan[];
   /** What is opened where it begins, or joined to the outside. */
-  readonly held: readonly ProcFd[];
+  readonly inheritedFds: readonly ProcFd[];
   /** How its descriptors are made there; PROGRAM's lines. */
   readonly descriptors: readonly string[];
 }
 
-const LAST_STANDARD = 2;
+const LAST_STDIO_FD = 2;
 
 // As jobs of GNU parallel have their output: whoever will read it has the file open.
-function isNamelessStream(fd: ProcFd, sameAs: ReadonlyMap<number, number>): boolean {
-  const first = sameAs.get(fd.fd) ?? fd.fd;
-  return first <= LAST_STANDARD && GONE.test(fd.link) && directionOf(fd) !== 'in';
+function isUnlinkedStream(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): boolean {
+  const first = duplicateOf.get(fd.fd) ?? fd.fd;
+  return first <= LAST_STDIO_FD && UNLINKED_PATTERN.test(fd.link) && directionOf(fd) !== 'in';
 }
 
 // A standard stream is used in one direction only, unless it is the same open file as the others.
-function streamDirection(fd: ProcFd, sameAs: ReadonlyMap<number, number>): Direction {
+function streamDirection(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): Direction {
   const direction = directionOf(fd);
   const isInput = fd.fd === 0;
-  if (direction !== 'io' || fd.fd > LAST_STANDARD) return direction;
-  if (isInput && (sameAs.get(1) === 0 || sameAs.get(2) === 0)) return direction;
+  if (direction !== 'io' || fd.fd > LAST_STDIO_FD) return direction;
+  if (isInput && (duplicateOf.get(1) === 0 || duplicateOf.get(2) === 0)) return direction;
   return isInput ? 'in' : 'out';
 }
 
@@ -49,26 +49,26 @@ function streamDirection(fd: ProcFd, sameAs: ReadonlyMap<number, number>): Direc
  * How a program gets what it has open at home. `sameAs`: of a regular file, an earlier descriptor with the same open
  * file. `nodeFiles`: it does not see its home's files. What holds a lock on one that it does not see stays there.
  */
-export function planBirth(
-  open: readonly HeldFd[],
-  outside: Outside,
-  sameAs: ReadonlyMap<number, number>,
+export function planLaunch(
+  open: readonly ProcessFd[],
+  outside: OutsideFacts,
+  duplicateOf: ReadonlyMap<number, number>,
   nodeFiles: boolean,
-): Result<BirthPlan> {
-  const isUnseen = (one: HeldFd): boolean =>
-    isRegular(one.fd) &&
-    (nodeFiles || outside.closedFiles.has(descriptorName(one)) || isNamelessStream(one.fd, sameAs));
-  const held = open.filter((one) => !isUnseen(one));
-  const files = open.filter((one) => isUnseen(one) && one.fd.locks.length === 0);
-  const plan = planDescriptors(held, outside);
+): Result<LaunchPlan> {
+  const isUnreachable = (item: ProcessFd): boolean =>
+    isRegular(item.fd) &&
+    (nodeFiles || outside.restrictedFiles.has(descriptorKey(item)) || isUnlinkedStream(item.fd, duplicateOf));
+  const inheritedFds = open.filter((item) => !isUnreachable(item));
+  const files = open.filter((item) => isUnreachable(item) && item.fd.locks.length === 0);
+  const plan = planDescriptors(inheritedFds, outside);
   if (plan.reason !== undefined) return refused(plan.reason);
-  const streams = fileStreams(files, plan.channels, sameAs, outside.sharedFiles);
+  const streams = planFileStreams(files, plan.channels, duplicateOf, outside.sharedFiles);
   if (!streams.ok) return streams;
   const channels = [...plan.channels, ...streams.value];
-  const made = [...held, ...files].map(({ fd }) => fd);
-  const descriptors = birthDescriptors(made, channels, sameAs);
+  const allFds = [...inheritedFds, ...files].map(({ fd }) => fd);
+  const descriptors = encodeDescriptors(allFds, channels, duplicateOf);
   return descriptors.ok
-    ? ok({ channels, held: held.map(({ fd }) => fd), descriptors: descriptors.value })
+    ? ok({ channels, inheritedFds: inheritedFds.map(({ fd }) => fd), descriptors: descriptors.value })
     : descriptors;
 }
 
@@ -76,20 +76,20 @@ export function planBirth(
  * `sameAs`: of a regular file, an earlier descriptor with the same open file. `as=`, `open=` and `dup=` of
  * PROGRAM, in this order.
  */
-export function birthDescriptors(
-  held: readonly ProcFd[],
+export function encodeDescriptors(
+  inheritedFds: readonly ProcFd[],
   channels: readonly ChannelPlan[],
-  sameAs: ReadonlyMap<number, number>,
+  duplicateOf: ReadonlyMap<number, number>,
 ): Result<string[]> {
   const lines: string[] = [];
-  if (held.length > MOST_DESCRIPTORS)
-    return legacyRefuse('cannot-move', `it has ${held.length} open descriptors`);
-  for (const fd of held) {
-    const earlier = sameAs.get(fd.fd);
-    const channel = channels.find((candidate) => isOf(candidate, fd, earlier ?? fd.fd));
+  if (inheritedFds.length > MAX_DESCRIPTORS)
+    return legacyRefuse('cannot-move', `it has ${inheritedFds.length} open descriptors`);
+  for (const fd of inheritedFds) {
+    const earlier = duplicateOf.get(fd.fd);
+    const channel = channels.find((candidate) => belongsToChannel(candidate, fd, earlier ?? fd.fd));
     if (channel !== undefined) lines.push(`as=${fd.fd}:${channel.id}:${fd.flags.toString(8)}`);
     else if (earlier !== undefined) lines.push(`dup=${fd.fd}:${earlier}`);
-    else if (hasName(fd)) {
+    else if (canOpenByPath(fd)) {
       const flags = fd.flags | (isWrittenByOthers(fd, channels) ? constants.O_APPEND : 0);
       lines.push(`open=${fd.fd}:${flags.toString(8)}:${isRegular(fd) ? fd.pos : 0}:${fd.link}`);
     } else
@@ -105,27 +105,27 @@ export function birthDescriptors(
  * Files of home that a program has open and will not find, as channels behind those that there are: it reads
  * and writes them as streams, as of ssh. `shared`: descriptors ("pid:fd") whose open file others have too.
  */
-export function fileStreams(
-  held: readonly HeldFd[],
+export function planFileStreams(
+  inheritedFds: readonly ProcessFd[],
   channels: readonly ChannelPlan[],
-  sameAs: ReadonlyMap<number, number>,
+  duplicateOf: ReadonlyMap<number, number>,
   shared: ReadonlyMap<string, string>,
 ): Result<ChannelPlan[]> {
-  const files = held.filter(({ fd }) => isRegular(fd) && !sameAs.has(fd.fd));
-  const both = files.find(({ fd }) => streamDirection(fd, sameAs) === 'io');
-  if (both !== undefined)
+  const files = inheritedFds.filter(({ fd }) => isRegular(fd) && !duplicateOf.has(fd.fd));
+  const readWriteFile = files.find(({ fd }) => streamDirection(fd, duplicateOf) === 'io');
+  if (readWriteFile !== undefined)
     return legacyRefuse(
       'cannot-move',
-      `it has ${both.fd.link} open for reading and writing, which is at its home`,
+      `it has ${readWriteFile.fd.link} open for reading and writing, which is at its home`,
     );
-  if (channels.length + files.length > MOST_CHANNELS)
+  if (channels.length + files.length > MAX_CHANNELS)
     return legacyRefuse('cannot-move', `it has ${files.length} files of its home open`);
   const streams = files.map(({ pid, fd }, index): ChannelPlan => {
     const key = channelKey('file', fd);
-    const isShared = shared.has(descriptorName({ pid, fd }));
-    const what = { kind: 'pipe', path: '', shared: isShared } as const;
-    const direction = streamDirection(fd, sameAs);
-    return { ...what, direction, id: channels.length + index, fd: fd.fd, pid, key, restoreKey: key };
+    const isShared = shared.has(descriptorKey({ pid, fd }));
+    const common = { kind: 'pipe', path: '', shared: isShared } as const;
+    const direction = streamDirection(fd, duplicateOf);
+    return { ...common, direction, id: channels.length + index, fd: fd.fd, pid, key, restoreKey: key };
   });
   return ok(streams);
 }
@@ -139,7 +139,7 @@ function isWrittenByOthers(fd: ProcFd, channels: readonly ChannelPlan[]): boolea
 }
 
 // Regular files are opened by name even where others at home have the same open file, unless they are streams.
-function isOf(channel: ChannelPlan, fd: ProcFd, first: number): boolean {
+function belongsToChannel(channel: ChannelPlan, fd: ProcFd, first: number): boolean {
   switch (channel.kind) {
     case 'pipe':
       if (isRegular(fd)) return channel.fd === first;
@@ -153,19 +153,19 @@ function isOf(channel: ChannelPlan, fd: ProcFd, first: number): boolean {
   }
 }
 
-function hasName(fd: ProcFd): boolean {
+function canOpenByPath(fd: ProcFd): boolean {
   const type = fd.mode & constants.S_IFMT;
   return (
     fd.link.startsWith('/') &&
-    !GONE.test(fd.link) &&
+    !UNLINKED_PATTERN.test(fd.link) &&
     !fd.link.startsWith('/memfd:') &&
     (isRegular(fd) || type === constants.S_IFDIR || (type === constants.S_IFCHR && !fd.link.includes('ptmx')))
   );
 }
 
 /** Descriptors that may be one open file: each group has the same name. */
-export function mayBeOne(held: readonly ProcFd[]): ProcFd[][] {
+export function groupPossibleDuplicates(inheritedFds: readonly ProcFd[]): ProcFd[][] {
   const groups = new Map<string, ProcFd[]>();
-  for (const fd of held.filter(isRegular)) groups.set(fd.link, [...(groups.get(fd.link) ?? []), fd]);
+  for (const fd of inheritedFds.filter(isRegular)) groups.set(fd.link, [...(groups.get(fd.link) ?? []), fd]);
   return [...groups.values()].filter((group) => group.length > 1);
 }

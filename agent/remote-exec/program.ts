@@ -3,7 +3,7 @@
 
 const COMM_BYTES = 15; // TASK_COMM_LEN of the kernel, without the end
 
-export interface BornProgram {
+export interface ProgramSpec {
   /** As krgrun wrote it. */
   readonly text: Buffer;
   readonly args: string[];
@@ -19,7 +19,7 @@ export interface BornProgram {
 }
 
 /** Reads `key=value` strings, each ended by NUL. Undefined when there is no command among them. */
-export function readProgram(text: Buffer): BornProgram | undefined {
+export function parseProgram(text: Buffer): ProgramSpec | undefined {
   const strings = text.toString('utf8').split('\0');
   const values = (key: string): string[] =>
     strings.filter((string) => string.startsWith(`${key}=`)).map((string) => string.slice(key.length + 1));
@@ -38,21 +38,21 @@ export function readProgram(text: Buffer): BornProgram | undefined {
 }
 
 // Root's systemctl asks the node's systemd itself, whom nobody sees in the PID namespace of guests, unless it is told to use D-Bus.
-const FOR_SYSTEMCTL = 'env=SYSTEMCTL_FORCE_BUS=1';
+const SYSTEMCTL_ENV_LINE = 'env=SYSTEMCTL_FORCE_BUS=1';
 
 /**
  * The whole text for the node where the program begins. `nodeFiles`: it sees that node's, and who has no home
  * directory there begins in /, as with sshd.
  */
 export function withDescriptors(
-  program: BornProgram,
+  program: ProgramSpec,
   descriptors: readonly string[],
   nodeFiles = false,
 ): Buffer {
-  const places = nodeFiles && program.cwd === program.home ? ['cwd=/'] : [];
-  const environment = nodeFiles ? [FOR_SYSTEMCTL] : [];
+  const cwdLines = nodeFiles && program.cwd === program.home ? ['cwd=/'] : [];
+  const environment = nodeFiles ? [SYSTEMCTL_ENV_LINE] : [];
   return Buffer.concat([
     program.text,
-    ...[...places, ...environment, ...descriptors].map((line) => Buffer.from(`${line}\0`)),
+    ...[...cwdLines, ...environment, ...descriptors].map((line) => Buffer.from(`${line}\0`)),
   ]);
 }

@@ -1,92 +1,92 @@
 // The connection to one krgrun: lines and bytes of it, lines to it.
 import type { Socket } from 'node:net';
 
-const MOST_LINE = 4 << 10; // a question with the names of all nodes in it
-const MOST_BYTES = 8 << 20; // the kernel takes no larger arguments and environment: three quarters of a stack of 8 MiB
-const ONE_READ = 64 << 10; // Node.js hands over no more at once
-const LAST_MS = 10_000; // for whoever was told the last word, to close the connection
+const MAX_LINE_BYTES = 4 << 10; // a question with the names of all nodes in it
+const MAX_BYTES = 8 << 20; // the kernel takes no larger arguments and environment: three quarters of a stack of 8 MiB
+const READ_CHUNK_BYTES = 64 << 10; // Node.js hands over no more at once
+const CLOSE_TIMEOUT_MS = 10_000; // for whoever was told the last word, to close the connection
 
 export class RunClient {
   private parts: Buffer[] = [];
   private length = 0;
-  private most = MOST_LINE;
+  private maxBufferedBytes = MAX_LINE_BYTES;
   private wake: () => void = () => undefined;
-  private gone = false;
+  private isClosed = false;
 
   constructor(private readonly socket: Socket) {
     socket.on('error', () => socket.destroy());
     socket.on('data', (data) => {
       this.parts.push(data);
       this.length += data.length;
-      if (this.length > this.most) socket.destroy();
+      if (this.length > this.maxBufferedBytes) socket.destroy();
       this.wake();
     });
     socket.on('close', () => {
-      this.gone = true;
+      this.isClosed = true;
       this.wake();
     });
   }
 
-  get isThere(): boolean {
-    return !this.gone;
+  get isConnected(): boolean {
+    return !this.isClosed;
   }
 
   /** Calls back when the other end has closed the connection. */
-  onceGone(act: () => void): void {
-    if (this.gone) act();
-    else this.socket.once('close', act);
+  onceClosed(callback: () => void): void {
+    if (this.isClosed) callback();
+    else this.socket.once('close', callback);
   }
 
   /** Resolves when the other end has closed the connection, or after the limit. */
-  async untilGone(limitMs: number): Promise<void> {
-    await this.until(() => false, limitMs);
+  async waitUntilClosed(timeoutMs: number): Promise<void> {
+    await this.waitFor(() => false, timeoutMs);
   }
 
   /**
    * The next line, without its end. Undefined: there is none within the limit. `isBefore`: bytes come behind
    * it.
    */
-  async line(limitMs: number, isBefore = false): Promise<string | undefined> {
-    this.most = isBefore ? MOST_LINE + ONE_READ : MOST_LINE;
-    const found = await this.until(() => this.parts.some((part) => part.includes(10)), limitMs);
+  async readLine(timeoutMs: number, isFollowedByBytes = false): Promise<string | undefined> {
+    this.maxBufferedBytes = isFollowedByBytes ? MAX_LINE_BYTES + READ_CHUNK_BYTES : MAX_LINE_BYTES;
+    const found = await this.waitFor(() => this.parts.some((part) => part.includes(10)), timeoutMs);
     return found
-      ? this.take(this.input().indexOf(10) + 1)
+      ? this.take(this.joinBuffered().indexOf(10) + 1)
           .toString('latin1')
           .trimEnd()
       : undefined;
   }
 
   /** So many bytes. Undefined: they have not come within the limit. */
-  async bytes(count: number, limitMs: number): Promise<Buffer | undefined> {
-    if (!(count >= 0 && count <= MOST_BYTES)) return undefined;
-    this.most = count + MOST_LINE + ONE_READ;
-    return (await this.until(() => this.length >= count, limitMs)) ? this.take(count) : undefined;
+  async readBytes(count: number, timeoutMs: number): Promise<Buffer | undefined> {
+    if (!(count >= 0 && count <= MAX_BYTES)) return undefined;
+    this.maxBufferedBytes = count + MAX_LINE_BYTES + READ_CHUNK_BYTES;
+    return (await this.waitFor(() => this.length >= count, timeoutMs)) ? this.take(count) : undefined;
   }
 
-  private input(): Buffer {
+  private joinBuffered(): Buffer {
     const whole = Buffer.concat(this.parts);
     this.parts = [whole];
     return whole;
   }
 
   private take(count: number): Buffer {
-    const whole = this.input();
+    const whole = this.joinBuffered();
     this.parts = [whole.subarray(count)];
     this.length -= count;
     return whole.subarray(0, count);
   }
 
-  private until(isSo: () => boolean, limitMs: number): Promise<boolean> {
+  private waitFor(predicate: () => boolean, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const finish = (found: boolean): void => {
         clearTimeout(timer);
         this.wake = () => undefined;
         resolve(found);
       };
-      const timer = setTimeout(() => finish(false), limitMs);
+      const timer = setTimeout(() => finish(false), timeoutMs);
       this.wake = () => {
-        if (isSo()) finish(true);
-        else if (this.gone) finish(false);
+        if (predicate()) finish(true);
+        else if (this.isClosed) finish(false);
       };
       this.wake();
     });
@@ -96,15 +96,15 @@ export class RunClient {
    * False when nobody is there to hear it; else the kernel has it, and it will be heard even if this process
    * ends.
    */
-  say(text: string): Promise<boolean> {
-    if (this.gone) return Promise.resolve(false);
+  send(text: string): Promise<boolean> {
+    if (this.isClosed) return Promise.resolve(false);
     return new Promise((resolve) =>
       this.socket.write(text, (error) => resolve(error === undefined || error === null)),
     );
   }
 
   /** Gives up the connection, which somebody else shall have. */
-  leave(): Socket {
+  detachSocket(): Socket {
     this.socket.removeAllListeners('data').pause();
     return this.socket;
   }
@@ -114,7 +114,7 @@ export class RunClient {
     this.parts = [];
     this.socket.removeAllListeners('data').resume();
     this.socket.end(text);
-    const timer = setTimeout(() => this.socket.destroy(), LAST_MS);
+    const timer = setTimeout(() => this.socket.destroy(), CLOSE_TIMEOUT_MS);
     this.socket.once('close', () => clearTimeout(timer));
   }
 }

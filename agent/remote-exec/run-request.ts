@@ -1,16 +1,16 @@
 // What krgrun asks for, read from its line, and who says where that begins. Pure.
 import { ok, legacyRefuse, type Result } from '../../proto';
 import type { CapabilityName } from '../../proto/capabilities';
-import { mayRunOn, setsText, withNodes, type NodeSets } from '../../proto/node-sets';
+import { mayRunOn, formatNodeSets, withNodes, type NodeSets } from '../../proto/node-sets';
 import { parseNodeList } from '../../proto/node-list';
 import type { Peers } from '../cluster/peers';
 import type { ClusterNode } from '../cluster/member-names';
-import type { NodeOwn } from '../daemon/record-store';
+import type { NodeLocalResources } from '../daemon/record-store';
 
 // distant: a program that krg-exec made krgrun, with a place already
-const PLACES = ['node', 'best', 'auto', 'home', 'distant'] as const;
+const PLACEMENTS = ['node', 'best', 'auto', 'home', 'distant'] as const;
 
-export interface Wish extends NodeOwn {
+export interface RunRequest extends NodeLocalResources {
   readonly pid: number;
   /** Number of its descriptor for this connection. */
   readonly connection: number;
@@ -19,7 +19,7 @@ export interface Wish extends NodeOwn {
   readonly capabilities: readonly CapabilityName[];
   readonly filtered: boolean;
   /** Where it wants to begin. */
-  readonly wish: (typeof PLACES)[number];
+  readonly placement: (typeof PLACEMENTS)[number];
   /** Of `node`: which. */
   readonly node: string;
   /** As they were typed; empty: as before. */
@@ -28,7 +28,7 @@ export interface Wish extends NodeOwn {
 }
 
 /** Reads the fields of a line such as `run pid=65602 wish=best`. */
-export function readWish(fields: ReadonlyMap<string, string>): Wish {
+export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest {
   return {
     pid: Number(fields.get('pid')),
     connection: Number(fields.get('fd') ?? -1),
@@ -38,7 +38,7 @@ export function readWish(fields: ReadonlyMap<string, string>): Wish {
       ...(fields.get('held') === '1' ? (['HOLD_OUTPUT'] as const) : []),
     ],
     filtered: fields.get('filter') === '1',
-    wish: PLACES.find((known) => known === fields.get('wish')) ?? 'home',
+    placement: PLACEMENTS.find((candidate) => candidate === fields.get('wish')) ?? 'home',
     node: fields.get('node') ?? '',
     nodeFiles: fields.get('files') === 'node',
     nodeNetwork: fields.get('network') === 'node',
@@ -51,8 +51,8 @@ export function readWish(fields: ReadonlyMap<string, string>): Wish {
  * The node sets it shall have: those it has inherited, but for what was typed. An unknown node is bad input,
  * with those that are known.
  */
-export function wishedSets(
-  { allow, deny }: Pick<Wish, 'allow' | 'deny'>,
+export function requestedNodeSets(
+  { allow, deny }: Pick<RunRequest, 'allow' | 'deny'>,
   inherited: NodeSets,
   nodes: readonly ClusterNode[],
 ): Result<NodeSets> {
@@ -60,13 +60,13 @@ export function wishedSets(
     ['allow', allow],
     ['deny', deny],
   ] as const;
-  return typed.reduce<Result<NodeSets>>((done, [which, text]) => {
-    if (!done.ok || text === '') return done;
-    const spec = nodeSpec(which, text, nodes);
+  return typed.reduce<Result<NodeSets>>((result, [setName, text]) => {
+    if (!result.ok || text === '') return result;
+    const spec = nodeSpec(setName, text, nodes);
     return spec.ok
       ? withNodes(
-          done.value,
-          which,
+          result.value,
+          setName,
           spec.value,
           nodes.map(({ id }) => id),
         )
@@ -74,52 +74,54 @@ export function wishedSets(
   }, ok(inherited));
 }
 
-function nodeSpec(which: 'allow' | 'deny', text: string, nodes: readonly ClusterNode[]): Result<string> {
-  if (text === (which === 'allow' ? 'all' : 'none')) return ok(text);
+function nodeSpec(setName: 'allow' | 'deny', text: string, nodes: readonly ClusterNode[]): Result<string> {
+  if (text === (setName === 'allow' ? 'all' : 'none')) return ok(text);
   const list = parseNodeList(text, nodes);
   return list.ok
     ? ok(list.value.map(({ id }) => id).join(','))
-    : legacyRefuse('bad-input', `--${which} ${text}: ${list.error.sentence}`);
+    : legacyRefuse('bad-input', `--${setName} ${text}: ${list.error.message}`);
 }
 
 /**
  * Who says where a program begins: nobody (it begins here), its user, a reservation made when it was executed,
  * or the scheduler, as for the wish `best` or `auto`.
  */
-export function whoPlaces(
-  wish: Wish['wish'],
-  at: {
+export function choosePlacementSource(
+  placement: RunRequest['placement'],
+  situation: {
     /** Its node sets let it run on this node. */
-    readonly mayStay: boolean;
+    readonly mayRunHere: boolean;
     /** What lives in a body was born with it: where it goes is decided for the body. */
-    readonly isInBody: boolean;
+    readonly isInGuest: boolean;
     /** What a job starts is saved with it, and stays with it. */
     readonly isInJob: boolean;
     /** What it starts finds places of its own, from here. */
-    readonly startsOthers: boolean;
+    readonly isLauncher: boolean;
   },
 ): 'nobody' | 'user' | 'reserved' | 'best' | 'auto' {
-  if (wish === 'home' || wish === 'node') return 'user';
-  if (wish === 'distant') return 'reserved';
-  if (!at.mayStay) return 'best'; // also while nothing is born away by itself
-  return at.isInBody || (wish === 'auto' && (at.isInJob || at.startsOthers)) ? 'nobody' : wish;
+  if (placement === 'home' || placement === 'node') return 'user';
+  if (placement === 'distant') return 'reserved';
+  if (!situation.mayRunHere) return 'best'; // also while nothing is born away by itself
+  return situation.isInGuest || (placement === 'auto' && (situation.isInJob || situation.isLauncher))
+    ? 'nobody'
+    : placement;
 }
 
 /**
  * Why it cannot begin on a node that was named, though its sets are against it. What was typed in one command
  * contradicts itself.
  */
-export function contradiction(
-  { wish, allow, deny }: Wish,
+export function checkNamedNodeAllowed(
+  { placement, allow, deny }: RunRequest,
   sets: NodeSets,
   node: ClusterNode,
   peers: Pick<Peers, 'name'>,
 ): Result<undefined> {
   if (mayRunOn(sets, node.id)) return ok(undefined);
   const isTyped = allow !== '' || deny !== '';
-  const option = wish === 'home' ? '--home' : `--node ${node.name}`;
+  const option = placement === 'home' ? '--home' : `--node ${node.name}`;
   return legacyRefuse(
     isTyped ? 'bad-input' : 'not-permitted',
-    `${option}: it may not run on ${node.name}, its user ${setsText(sets, (id) => peers.name(id)) ?? ''}${isTyped ? '' : ' (inherited; --allow or --deny would change that)'}`,
+    `${option}: it may not run on ${node.name}, its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}${isTyped ? '' : ' (inherited; --allow or --deny would change that)'}`,
   );
 }

@@ -7,28 +7,28 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { ok, type HomeFiles, type Result } from '../../proto';
 import { refuse } from '../../proto/errors';
-import { numeric } from '../cluster/numeric-address';
+import { resolveAddress } from '../cluster/numeric-address';
 import type { Peers } from '../cluster/peers';
 import type { Config } from '../config/config';
-import { RecordStore, type HomeRecord, type ServedSince } from '../daemon/record-store';
+import { RecordStore, type HomeRecord, type FileServerSavepoint } from '../daemon/record-store';
 import { readMounts } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/user-rights';
-import { homeDirectory, toldName } from '../linux/user-names';
+import { homeDirectory, reportedUserName } from '../linux/user-names';
 import { FRAME, type Frame } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
 import type { UserFiles } from '../native/user-files';
-import { endRoomEnd, findRoomEnd, startRoomEnd, type RoomHost } from './room-end';
-import { isLent } from './lent-paths';
+import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './room-end';
+import { isExported } from './lent-paths';
 import { visibleMounts } from './shared-files';
 
 const TOKEN_BYTES = 32;
-const TEMPORARY = ['/tmp', '/var/tmp', '/dev/shm'];
-const ASK_LIMIT_MS = 2000;
-const UNDO_LIMIT_MS = 60_000; // it may write hundreds of MiB
-const LENT_MS = 5000; // until who asked for it has asked the target as well, which says then that somebody comes
-const SETTLED_MS = 1000; // whoever is to live there has begun by then
+const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
+const RPC_TIMEOUT_MS = 2000;
+const ROLLBACK_TIMEOUT_MS = 60_000; // it may write hundreds of MiB
+const EXPORT_GRACE_MS = 5000; // until who asked for it has asked the target as well, which says then that somebody comes
+const STARTUP_GRACE_MS = 1000; // whoever is to live there has begun by then
 
-interface FileServer {
+interface FileServerRecord {
   readonly number: number;
   readonly target: number;
   /** Whose files: user and groups as text. */
@@ -44,14 +44,14 @@ interface FileServer {
   /** What was mounted when it began: it sees no other, and holds these. */
   readonly mounts: string;
   /** Of one for a host, where others may be root: it serves these and what everybody may read. */
-  readonly lent?: readonly string[];
+  readonly exportedPaths?: readonly string[];
 }
 
 /** Programs that may share a server, and so a room. */
-type Clients = Pick<FileServer, 'target' | 'user' | 'nodeNetwork'>;
+type ServerKey = Pick<FileServerRecord, 'target' | 'user' | 'nodeNetwork'>;
 
 /** One that runs. */
-export interface Served extends FileServer {
+export interface RunningServer extends FileServerRecord {
   /** What its krg-room is called by, and its krg-network. */
   readonly id: string;
   readonly link: NativeLink;
@@ -60,14 +60,14 @@ export interface Served extends FileServer {
   /** Moves under way that count on it. */
   borrowers: number;
   /** On performance.now()'s clock. */
-  neededMs: number;
+  lastNeededMs: number;
   /** Nobody lives in its room, by the word of the node where that is. */
-  isDeserted: boolean;
+  isUnused: boolean;
   /** Its host has died, as far as this home is concerned. */
-  isGivenUp: boolean;
+  isAbandoned: boolean;
   /** The last that it has had, as far as this agent knows. */
-  lastMark: number;
-  lent?: readonly string[];
+  lastSavepoint: number;
+  exportedPaths?: readonly string[];
 }
 
 /** A unit that is to run on another node. */
@@ -89,43 +89,43 @@ export interface BorrowedServer {
   readonly networkPort: number;
   readonly token: string;
   readonly hidden: readonly string[];
-  giveBack(): void;
+  release(): void;
 }
 
 /** `mark`: since when its changes are to be undone. */
-export interface MarkedProgram {
-  readonly mark: number;
+export interface ProgramSavepoint {
+  readonly savepoint: number;
   readonly pid: number;
 }
 
-interface CutServer {
+interface FencedServer {
   /** By PID: how many changes were not undone, until somebody has been told. */
-  readonly left: Map<number, number>;
-  readonly lent: readonly string[];
+  readonly notRolledBack: Map<number, number>;
+  readonly exportedPaths: readonly string[];
 }
 
-interface Home extends RoomHost {
+interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
   readonly config: Pick<Config, 'limits' | 'paths' | 'rooms'>;
-  readonly peers: Pick<Peers, 'ask' | 'nodes' | 'self'>;
+  readonly peers: Pick<Peers, 'call' | 'nodes' | 'self'>;
 }
 
 export class FileServers {
-  private readonly servers = new Map<string, Promise<Served>>();
-  private readonly recordStore: RecordStore<FileServer>;
+  private readonly servers = new Map<string, Promise<RunningServer>>();
+  private readonly recordStore: RecordStore<FileServerRecord>;
   /** By PID of a unit under way: the one that it will have. */
-  private readonly next = new Map<number, Served>();
+  private readonly pendingByPid = new Map<number, RunningServer>();
   /** By number: what came of those whose host was given up, for each of its programs that is begun again. */
-  private readonly cuts = new Map<number, Promise<CutServer | undefined>>();
-  private last = 0;
+  private readonly fenced = new Map<number, Promise<FencedServer | undefined>>();
+  private lastNumber = 0;
   private isClosing = false;
   /** Some node has not got the files of this one. */
   isWanted = false;
 
   /** `away`: the units of this home that are away, and the number of the server by which they are. */
   constructor(
-    private readonly home: Home,
-    private readonly away: () => readonly Pick<HomeRecord, 'pid' | 'fileServer' | 'saved'>[],
+    private readonly home: HomeContext,
+    private readonly remoteRecords: () => readonly Pick<HomeRecord, 'pid' | 'fileServer' | 'checkpoint'>[],
   ) {
     this.recordStore = new RecordStore(join(home.config.paths.state, 'file-servers'), 'agent');
   }
@@ -133,15 +133,15 @@ export class FileServers {
   /** Finds those of an earlier agent again. */
   async adopt(): Promise<void> {
     for (const record of this.recordStore.readAll()) {
-      this.last = Math.max(this.last, record.number);
-      const link = await findRoomEnd(this.home, 'room-home', idOf(record));
+      this.lastNumber = Math.max(this.lastNumber, record.number);
+      const link = await findEndpoint(this.home, 'room-home', idOf(record));
       const network =
-        record.networkPort > 0 ? await findRoomEnd(this.home, 'network-home', idOf(record)) : undefined;
+        record.networkPort > 0 ? await findEndpoint(this.home, 'network-home', idOf(record)) : undefined;
       const hasLostNetwork = record.networkPort > 0 && network === undefined;
-      const isPassedBy = hasLostNetwork || this.servers.has(nameOf(record));
-      const name = isPassedBy ? `${nameOf(record)} ${record.number}` : nameOf(record);
+      const isRetired = hasLostNetwork || this.servers.has(formatServerKey(record));
+      const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
       if (link === undefined) this.recordStore.remove(record.number);
-      else this.keep(name, Promise.resolve(this.served(record, link, network)));
+      else this.register(name, Promise.resolve(this.trackRunning(record, link, network)));
     }
   }
 
@@ -151,125 +151,130 @@ export class FileServers {
       port: 0,
       token: '',
       hostName: hostname(),
-      kernel: await this.home.files.kernel(),
+      kernelId: await this.home.files.kernel(),
       mounts: visibleMounts(readMounts('self')),
-      addresses: ownAddresses(),
+      addresses: localAddresses(),
     };
   }
 
   /** The server for this unit, if there is one. */
   async find(borrower: Borrower): Promise<BorrowedServer | undefined> {
-    const clients = clientsOf(borrower);
-    await this.passByOutdated(clients);
-    const found = this.servers.get(nameOf(clients));
+    const serverKey = serverKeyOf(borrower);
+    await this.retireStale(serverKey);
+    const found = this.servers.get(formatServerKey(serverKey));
     return found === undefined ? undefined : this.borrow(await found, borrower);
   }
 
   /** The same, and starts one if there is none. Rejects with why it does not come up. */
   async open(borrower: Borrower): Promise<BorrowedServer> {
-    return this.borrow(await this.serverFor(clientsOf(borrower)), borrower);
+    return this.borrow(await this.serverFor(serverKeyOf(borrower)), borrower);
   }
 
-  private async borrow(server: Served, { pid, files }: Borrower): Promise<BorrowedServer> {
-    const letGo = hold(server);
-    await this.lendFiles(server, [...files, ...(await this.lentTo(pid))]).catch((error: unknown) => {
-      letGo();
-      throw error;
-    });
-    this.next.set(pid, server);
-    const giveBack = (): void => {
-      this.next.delete(pid);
-      letGo();
+  private async borrow(server: RunningServer, { pid, files }: Borrower): Promise<BorrowedServer> {
+    const unpin = pin(server);
+    await this.exportPaths(server, [...files, ...(await this.exportedPathsOf(pid))]).catch(
+      (error: unknown) => {
+        unpin();
+        throw error;
+      },
+    );
+    this.pendingByPid.set(pid, server);
+    const release = (): void => {
+      this.pendingByPid.delete(pid);
+      unpin();
     };
     const { number, port, networkPort, token, hidden } = server;
-    return { number, port, networkPort, token, hidden, giveBack };
+    return { number, port, networkPort, token, hidden, release };
   }
 
   // What a program had on a host it has on the next, also if that was given up.
-  private async lentTo(pid: number): Promise<readonly string[]> {
-    const server = (await this.serverOf(pid)) ?? (await this.cuts.get(this.numberOf(pid) ?? 0));
-    return server?.lent ?? [];
+  private async exportedPathsOf(pid: number): Promise<readonly string[]> {
+    const server = (await this.serverOf(pid)) ?? (await this.fenced.get(this.numberOf(pid) ?? 0));
+    return server?.exportedPaths ?? [];
   }
 
-  private async lendFiles(server: Served, files: readonly string[]): Promise<void> {
-    const { lent, link, number } = server;
-    const more = lent === undefined ? [] : [...new Set(files)].filter((path) => !lent.includes(path));
-    if (lent === undefined || more.length === 0) return;
-    const done = link.expect([FRAME.lend], ASK_LIMIT_MS);
-    link.send(FRAME.lend, bytesOf(more.map((path) => `path=${path}\0`).join('')));
-    await done;
-    server.lent = [...lent, ...more];
-    const record = this.recordStore.readAll().find((one) => one.number === number);
-    if (record !== undefined) this.recordStore.write(number, { ...record, lent: server.lent });
+  private async exportPaths(server: RunningServer, files: readonly string[]): Promise<void> {
+    const { exportedPaths, link, number } = server;
+    const added =
+      exportedPaths === undefined ? [] : [...new Set(files)].filter((path) => !exportedPaths.includes(path));
+    if (exportedPaths === undefined || added.length === 0) return;
+    const acknowledged = link.expect([FRAME.exportPaths], RPC_TIMEOUT_MS);
+    link.send(FRAME.exportPaths, bytesOf(added.map((path) => `path=${path}\0`).join('')));
+    await acknowledged;
+    server.exportedPaths = [...exportedPaths, ...added];
+    const record = this.recordStore.readAll().find((item) => item.number === number);
+    if (record !== undefined)
+      this.recordStore.write(number, { ...record, exportedPaths: server.exportedPaths });
   }
 
-  private isHost(node: number): boolean {
-    return this.home.peers.nodes.find(({ id }) => id === node)?.isHost === true;
+  private isUntrusted(node: number): boolean {
+    return this.home.peers.nodes.find(({ id }) => id === node)?.isUntrusted === true;
   }
 
   /**
    * What `target` needs to know to have the files that are in this room now, for a child that was born there and
    * moves by itself. `nodeNetwork`: it shall have the network of that node; it does if who started it has one's.
    */
-  async lend(
-    room: string,
+  async shareWithNode(
+    sandboxId: string,
     target: number,
     nodeNetwork: boolean,
   ): Promise<Result<{ files: HomeFiles; userName: string }>> {
-    const from = await this.findServer(({ id }) => id === room);
-    if (from === undefined) return refuse('file-server-gone');
-    if (from.user === userText(null) && !this.home.config.rooms.root) return refuse('root-files-withdrawn');
-    if (this.isHost(target)) return refuse('files-not-exported-to-untrusted');
+    const sourceServer = await this.findServer(({ id }) => id === sandboxId);
+    if (sourceServer === undefined) return refuse('file-server-gone');
+    if (sourceServer.user === formatUserArg(null) && !this.home.config.rooms.root)
+      return refuse('root-files-withdrawn');
+    if (this.isUntrusted(target)) return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
     const files = { ...(await this.describe()), home };
-    const userName = toldName(Number.parseInt(from.user));
+    const userName = reportedUserName(Number.parseInt(sourceServer.user));
     if (target === home) return ok({ files, userName });
     const server = await this.serverFor({
       target,
-      user: from.user,
-      nodeNetwork: nodeNetwork || from.nodeNetwork === true,
+      user: sourceServer.user,
+      nodeNetwork: nodeNetwork || sourceServer.nodeNetwork === true,
     });
-    setTimeout(hold(server), LENT_MS).unref();
+    setTimeout(pin(server), EXPORT_GRACE_MS).unref();
     const { port, token, networkPort } = server;
     return ok({ files: { ...files, port, token, networkPort }, userName });
   }
 
-  private async serverFor(clients: Clients): Promise<Served> {
-    await this.passByOutdated(clients);
-    const name = nameOf(clients);
+  private async serverFor(serverKey: ServerKey): Promise<RunningServer> {
+    await this.retireStale(serverKey);
+    const name = formatServerKey(serverKey);
     const found = this.servers.get(name);
-    const starting = found ?? this.start(clients);
-    if (found === undefined) this.keep(name, starting);
+    const starting = found ?? this.start(serverKey);
+    if (found === undefined) this.register(name, starting);
     return starting;
   }
 
   // Unless somebody is there with whom it has to share memory and locks, the next program sees what is mounted by now.
-  private async passByOutdated(clients: Clients): Promise<void> {
-    const name = nameOf(clients);
+  private async retireStale(serverKey: ServerKey): Promise<void> {
+    const name = formatServerKey(serverKey);
     const starting = this.servers.get(name);
     const server = await starting?.catch(() => undefined);
-    if (server === undefined || this.isNeeded(server) || isAsNew(server)) return;
-    if (this.servers.get(name) === starting) this.passBy(name, server);
+    if (server === undefined || this.isNeeded(server) || isReusable(server)) return;
+    if (this.servers.get(name) === starting) this.retire(name, server);
   }
 
   // Whoever comes now gets another one.
-  private passBy(name: string, server: Served): void {
+  private retire(name: string, server: RunningServer): void {
     const starting = this.servers.get(name);
     if (starting === undefined) return;
     this.servers.delete(name);
     this.servers.set(`${name} ${server.number}`, starting);
   }
 
-  private keep(name: string, starting: Promise<Served>): void {
+  private register(name: string, starting: Promise<RunningServer>): void {
     this.isWanted = true;
     this.servers.set(name, starting);
     const forget = (): void => {
-      for (const [key, one] of this.servers) if (one === starting) this.servers.delete(key);
+      for (const [key, item] of this.servers) if (item === starting) this.servers.delete(key);
     };
-    starting.then((served) => {
-      const { link, number } = served;
-      this.watchNetwork(served, () => {
-        if (this.servers.get(name) === starting) this.passBy(name, served);
+    starting.then((trackRunning) => {
+      const { link, number } = trackRunning;
+      this.watchNetwork(trackRunning, () => {
+        if (this.servers.get(name) === starting) this.retire(name, trackRunning);
       });
       link.on('close', () => {
         forget();
@@ -281,64 +286,64 @@ export class FileServers {
 
   // Who lives there hears that his connections are reset, and begins new ones by way of the next krg-network, which the
   // host finds at the same port. One that ends again and again is followed by none: `giveUp`.
-  private watchNetwork(served: Served, giveUp: () => void): void {
-    const sinceMs = performance.now();
-    served.network?.on('close', () => {
-      if (this.isClosing || served.link.closed) return;
-      served.network = undefined;
-      if (performance.now() - sinceMs < SETTLED_MS) return giveUp();
-      this.startNetwork(served, served.networkPort).then(({ link }) => {
-        served.network = link;
-        this.watchNetwork(served, giveUp);
-      }, giveUp);
+  private watchNetwork(trackRunning: RunningServer, onAbandoned: () => void): void {
+    const startMs = performance.now();
+    trackRunning.network?.on('close', () => {
+      if (this.isClosing || trackRunning.link.closed) return;
+      trackRunning.network = undefined;
+      if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
+      this.startNetwork(trackRunning, trackRunning.networkPort).then(({ link }) => {
+        trackRunning.network = link;
+        this.watchNetwork(trackRunning, onAbandoned);
+      }, onAbandoned);
     });
   }
 
   private async startNetwork(
-    { target, token, user }: Pick<FileServer, 'target' | 'token' | 'user'>,
+    { target, token, user }: Pick<FileServerRecord, 'target' | 'token' | 'user'>,
     port: number,
-  ): ReturnType<typeof startRoomEnd> {
-    const id = roomId(token);
+  ): ReturnType<typeof startEndpoint> {
+    const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
-    return startRoomEnd(this.home, 'network-home', id, {
+    return startEndpoint(this.home, 'network-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.placeOf({ token, user }, port)),
+        ...(await this.listenArguments({ token, user }, port)),
         `sockets=${nativeSockets.address('network-sockets', id)}`,
-        ...(this.isHost(target) ? ['limited=1'] : []),
+        ...(this.isUntrusted(target) ? ['limited=1'] : []),
       ],
     });
   }
 
-  private async placeOf(
-    { token, user }: Pick<FileServer, 'token' | 'user'>,
+  private async listenArguments(
+    { token, user }: Pick<FileServerRecord, 'token' | 'user'>,
     port: number,
   ): Promise<string[]> {
-    const address = await numeric(this.home.peers.self.address);
+    const address = await resolveAddress(this.home.peers.self.address);
     return [`address=${address}`, `port=${port}`, `token=${token}`, `user=${user}`];
   }
 
-  private async start({ target, user, nodeNetwork }: Clients): Promise<Served> {
+  private async start({ target, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
     const token = randomBytes(TOKEN_BYTES).toString('hex');
-    const hidden = await this.hiddenFrom(user);
-    const isLimited = this.isHost(target);
-    const own = isLimited ? await homeDirectory(Number.parseInt(user)) : undefined;
+    const hidden = await this.hiddenPathsFor(user);
+    const isLimited = this.isUntrusted(target);
+    const userHome = isLimited ? await homeDirectory(Number.parseInt(user)) : undefined;
     const record = {
-      ...{ number: ++this.last, target, user, nodeNetwork, mounts: mountsNow(), token, hidden },
-      ...(isLimited ? { lent: [] } : {}),
+      ...{ number: ++this.lastNumber, target, user, nodeNetwork, mounts: mountTableDigest(), token, hidden },
+      ...(isLimited ? { exportedPaths: [] } : {}),
     };
-    const id = roomId(token);
+    const id = sandboxIdFromToken(token);
     const locks = this.home.nativeSockets.address('room-locks', id);
-    const { link, payload } = await startRoomEnd(this.home, 'room-home', id, {
+    const { link, payload } = await startEndpoint(this.home, 'room-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.placeOf(record, 0)),
+        ...(await this.listenArguments(record, 0)),
         `locks=${locks}`,
         ...hidden.map((path) => `hide=${path}`),
         ...(isLimited ? ['lends=1'] : []),
-        ...(own === undefined ? [] : [`home=${own}`]),
+        ...(userHome === undefined ? [] : [`home=${userHome}`]),
       ],
     });
     const hasNetwork = this.home.config.rooms.network && nodeNetwork !== true;
@@ -346,22 +351,22 @@ export class FileServers {
     const networkPort = network?.payload.readUInt16LE(0) ?? 0;
     const server = { ...record, port: payload.readUInt16LE(0), networkPort };
     this.recordStore.write(server.number, server);
-    const served = this.served(server, link, network?.link);
-    await this.lendFiles(served, TEMPORARY);
-    return served;
+    const trackRunning = this.trackRunning(server, link, network?.link);
+    await this.exportPaths(trackRunning, TEMP_DIRECTORIES);
+    return trackRunning;
   }
 
   /**
    * What the program with this PID does to files of this server from now on is told from what came before. It is being saved, or comes
    * there, and does not run before this resolves.
    */
-  async mark(number: number | undefined, pid: number): Promise<ServedSince[]> {
+  async setSavepoint(number: number | undefined, pid: number): Promise<FileServerSavepoint[]> {
     if (number === undefined) return [];
-    const server = await this.findServer((one) => one.number === number);
+    const server = await this.findServer((item) => item.number === number);
     if (server === undefined) throw new Error('its files are not served any more');
-    const mark = (await sendMark(server, pid)) ?? (await sendMark(server, pid));
-    if (mark === undefined) throw new Error('its files cannot be marked');
-    return [{ server: number, mark }];
+    const savepoint = (await sendSavepoint(server, pid)) ?? (await sendSavepoint(server, pid));
+    if (savepoint === undefined) throw new Error('its files cannot be marked');
+    return [{ server: number, savepoint }];
   }
 
   /**
@@ -369,53 +374,61 @@ export class FileServers {
    * `programs` appended after they were marked are as long again as then, as `undo` has it. Resolves with how much is
    * left of the one with this `pid`, once. Rejects when it does not end.
    */
-  async cut(number: number, programs: readonly MarkedProgram[], pid: number): Promise<number> {
-    const cut = this.cuts.get(number) ?? this.cutNow(number, programs);
-    this.cuts.set(number, cut);
-    cut.catch(() => this.cuts.delete(number));
-    const left = (await cut)?.left;
-    const count = left?.get(pid) ?? 0;
-    left?.delete(pid);
+  async fenceAndRollBack(
+    number: number,
+    programs: readonly ProgramSavepoint[],
+    pid: number,
+  ): Promise<number> {
+    const fencing = this.fenced.get(number) ?? this.fenceNow(number, programs);
+    this.fenced.set(number, fencing);
+    fencing.catch(() => this.fenced.delete(number));
+    const notRolledBack = (await fencing)?.notRolledBack;
+    const count = notRolledBack?.get(pid) ?? 0;
+    notRolledBack?.delete(pid);
     return count;
   }
 
-  private async cutNow(number: number, programs: readonly MarkedProgram[]): Promise<CutServer | undefined> {
-    const server = await this.findServer((one) => one.number === number);
+  private async fenceNow(
+    number: number,
+    programs: readonly ProgramSavepoint[],
+  ): Promise<FencedServer | undefined> {
+    const server = await this.findServer((item) => item.number === number);
     if (server === undefined) return undefined;
-    const left = await undoBy(server, FRAME.cut, programs);
-    server.isGivenUp = true; // else its ports are not free for as long as it has connections
-    endRoomEnd(server.link);
-    if (!server.link.closed) await once(server.link, 'close', { signal: AbortSignal.timeout(ASK_LIMIT_MS) });
-    return { left, lent: server.lent ?? [] };
+    const notRolledBack = await requestRollback(server, FRAME.fence, programs);
+    server.isAbandoned = true; // else its ports are not free for as long as it has connections
+    stopEndpoint(server.link);
+    if (!server.link.closed)
+      await once(server.link, 'close', { signal: AbortSignal.timeout(RPC_TIMEOUT_MS) });
+    return { notRolledBack, exportedPaths: server.exportedPaths ?? [] };
   }
 
   /**
    * What a program has changed by this server since it was marked is as it was then. Resolves with how much is
    * not, since others have changed it as well. `untilMs`: when it went elsewhere (Unix time), if it did.
    */
-  async undo(number: number, program: MarkedProgram, untilMs = Infinity): Promise<number> {
-    const server = await this.findServer((one) => one.number === number);
+  async rollBack(number: number, program: ProgramSavepoint, leftAtMs = Infinity): Promise<number> {
+    const server = await this.findServer((item) => item.number === number);
     const until = Buffer.alloc(8, 0xff);
-    if (untilMs < Infinity) until.writeBigUInt64LE(BigInt(untilMs));
+    if (leftAtMs < Infinity) until.writeBigUInt64LE(BigInt(leftAtMs));
     if (server === undefined) return 1; // it was killed, and knew
-    return (await undoBy(server, FRAME.undo, [program], until)).get(program.pid) ?? 0;
+    return (await requestRollback(server, FRAME.rollback, [program], until)).get(program.pid) ?? 0;
   }
 
   /** Resolves with what tells whether a program could have this file open to write to, where that server serves it. */
-  async judgeWriting(number: number): Promise<(path: string) => boolean> {
-    const server = await this.findServer((one) => one.number === number);
-    if (server?.lent === undefined) return () => server !== undefined;
-    const { lent, user } = server;
-    const own = await homeDirectory(Number.parseInt(user));
-    return (path) => isLent(path, lent, own);
+  async createWriteCheck(number: number): Promise<(path: string) => boolean> {
+    const server = await this.findServer((item) => item.number === number);
+    if (server?.exportedPaths === undefined) return () => server !== undefined;
+    const { exportedPaths, user } = server;
+    const userHome = await homeDirectory(Number.parseInt(user));
+    return (path) => isExported(path, exportedPaths, userHome);
   }
 
   /** What no server shows a unit of this user. */
   hidden(user: FileUser | null): Promise<string[]> {
-    return this.hiddenFrom(userText(user));
+    return this.hiddenPathsFor(formatUserArg(user));
   }
 
-  private async hiddenFrom(user: string): Promise<string[]> {
+  private async hiddenPathsFor(user: string): Promise<string[]> {
     const { hidden } = this.home.config.rooms;
     const home = hidden.some(isInHome) ? await homeDirectory(Number.parseInt(user)) : undefined;
     return hidden.flatMap((path) =>
@@ -423,89 +436,98 @@ export class FileServers {
     );
   }
 
-  private served(server: FileServer, link: NativeLink, network: NativeLink | undefined): Served {
-    const served: Served = {
+  private trackRunning(
+    server: FileServerRecord,
+    link: NativeLink,
+    network: NativeLink | undefined,
+  ): RunningServer {
+    const trackRunning: RunningServer = {
       ...server,
       id: idOf(server),
       link,
       network,
       borrowers: 0,
-      neededMs: performance.now(),
-      isDeserted: false,
-      isGivenUp: false,
-      lastMark: 0,
+      lastNeededMs: performance.now(),
+      isUnused: false,
+      isAbandoned: false,
+      lastSavepoint: 0,
     };
     link.on('close', () => {
-      if (served.network !== undefined && !this.isClosing) endRoomEnd(served.network, served.isGivenUp);
+      if (trackRunning.network !== undefined && !this.isClosing)
+        stopEndpoint(trackRunning.network, trackRunning.isAbandoned);
     });
-    return served;
+    return trackRunning;
   }
 
   /** Ends those whose last program ended or came home long ago. Periodic. */
-  async endIdle(nowMs: number): Promise<void> {
-    await Promise.all([...this.servers].map(([name, starting]) => this.endIfIdle(name, starting, nowMs)));
+  async stopIdle(nowMs: number): Promise<void> {
+    await Promise.all([...this.servers].map(([name, starting]) => this.stopIfIdle(name, starting, nowMs)));
   }
 
-  private async endIfIdle(name: string, starting: Promise<Served>, nowMs: number): Promise<void> {
+  private async stopIfIdle(name: string, starting: Promise<RunningServer>, nowMs: number): Promise<void> {
     const server = await starting.catch(() => undefined);
     if (server === undefined) return;
-    if (this.isNeeded(server)) need(server);
-    const idleMs = nowMs - server.neededMs;
-    if (idleMs <= SETTLED_MS) return;
-    if (!server.isDeserted) await this.lookWhetherLeft(server, idleMs);
-    if (!server.isDeserted) return;
+    if (this.isNeeded(server)) markNeeded(server);
+    const idleMs = nowMs - server.lastNeededMs;
+    if (idleMs <= STARTUP_GRACE_MS) return;
+    if (!server.isUnused) await this.checkWhetherUnused(server, idleMs);
+    if (!server.isUnused) return;
     // A disk that was taken out stays in use until it ends.
-    if (idleMs <= 1000 * this.home.config.rooms.keep_s && isAsNew(server)) return;
-    endRoomEnd(server.link);
+    if (idleMs <= 1000 * this.home.config.rooms.keep_s && isReusable(server)) return;
+    stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
 
-  private isNeeded({ borrowers, number }: Served): boolean {
-    return borrowers > 0 || this.away().some((unit) => hasServed(unit, number));
+  private isNeeded({ borrowers, number }: RunningServer): boolean {
+    return borrowers > 0 || this.remoteRecords().some((tree) => dependsOnServer(tree, number));
   }
 
   // By children too that outlived who took them there, of whom nothing is known here. A host could say for ever that
   // somebody lives there.
-  private async lookWhetherLeft(server: Served, idleMs: number): Promise<void> {
-    const { id, target, lent, neededMs } = server;
+  private async checkWhetherUnused(server: RunningServer, idleMs: number): Promise<void> {
+    const { id, target, exportedPaths, lastNeededMs } = server;
     const { config, peers } = this.home;
-    const reply = lent === undefined ? await peers.ask(target, 'RoomUse', { id }, ASK_LIMIT_MS) : undefined;
+    const reply =
+      exportedPaths === undefined
+        ? await peers.call(target, 'SandboxUsage', { id }, RPC_TIMEOUT_MS)
+        : undefined;
     const isUsed = reply?.ok === true ? reply.value.used : undefined;
-    if (isUsed === true) need(server);
-    if (server.neededMs !== neededMs || this.isNeeded(server)) return; // somebody may have come meanwhile
-    server.isDeserted = isUsed === false || lent !== undefined || idleMs > 1000 * config.limits.host_lost_s;
+    if (isUsed === true) markNeeded(server);
+    if (server.lastNeededMs !== lastNeededMs || this.isNeeded(server)) return; // somebody may have come meanwhile
+    server.isUnused =
+      isUsed === false || exportedPaths !== undefined || idleMs > 1000 * config.limits.host_lost_s;
   }
 
   /** Each resolves when it runs; undefined: it does not come up. */
-  all(): Promise<Served | undefined>[] {
+  all(): Promise<RunningServer | undefined>[] {
     return [...this.servers.values()].map((starting) => starting.catch(() => undefined));
   }
 
-  async findServer(isMeant: (server: Served) => boolean): Promise<Served | undefined> {
+  async findServer(matches: (server: RunningServer) => boolean): Promise<RunningServer | undefined> {
     const servers = await Promise.all(this.all());
-    return servers.find((server) => server !== undefined && isMeant(server));
+    return servers.find((server) => server !== undefined && matches(server));
   }
 
   /** The one by which a unit is away. */
-  serverOf(pid: number): Promise<Served | undefined> {
+  serverOf(pid: number): Promise<RunningServer | undefined> {
     const number = this.numberOf(pid);
     return this.findServer((server) => server.number === number);
   }
 
   private numberOf(pid: number): number | undefined {
-    return this.away().find((unit) => unit.pid === pid)?.fileServer;
+    return this.remoteRecords().find((tree) => tree.pid === pid)?.fileServer;
   }
 
   /** What the krg-room of that is called by, also while it is not heard. */
-  roomOf(pid: number): string | undefined {
+  sandboxIdOf(pid: number): string | undefined {
     const number = this.numberOf(pid);
-    const record = this.recordStore.readAll().find((one) => one.number === number);
+    const record = this.recordStore.readAll().find((item) => item.number === number);
     return record === undefined ? undefined : idOf(record);
   }
 
   /** The one that a unit will have when its move, which is under way, is made. */
-  nextOf(pid: number): Served | undefined {
-    return this.next.get(pid);
+  pendingServerOf(pid: number): RunningServer | undefined {
+    return this.pendingByPid.get(pid);
   }
 
   /** What their krg-rooms are called by, of those that an earlier agent has left. */
@@ -522,8 +544,8 @@ export class FileServers {
     this.isClosing = true;
     for (const starting of this.servers.values())
       starting.then(
-        ({ link, network, isDeserted }) => {
-          if (isDeserted) return endRoomEnd(link); // and network with it
+        ({ link, network, isUnused }) => {
+          if (isUnused) return stopEndpoint(link); // and network with it
           link.close();
           network?.close();
         },
@@ -533,58 +555,61 @@ export class FileServers {
 }
 
 // Resolves with undefined if it has had a later one, from an agent whose clock was ahead: then this one tells nothing.
-async function sendMark(server: Served, pid: number): Promise<number | undefined> {
-  const mark = (server.lastMark = Math.max(server.lastMark + 1, Date.now()));
-  let last = 0;
-  const isTaken = ({ type, payload: answer }: Frame): boolean => {
-    if (type === FRAME.mark) last = Number(answer.readBigUInt64LE());
-    return last >= mark;
+async function sendSavepoint(server: RunningServer, pid: number): Promise<number | undefined> {
+  const savepoint = (server.lastSavepoint = Math.max(server.lastSavepoint + 1, Date.now()));
+  let acknowledged = 0;
+  const isAcknowledged = ({ type, payload: answer }: Frame): boolean => {
+    if (type === FRAME.savepoint) acknowledged = Number(answer.readBigUInt64LE());
+    return acknowledged >= savepoint;
   };
-  const taken = server.link.until(isTaken, ASK_LIMIT_MS);
-  server.link.send(FRAME.mark, markedProgram({ mark, pid }));
-  await taken;
-  server.lastMark = Math.max(server.lastMark, last);
-  return last === mark ? mark : undefined;
+  const acknowledgment = server.link.until(isAcknowledged, RPC_TIMEOUT_MS);
+  server.link.send(FRAME.savepoint, encodeProgramSavepoint({ savepoint, pid }));
+  await acknowledgment;
+  server.lastSavepoint = Math.max(server.lastSavepoint, acknowledged);
+  return acknowledged === savepoint ? savepoint : undefined;
 }
 
 // Resolves with how many changes of each are left, by PID.
-async function undoBy(
-  { link }: Served,
+async function requestRollback(
+  { link }: RunningServer,
   type: number,
-  programs: readonly MarkedProgram[],
+  programs: readonly ProgramSavepoint[],
   head = Buffer.alloc(0),
 ): Promise<Map<number, number>> {
-  const done = link.expect([type], UNDO_LIMIT_MS);
-  link.send(type, Buffer.concat([head, ...programs.map(markedProgram)]));
-  const { payload } = await done;
+  const result = link.expect([type], ROLLBACK_TIMEOUT_MS);
+  link.send(type, Buffer.concat([head, ...programs.map(encodeProgramSavepoint)]));
+  const { payload } = await result;
   return new Map(programs.map(({ pid }, index) => [pid, payload.readUInt32LE(4 * index)]));
 }
 
 /** As MARK, CUT and UNDO name it. */
-export function markedProgram({ mark, pid }: MarkedProgram): Buffer {
+export function encodeProgramSavepoint({ savepoint, pid }: ProgramSavepoint): Buffer {
   const bytes = Buffer.alloc(12);
-  bytes.writeBigUInt64LE(BigInt(mark));
+  bytes.writeBigUInt64LE(BigInt(savepoint));
   bytes.writeUInt32LE(pid, 8);
   return bytes;
 }
 
 // Whether it has its files from this server, or could have to be begun again as it was when it had.
-function hasServed({ fileServer, saved }: Pick<HomeRecord, 'fileServer' | 'saved'>, number: number): boolean {
-  return fileServer === number || saved?.served.some(({ server }) => server === number) === true;
+function dependsOnServer(
+  { fileServer, checkpoint }: Pick<HomeRecord, 'fileServer' | 'checkpoint'>,
+  number: number,
+): boolean {
+  return fileServer === number || checkpoint?.savepoints.some(({ server }) => server === number) === true;
 }
 
 // Addresses are for ever: a number may come again after the records are gone, a token does not.
-function idOf({ token }: Pick<FileServer, 'token'>): string {
-  return roomId(token);
+function idOf({ token }: Pick<FileServerRecord, 'token'>): string {
+  return sandboxIdFromToken(token);
 }
 
 /** Names a room and its server in addresses, without telling the token. */
-export function roomId(token: string): string {
+export function sandboxIdFromToken(token: string): string {
   return createHash('sha256').update(token).digest('hex').slice(0, 16);
 }
 
 // Those that others can reach as well, and so programs may tell each other.
-function ownAddresses(): string[] {
+function localAddresses(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ internal, scopeid = 0 }) => !internal && scopeid === 0).map(({ address }) => address);
 }
@@ -594,38 +619,38 @@ function isInHome(path: string): boolean {
 }
 
 // It does not end until what is returned is called.
-function hold(server: Served): () => void {
+function pin(server: RunningServer): () => void {
   server.borrowers++;
-  need(server);
+  markNeeded(server);
   return () => {
     server.borrowers--;
-    need(server);
+    markNeeded(server);
   };
 }
 
-function need(server: Served): void {
-  Object.assign(server, { neededMs: performance.now(), isDeserted: false });
+function markNeeded(server: RunningServer): void {
+  Object.assign(server, { lastNeededMs: performance.now(), isUnused: false });
 }
 
-function clientsOf({ target, user, nodeNetwork }: Borrower): Clients {
-  return { target, user: userText(user), nodeNetwork };
+function serverKeyOf({ target, user, nodeNetwork }: Borrower): ServerKey {
+  return { target, user: formatUserArg(user), nodeNetwork };
 }
 
-function nameOf({ target, user, nodeNetwork }: Clients): string {
+function formatServerKey({ target, user, nodeNetwork }: ServerKey): string {
   return `${target} ${user} ${nodeNetwork === true ? 'node' : 'home'}`;
 }
 
-function mountsNow(): string {
+function mountTableDigest(): string {
   return createHash('sha256')
     .update(JSON.stringify(visibleMounts(readMounts('self'))))
     .digest('base64');
 }
 
 // What a host was lent for one program is not there for the next.
-function isAsNew({ lent, mounts }: FileServer): boolean {
-  return lent === undefined && mounts === mountsNow();
+function isReusable({ exportedPaths, mounts }: FileServerRecord): boolean {
+  return exportedPaths === undefined && mounts === mountTableDigest();
 }
 
-function userText(user: FileUser | null): string {
+function formatUserArg(user: FileUser | null): string {
   return user === null ? '0:0:' : `${user.uid}:${user.gid}:${user.groups.join(',')}`;
 }

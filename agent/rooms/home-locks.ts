@@ -3,39 +3,39 @@
 import type { FileLock, Refusal } from '../../proto';
 import type { Peers } from '../cluster/peers';
 import type { NodeProcess } from '../linux/process-table';
-import type { HeldFd } from '../native/channel';
+import type { ProcessFd } from '../native/channel';
 import { textOf } from '../../proto/byte-text';
 import { refusal } from '../../proto/errors';
 import { FRAME } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
 import type { NativeSockets } from '../native/native-sockets';
 import type { UserFiles } from '../native/user-files';
-import type { FileServers, Served } from './file-servers';
-import { pidList, sayCame } from './room-end';
+import type { FileServers, RunningServer } from './file-servers';
+import { encodePids, sendArrivalOutcome } from './room-end';
 
-const LOCKS_LIMIT_MS = 2000;
-const CAME_HOME = 2; // native/room/home/arrivals.c
+const LOCKS_TIMEOUT_MS = 2000;
+const ARRIVED_AT_HOME = 2; // native/room/home/arrivals.c
 
 /** Processes of a unit that moves, and what some of them have locked files by. */
-type Holder = Pick<NodeProcess, 'pid' | 'hostPid'>;
+type Holder = Pick<NodeProcess, 'pid' | 'outerPid'>;
 
-type Server = Pick<Served, 'id' | 'number' | 'link'>;
+type Server = Pick<RunningServer, 'id' | 'number' | 'link'>;
 
 /** Of the file servers as much as locks need. */
-interface Servers extends Pick<FileServers, 'roomOf'> {
-  findServer(isMeant: (server: Server) => boolean): Promise<Server | undefined>;
+interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
+  findServer(matches: (server: Server) => boolean): Promise<Server | undefined>;
   serverOf(pid: number): Promise<Server | undefined>;
-  nextOf(pid: number): Server | undefined;
+  pendingServerOf(pid: number): Server | undefined;
 }
 
 /** A unit on its way with locks. */
-interface Coming {
+interface PendingHandover {
   readonly server: Server;
-  readonly members: readonly number[];
+  readonly processes: readonly number[];
 }
 
 export class HomeLocks {
-  private readonly coming = new Map<number, Coming>();
+  private readonly pendingHandovers = new Map<number, PendingHandover>();
 
   constructor(
     private readonly home: {
@@ -47,81 +47,89 @@ export class HomeLocks {
   ) {}
 
   /** Those that programs in this room have on their files. */
-  async inRoom(room: string): Promise<FileLock[]> {
-    const link = (await this.servers.findServer(({ id }) => id === room))?.link;
+  async listInSandbox(sandboxId: string): Promise<FileLock[]> {
+    const link = (await this.servers.findServer(({ id }) => id === sandboxId))?.link;
     return link === undefined ? [] : listLocks(link);
   }
 
   /** Has the server for where a unit of this home goes hold the locks that its frozen processes have, and `others`. */
-  async take(members: readonly Holder[], held: readonly HeldFd[], others: readonly string[]): Promise<void> {
-    const hostPids = new Map(members.map(({ pid, hostPid }) => [pid, hostPid]));
+  async takeFromLocal(
+    processes: readonly Holder[],
+    descriptors: readonly ProcessFd[],
+    extraArgs: readonly string[],
+  ): Promise<void> {
+    const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
     // POSIX locks are their process's own: for reading two can have them.
-    const wanted = held
+    const wanted = descriptors
       .filter(({ fd }) => fd.locks.some((kind) => kind !== 'POSIX'))
-      .map(({ pid, fd }) => `${pid}:${fd.fd}:${hostPids.get(pid)}:${Number(fd.locks.includes('FLOCK'))}`);
-    const pids = members.map(({ pid }) => pid);
-    await this.hand(pids, '', [...wanted, ...others]);
+      .map(({ pid, fd }) => `${pid}:${fd.fd}:${outerPids.get(pid)}:${Number(fd.locks.includes('FLOCK'))}`);
+    const pids = processes.map(({ pid }) => pid);
+    await this.handOver(pids, '', [...wanted, ...extraArgs]);
   }
 
   /**
    * The same for a unit that is away and goes on to `target`. One that comes home takes them itself, and need only be
    * let. Resolves with why it cannot.
    */
-  async pass(
+  async passToTarget(
     pid: number,
     target: number,
-    members: readonly number[],
-    locks: readonly { readonly pid: number; readonly number: number }[],
+    processes: readonly number[],
+    locks: readonly { readonly pid: number; readonly ownerId: number }[],
   ): Promise<Refusal | undefined> {
     const from = await this.servers.serverOf(pid);
     if (from === undefined) return refusal('file-server-gone');
-    const wanted = locks.map((lock) => `${lock.pid}:${lock.number}`);
-    if (target === this.home.peers.self.id) await this.call('', this.addressOf(from.id), wanted);
+    const wanted = locks.map((lock) => `${lock.pid}:${lock.ownerId}`);
+    if (target === this.home.peers.self.id) await this.runLockTransfer('', this.addressOf(from.id), wanted);
     // by its own number: its host could name another program that is just being moved
     else
-      await this.hand([pid, ...members.filter((one) => one !== pid)], this.addressOf(from.id), [
+      await this.handOver([pid, ...processes.filter((item) => item !== pid)], this.addressOf(from.id), [
         ...new Set(wanted),
       ]);
     return undefined;
   }
 
-  private async hand(members: readonly number[], from: string, wanted: readonly string[]): Promise<void> {
-    const [root = 0] = members;
-    const server = this.servers.nextOf(root);
+  private async handOver(
+    processes: readonly number[],
+    from: string,
+    wanted: readonly string[],
+  ): Promise<void> {
+    const [root = 0] = processes;
+    const server = this.servers.pendingServerOf(root);
     if (server === undefined) throw new Error('its home does not serve its files there');
-    this.coming.set(root, { server, members });
-    server.link.send(FRAME.coming, pidList(members));
+    this.pendingHandovers.set(root, { server, processes });
+    server.link.send(FRAME.migrationBegin, encodePids(processes));
     if (wanted.length === 0) return;
     await listLocks(server.link); // with its answer it has heard who comes: it keeps no locks for others
-    await this.call(this.addressOf(server.id), from, wanted);
+    await this.runLockTransfer(this.addressOf(server.id), from, wanted);
   }
 
-  private async call(to: string, from: string, wanted: readonly string[]): Promise<void> {
+  private async runLockTransfer(to: string, from: string, wanted: readonly string[]): Promise<void> {
     await this.home.files.run(['locks', to, from, ...wanted]);
   }
 
   /** A unit runs now where its locks were handed to, or does not come. */
-  settle(pid: number, isThere: boolean): void {
-    const coming = this.coming.get(pid);
-    if (coming === undefined) return;
-    this.coming.delete(pid);
-    sayCame(coming.server.link, isThere, coming.members);
+  settle(pid: number, hasArrived: boolean): void {
+    const handover = this.pendingHandovers.get(pid);
+    if (handover === undefined) return;
+    this.pendingHandovers.delete(pid);
+    sendArrivalOutcome(handover.server.link, hasArrived, handover.processes);
   }
 
   /**
    * A unit is at home again, and has its locks there: the server that kept them lets go of them before it runs, or it
    * would be refused its own.
    */
-  async letGo(server: number, members: readonly number[]): Promise<void> {
+  async release(server: number, processes: readonly number[]): Promise<void> {
     const link = (await this.servers.findServer(({ number }) => number === server))?.link;
     if (link === undefined) return;
-    link.send(FRAME.came, Buffer.concat([Buffer.of(CAME_HOME), pidList(members)]));
+    link.send(FRAME.migrationEnd, Buffer.concat([Buffer.of(ARRIVED_AT_HOME), encodePids(processes)]));
     await listLocks(link); // with its answer it has done so
   }
 
   /** Where a unit that comes home gets its open files that are locked; empty: nowhere. */
   addressFor(pid: number): string {
-    const id = this.servers.roomOf(pid);
+    const id = this.servers.sandboxIdOf(pid);
     return id === undefined ? '' : this.addressOf(id);
   }
 
@@ -131,19 +139,19 @@ export class HomeLocks {
 }
 
 async function listLocks(link: NativeLink): Promise<FileLock[]> {
-  const answer = link.expect([FRAME.locks], LOCKS_LIMIT_MS);
+  const answer = link.expect([FRAME.locks], LOCKS_TIMEOUT_MS);
   link.send(FRAME.locks);
   return textOf((await answer).payload)
     .split('\0')
     .filter(Boolean)
-    .map(readLock);
+    .map(parseLock);
 }
 
 // As native/room/home/locks.h has it.
-function readLock(text: string): FileLock {
+function parseLock(text: string): FileLock {
   const [number, pid, kind = '', type, start, end = '', inode, ...path] = text.split(' ');
   return {
-    number: Number(number),
+    ownerId: Number(number),
     pid: Number(pid),
     kind,
     write: type === 'WRITE',

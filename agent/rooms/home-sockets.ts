@@ -2,22 +2,22 @@
 // host and user, and go from one to the next when their program moves.
 import type { HomeRecord } from '../daemon/record-store';
 import type { UserFiles } from '../native/user-files';
-import type { FileServers, Served } from './file-servers';
-import { sayCame, type RoomHost } from './room-end';
+import type { FileServers, RunningServer } from './file-servers';
+import { sendArrivalOutcome, type EndpointContext } from './room-end';
 
-const ALL_OTHERS = 0; // of whom krg-network has not been told yet
-const NOT_SERVED = 'its home does not serve its network there';
+const ALL_REMAINING_PIDS = 0; // of whom krg-network has not been told yet
+const NOT_SERVED_MESSAGE = 'its home does not serve its network there';
 
 export class HomeSockets {
   constructor(
-    private readonly home: RoomHost & { readonly files: Pick<UserFiles, 'run'> },
+    private readonly home: EndpointContext & { readonly files: Pick<UserFiles, 'run'> },
     private readonly servers: FileServers,
   ) {}
 
   /** Has these sockets of a frozen unit of this home kept for it where it goes. Rejects with why not. */
-  async take(pid: number, sockets: readonly string[]): Promise<void> {
-    const next = this.servers.nextOf(pid);
-    if (next?.network === undefined) throw new Error(NOT_SERVED);
+  async takeFromLocal(pid: number, sockets: readonly string[]): Promise<void> {
+    const next = this.servers.pendingServerOf(pid);
+    if (next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
     await this.home.files.run(['lend', this.addressOf(next), String(pid), ...sockets]);
   }
 
@@ -25,15 +25,15 @@ export class HomeSockets {
    * A unit that is away has its sockets where it goes as well from now on, until it is decided where it is. Rejects with
    * why not.
    */
-  async pass(pid: number): Promise<undefined> {
-    const now = await this.servers.serverOf(pid);
-    const next = this.servers.nextOf(pid);
-    if (now?.network === undefined || next?.network === undefined) throw new Error(NOT_SERVED);
-    await this.home.files.run(['pass', this.addressOf(now), this.addressOf(next), String(pid)]);
+  async passToTarget(pid: number): Promise<undefined> {
+    const current = await this.servers.serverOf(pid);
+    const next = this.servers.pendingServerOf(pid);
+    if (current?.network === undefined || next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
+    await this.home.files.run(['pass', this.addressOf(current), this.addressOf(next), String(pid)]);
     return undefined;
   }
 
-  private addressOf({ id }: Served): string {
+  private addressOf({ id }: RunningServer): string {
     return this.home.nativeSockets.address('network-sockets', id);
   }
 
@@ -44,13 +44,13 @@ export class HomeSockets {
   async settle(pid: number, number: number): Promise<void> {
     for (const starting of this.servers.all()) {
       const server = await starting;
-      if (server?.network !== undefined) sayCame(server.network, server.number === number, [pid]);
+      if (server?.network !== undefined) sendArrivalOutcome(server.network, server.number === number, [pid]);
     }
   }
 
   /** What was on its way when an earlier agent died has not left. */
-  async adopt(away: readonly Pick<HomeRecord, 'pid' | 'fileServer'>[]): Promise<void> {
-    for (const { pid, fileServer = 0 } of away) await this.settle(pid, fileServer);
-    await this.settle(ALL_OTHERS, 0);
+  async adopt(remoteRecords: readonly Pick<HomeRecord, 'pid' | 'fileServer'>[]): Promise<void> {
+    for (const { pid, fileServer = 0 } of remoteRecords) await this.settle(pid, fileServer);
+    await this.settle(ALL_REMAINING_PIDS, 0);
   }
 }

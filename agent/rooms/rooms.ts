@@ -1,34 +1,34 @@
 // The rooms of this host: in each the programs of one user of one home see their home's files (native/room).
 import { closeSync, openSync } from 'node:fs';
-import type { HomeFiles__Output, UserRights__Output } from '../../proto';
+import type { HomeFiles__Output, UserCredentials__Output } from '../../proto';
 import type { Journal } from '../daemon/log';
-import type { RoomRecord } from '../daemon/record-store';
+import type { SandboxRecord } from '../daemon/record-store';
 import type { GuestNamespace } from '../linux/guest-namespace';
-import { countFileWaits, type FileWaits } from '../../scheduler/load/file-waits';
+import { updateFileWaits, type FileWaits } from '../../scheduler/load/file-waits';
 import { FRAME } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
 import type { UserFiles } from '../native/user-files';
-import { roomId } from './file-servers';
-import { endRoomEnd, findRoomEnd, startRoomEnd, type RoomHost } from './room-end';
+import { sandboxIdFromToken } from './file-servers';
+import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from './room-end';
 
-interface Room {
-  readonly record: RoomRecord;
+interface Sandbox {
+  readonly record: SandboxRecord;
   readonly link: NativeLink;
   /** Since when its home has not been heard, on performance.now()'s clock; undefined: it is there. */
   silentSinceMs: number | undefined;
 }
 
-const HOME_GONE_MS = 2000; // a connection that heals is back sooner
-const COUNTS_LIMIT_MS = 2000;
+const HOME_DISCONNECT_GRACE_MS = 2000; // a connection that heals is back sooner
+const COUNTS_TIMEOUT_MS = 2000;
 
-interface Host extends RoomHost {
+interface SandboxContext extends EndpointContext {
   readonly files: Pick<UserFiles, 'run'>;
-  readonly guest: GuestNamespace;
+  readonly guestNamespace: GuestNamespace;
   readonly journal: Journal;
 }
 
 // Without it programs from elsewhere have this node's network.
-function whyNoTun(): string | undefined {
+function checkTunDevice(): string | undefined {
   try {
     closeSync(openSync('/dev/net/tun', 'r+'));
     return undefined;
@@ -37,22 +37,22 @@ function whyNoTun(): string | undefined {
   }
 }
 
-export class Rooms {
-  private readonly rooms = new Map<string, Promise<Room>>();
+export class Sandboxes {
+  private readonly sandboxes = new Map<string, Promise<Sandbox>>();
   private readonly waits = new Map<string, FileWaits>();
   private isClosing = false;
 
-  private readonly tunObstacle = whyNoTun();
+  private readonly tunError = checkTunDevice();
 
   /** `isUsed`: whether a program lives in the room of this name. */
   constructor(
-    private readonly host: Host,
+    private readonly context: SandboxContext,
     readonly isUsed: (id: string) => boolean,
   ) {
-    if (this.tunObstacle !== undefined)
-      host.journal.add(
+    if (this.tunError !== undefined)
+      context.journal.add(
         'note',
-        `programs with connections cannot come to this node, and others have its network here: it has no TUN (${this.tunObstacle})`,
+        `programs with connections cannot come to this node, and others have its network here: it has no TUN (${this.tunError})`,
       );
   }
 
@@ -63,26 +63,26 @@ export class Rooms {
   open(
     address: string,
     files: HomeFiles__Output,
-    user: UserRights__Output | null,
+    user: UserCredentials__Output | null,
     shared: readonly string[],
-  ): Promise<RoomRecord> {
-    const id = roomId(files.token);
-    const found = this.rooms.get(id);
-    const making = found ?? this.make(id, address, files, user, shared);
-    if (found === undefined) this.keep(id, making);
-    return making.then(({ record }) => record);
+  ): Promise<SandboxRecord> {
+    const id = sandboxIdFromToken(files.token);
+    const found = this.sandboxes.get(id);
+    const creating = found ?? this.create(id, address, files, user, shared);
+    if (found === undefined) this.register(id, creating);
+    return creating.then(({ record }) => record);
   }
 
-  private async make(
+  private async create(
     id: string,
     address: string,
     files: HomeFiles__Output,
-    user: UserRights__Output | null,
+    user: UserCredentials__Output | null,
     shared: readonly string[],
-  ): Promise<Room> {
-    const { enter } = this.host.guest;
-    const hasNetwork = files.networkPort > 0 && this.tunObstacle === undefined;
-    const { link, payload } = await startRoomEnd(this.host, 'room-host', id, {
+  ): Promise<Sandbox> {
+    const { commandPrefix } = this.context.guestNamespace;
+    const hasNetwork = files.networkPort > 0 && this.tunError === undefined;
+    const { link, payload } = await startEndpoint(this.context, 'room-host', id, {
       type: FRAME.connect,
       strings: [
         `host=${address}`,
@@ -93,29 +93,30 @@ export class Rooms {
         ...(hasNetwork ? ['network=own'] : []),
         ...shared.map((path) => `share=${path}`),
       ],
-      answer: FRAME.room,
-      enter,
+      answer: FRAME.sandbox,
+      enter: commandPrefix,
     });
-    const holder = payload.readUInt32LE(0);
-    if (hasNetwork) this.endTogether(link, (await this.startNetwork(id, address, files, holder)).link);
-    const record = { id, holder, hasFiles: true, hasNetwork };
+    const holderPid = payload.readUInt32LE(0);
+    if (hasNetwork)
+      this.stopNetworkWithSandbox(link, (await this.startNetwork(id, address, files, holderPid)).link);
+    const record = { id, holderPid, hasFiles: true, hasNetwork };
     return { record, link, silentSinceMs: undefined };
   }
 
   /** One that has nothing but the home's network: its files this node has itself. Rejects with why it cannot be made. */
-  openNetwork(address: string, files: HomeFiles__Output): Promise<RoomRecord> {
-    const id = roomId(files.token);
-    const found = this.rooms.get(id);
-    const making = found ?? this.makeNetwork(id, address, files);
-    if (found === undefined) this.keep(id, making);
-    return making.then(({ record }) => record);
+  openNetworkOnly(address: string, files: HomeFiles__Output): Promise<SandboxRecord> {
+    const id = sandboxIdFromToken(files.token);
+    const found = this.sandboxes.get(id);
+    const creating = found ?? this.createNetworkOnly(id, address, files);
+    if (found === undefined) this.register(id, creating);
+    return creating.then(({ record }) => record);
   }
 
-  private async makeNetwork(id: string, address: string, files: HomeFiles__Output): Promise<Room> {
-    if (this.tunObstacle !== undefined) throw new Error(`it has no TUN (${this.tunObstacle})`);
+  private async createNetworkOnly(id: string, address: string, files: HomeFiles__Output): Promise<Sandbox> {
+    if (this.tunError !== undefined) throw new Error(`it has no TUN (${this.tunError})`);
     const { link, payload } = await this.startNetwork(id, address, files);
-    const holder = payload.readUInt32LE(0);
-    const record = { id, holder, hasFiles: false, hasNetwork: true };
+    const holderPid = payload.readUInt32LE(0);
+    const record = { id, holderPid, hasFiles: false, hasNetwork: true };
     return { record, link, silentSinceMs: undefined };
   }
 
@@ -126,8 +127,8 @@ export class Rooms {
     { addresses, networkPort, token }: HomeFiles__Output,
     holder?: number,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
-    const { guest, nativeSockets } = this.host;
-    return startRoomEnd(this.host, 'network-host', id, {
+    const { guestNamespace, nativeSockets } = this.context;
+    return startEndpoint(this.context, 'network-host', id, {
       type: FRAME.connect,
       strings: [
         `host=${address}`,
@@ -135,101 +136,113 @@ export class Rooms {
         `token=${token}`,
         `sockets=${nativeSockets.address('network-leaving', id)}`,
         ...(holder === undefined ? [] : [`room=${holder}`]),
-        ...addresses.map((own) => `own=${own}`),
+        ...addresses.map((homeAddress) => `own=${homeAddress}`),
       ],
-      answer: FRAME.room,
-      then: FRAME.linked, // whoever begins there at once finds the home's services
-      enter: guest.enter,
+      answer: FRAME.sandbox,
+      followUp: FRAME.connected, // whoever begins there at once finds the home's services
+      enter: guestNamespace.commandPrefix,
     });
   }
 
   // Without the room nobody has that network.
-  private endTogether(room: NativeLink, network: NativeLink): void {
-    room.on('close', () => {
+  private stopNetworkWithSandbox(sandbox: NativeLink, network: NativeLink): void {
+    sandbox.on('close', () => {
       if (this.isClosing) network.close();
-      else endRoomEnd(network);
+      else stopEndpoint(network);
     });
   }
 
-  private keep(id: string, making: Promise<Room>): void {
-    this.rooms.set(id, making);
-    const forget = (): void => void (this.rooms.delete(id), this.waits.delete(id));
-    making.then((room) => {
-      const { link } = room;
+  private register(id: string, creating: Promise<Sandbox>): void {
+    this.sandboxes.set(id, creating);
+    const forget = (): void => void (this.sandboxes.delete(id), this.waits.delete(id));
+    creating.then((sandbox) => {
+      const { link } = sandbox;
       link.on('close', forget);
       link.on('frame', ({ type }) => {
-        if (type === FRAME.linked) room.silentSinceMs = undefined;
-        if (type === FRAME.broken) room.silentSinceMs ??= performance.now();
+        if (type === FRAME.connected) sandbox.silentSinceMs = undefined;
+        if (type === FRAME.disconnected) sandbox.silentSinceMs ??= performance.now();
       });
       if (link.closed) forget();
     }, forget);
   }
 
   /** Finds one of an earlier agent again, in which `pid` lives. */
-  async adopt(record: RoomRecord, pid: number): Promise<void> {
-    if (this.rooms.has(record.id)) return;
-    const files = record.hasFiles ? await findRoomEnd(this.host, 'room-host', record.id) : undefined;
-    const network = record.hasNetwork ? await findRoomEnd(this.host, 'network-host', record.id) : undefined;
+  async adopt(record: SandboxRecord, pid: number): Promise<void> {
+    if (this.sandboxes.has(record.id)) return;
+    const files = record.hasFiles ? await findEndpoint(this.context, 'room-host', record.id) : undefined;
+    const network = record.hasNetwork
+      ? await findEndpoint(this.context, 'network-host', record.id)
+      : undefined;
     const link = record.hasFiles ? files : network;
-    if (files !== undefined && network !== undefined) this.endTogether(files, network);
-    if (link !== undefined) this.keep(record.id, Promise.resolve({ record, link, silentSinceMs: undefined }));
-    else this.host.journal.add('error', `the way of ${pid} to its home's files or network is gone`);
+    if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
+    if (link !== undefined)
+      this.register(record.id, Promise.resolve({ record, link, silentSinceMs: undefined }));
+    else this.context.journal.add('error', `the way of ${pid} to its home's files or network is gone`);
   }
 
   /** Ends those where nobody lives and whose home serves them no more. Periodic. */
-  async endAbandoned(nowMs: number): Promise<void> {
-    for (const [id, making] of [...this.rooms]) {
-      const room = await making.catch(() => undefined);
-      if (room?.silentSinceMs === undefined || nowMs - room.silentSinceMs < HOME_GONE_MS) continue;
-      if (!this.isUsed(id)) endRoomEnd(room.link);
+  async stopAbandoned(nowMs: number): Promise<void> {
+    for (const [id, creating] of [...this.sandboxes]) {
+      const sandbox = await creating.catch(() => undefined);
+      if (sandbox?.silentSinceMs === undefined || nowMs - sandbox.silentSinceMs < HOME_DISCONNECT_GRACE_MS)
+        continue;
+      if (!this.isUsed(id)) stopEndpoint(sandbox.link);
     }
   }
 
   /** Asks each how long its programs have waited for their home's files. Periodic. */
-  async countWaits(): Promise<void> {
-    for (const [id, making] of [...this.rooms]) {
-      const room = await making.catch(() => undefined);
-      if (room?.record.hasFiles !== true || room.link.closed) continue;
-      const answer = room.link.expect([FRAME.counts], COUNTS_LIMIT_MS);
-      room.link.send(FRAME.counts);
+  async sampleFileWaits(): Promise<void> {
+    for (const [id, creating] of [...this.sandboxes]) {
+      const sandbox = await creating.catch(() => undefined);
+      if (sandbox?.record.hasFiles !== true || sandbox.link.closed) continue;
+      const answer = sandbox.link.expect([FRAME.stats], COUNTS_TIMEOUT_MS);
+      sandbox.link.send(FRAME.stats);
       const counts = await answer.catch(() => undefined);
       if (counts === undefined) continue;
       const waitedMs = Number(counts.payload.readBigUInt64LE(8)) / 1000;
-      this.waits.set(id, countFileWaits(this.waits.get(id), waitedMs, performance.now()));
+      this.waits.set(id, updateFileWaits(this.waits.get(id), waitedMs, performance.now()));
     }
   }
 
   /** Part of the last seconds in which programs in this room waited for their home's files. */
-  waitsIn(id: string): number {
-    return this.waits.get(id)?.part ?? 0;
+  fileWaitFraction(id: string): number {
+    return this.waits.get(id)?.share ?? 0;
   }
 
   /** Has the home know all that a frozen unit has not read yet, of these sockets. Rejects with why it cannot. */
-  async leaveSockets({ id }: Pick<RoomRecord, 'id'>, pid: number, sockets: readonly string[]): Promise<void> {
-    const address = this.host.nativeSockets.address('network-leaving', id);
-    await this.host.files.run(['leave', address, String(pid), ...sockets]);
+  async detachSockets(
+    { id }: Pick<SandboxRecord, 'id'>,
+    pid: number,
+    sockets: readonly string[],
+  ): Promise<void> {
+    const address = this.context.nativeSockets.address('network-leaving', id);
+    await this.context.files.run(['leave', address, String(pid), ...sockets]);
   }
 
   /** Joins these new sockets of a unit that has come to the services that it was connected with. Rejects with why it cannot. */
-  async bringSockets({ id }: Pick<RoomRecord, 'id'>, pid: number, sockets: readonly string[]): Promise<void> {
-    const address = this.host.nativeSockets.address('network-leaving', id);
-    await this.host.files.run(['bring', address, String(pid), ...sockets]);
+  async attachSockets(
+    { id }: Pick<SandboxRecord, 'id'>,
+    pid: number,
+    sockets: readonly string[],
+  ): Promise<void> {
+    const address = this.context.nativeSockets.address('network-leaving', id);
+    await this.context.files.run(['bring', address, String(pid), ...sockets]);
   }
 
   get count(): number {
-    return this.rooms.size;
+    return this.sandboxes.size;
   }
 
   /** What their krg-rooms are called by. */
   ids(): string[] {
-    return [...this.rooms.keys()];
+    return [...this.sandboxes.keys()];
   }
 
   /** The agent goes; the rooms do not. */
   close(): void {
     this.isClosing = true;
-    for (const making of this.rooms.values())
-      making.then(
+    for (const creating of this.sandboxes.values())
+      creating.then(
         ({ link }) => link.close(),
         () => undefined,
       );

@@ -5,15 +5,15 @@ import type { Mount } from '../linux/proc/proc';
 
 // Their source names a server, and so the same files wherever it is mounted. All others are one machine's:
 // that of virtiofs and 9p is a name that each host gives its own files, that of rclone one of its user's.
-const OF_A_SERVER = /^(nfs4?|cifs|smb3|ceph|afs|lustre|beegfs|fuse\.(sshfs|glusterfs|juicefs))$/;
+const NETWORK_FS_PATTERN = /^(nfs4?|cifs|smb3|ceph|afs|lustre|beegfs|fuse\.(sshfs|glusterfs|juicefs))$/;
 // A tunnel's end on each node: what is behind it nobody knows.
-const OF_THIS_MACHINE = /^(.*@)?\/*(localhost|127\.[\d.]+|\[?::1\]?)([:/]|$)/;
+const LOOPBACK_SOURCE_PATTERN = /^(.*@)?\/*(localhost|127\.[\d.]+|\[?::1\]?)([:/]|$)/;
 // Each node's own for every program, wherever that has its other files.
-const OF_EACH_NODE = /^\/(proc|sys|dev|run)(\/|$)/;
+const NODE_LOCAL_PATTERN = /^\/(proc|sys|dev|run)(\/|$)/;
 
 /** What a node has mounted, and the kernel that runs there: nodes of one machine have it in common. */
-export interface MountedFiles {
-  readonly kernel: string;
+export interface NodeMounts {
+  readonly kernelId: string;
   /** As `visibleMounts` has them. */
   readonly mounts: readonly HomeMount__Output[];
 }
@@ -28,31 +28,35 @@ export function visibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Outpu
     if (parent !== id) children.set(parent, (children.get(parent) ?? new Set()).add(path));
   const isCovered = (id: number, { path }: Mount): boolean => children.get(id)?.has(path) === true;
   return [...all]
-    .filter(([id, mount]) => !OF_EACH_NODE.test(mount.path) && !isCovered(id, mount))
-    .filter(([, mount]) => !isBuried(mount, all, children))
+    .filter(([id, mount]) => !NODE_LOCAL_PATTERN.test(mount.path) && !isCovered(id, mount))
+    .filter(([, mount]) => !isShadowed(mount, all, children))
     .map(([, { path, type, source, root, device }]) => ({ path, type, source, root, device }))
-    .sort((one, other) => (one.path < other.path ? -1 : 1));
+    .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
 // Whether a path to it, or to one it stands on, now ends in a mount above its own place.
-function isBuried(
+function isShadowed(
   mount: Mount,
   all: ReadonlyMap<number, Mount>,
   children: ReadonlyMap<number, ReadonlySet<string>>,
 ): boolean {
-  for (let at: Mount | undefined = mount; at !== undefined; at = all.get(at.parent)) {
-    const ground = all.get(at.parent);
-    if (ground === undefined || ground === at) return false;
-    const beside = children.get(at.parent);
-    if (at.path !== ground.path && above(at.path, ground.path).some((path) => beside?.has(path))) return true;
+  for (let current: Mount | undefined = mount; current !== undefined; current = all.get(current.parent)) {
+    const parentMount = all.get(current.parent);
+    if (parentMount === undefined || parentMount === current) return false;
+    const siblings = children.get(current.parent);
+    if (
+      current.path !== parentMount.path &&
+      ancestorPaths(current.path, parentMount.path).some((path) => siblings?.has(path))
+    )
+      return true;
   }
   return false;
 }
 
 /** The directories over `path`, up to `top`. */
-function above(path: string, top: string): string[] {
+function ancestorPaths(path: string, top: string): string[] {
   const parent = posix.dirname(path);
-  return parent === path || parent === top ? [parent] : [parent, ...above(parent, top)];
+  return parent === path || parent === top ? [parent] : [parent, ...ancestorPaths(parent, top)];
 }
 
 /**
@@ -60,30 +64,30 @@ function above(path: string, top: string): string[] {
  * of one machine can; else the mount points, each before what is below it. To be bound one by one: what else the
  * host has mounted below them is its own.
  */
-export function sharedFiles(home: MountedFiles, host: MountedFiles): 'everything' | readonly string[] {
-  const isOneMachine = home.kernel === host.kernel && host.kernel !== '';
-  const isSame = (one: HomeMount__Output, other: HomeMount__Output): boolean =>
-    (isOneMachine && one.device === other.device && one.root === other.root) ||
-    (servedFiles(one) !== undefined && servedFiles(one) === servedFiles(other));
-  const theirs = new Map(home.mounts.map((mount) => [mount.path, mount]));
+export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everything' | readonly string[] {
+  const isOneMachine = home.kernelId === remote.kernelId && remote.kernelId !== '';
+  const isSame = (a: HomeMount__Output, b: HomeMount__Output): boolean =>
+    (isOneMachine && a.device === b.device && a.root === b.root) ||
+    (networkFsIdentity(a) !== undefined && networkFsIdentity(a) === networkFsIdentity(b));
+  const homeMounts = new Map(home.mounts.map((mount) => [mount.path, mount]));
   const shared = new Set<string>();
-  for (const own of host.mounts) {
-    const their = theirs.get(own.path);
-    if (their !== undefined && isSame(their, own)) shared.add(own.path);
+  for (const remoteMount of remote.mounts) {
+    const homeMount = homeMounts.get(remoteMount.path);
+    if (homeMount !== undefined && isSame(homeMount, remoteMount)) shared.add(remoteMount.path);
   }
-  if (shared.has('/') && shared.size === theirs.size && shared.size === host.mounts.length)
+  if (shared.has('/') && shared.size === homeMounts.size && shared.size === remote.mounts.length)
     return 'everything';
   // The host's own directory must not cover what only the home has mounted.
-  const others = [...theirs.keys()].filter((path) => !shared.has(path));
-  return [...shared].filter((path) => path !== '/' && !others.some((other) => other.startsWith(`${path}/`)));
+  const homeOnlyPaths = [...homeMounts.keys()].filter((path) => !shared.has(path));
+  return [...shared].filter((path) => path !== '/' && !homeOnlyPaths.some((b) => b.startsWith(`${path}/`)));
 }
 
 /** Names what is mounted, the same on all nodes, where it comes from a server; undefined: it is one machine's. */
-export function servedFiles({
+export function networkFsIdentity({
   type,
   source,
   root,
 }: Pick<Mount, 'type' | 'source' | 'root'>): string | undefined {
-  if (!OF_A_SERVER.test(type) || OF_THIS_MACHINE.test(source)) return undefined;
+  if (!NETWORK_FS_PATTERN.test(type) || LOOPBACK_SOURCE_PATTERN.test(source)) return undefined;
   return `${type.replace('nfs4', 'nfs')} ${source} ${root}`;
 }

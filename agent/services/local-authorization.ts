@@ -6,7 +6,7 @@ import { refuseCall, type MethodsOf } from '../cluster/handlers';
 type LocalMethods = MethodsOf<LocalHandlers>;
 
 /** Why only root may ask, for a whole call or by its request; undefined: anybody may. */
-type RootOnly<Method> =
+type RootOnlyRule<Method> =
   | string
   | undefined
   | (Method extends handleUnaryCall<infer Request, infer _Reply>
@@ -14,7 +14,7 @@ type RootOnly<Method> =
       : never);
 
 /** Every call there is. Those about a process are judged by its home (native/may-signal.ts). */
-const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnly<LocalMethods[Name]> } = {
+const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMethods[Name]> } = {
   ListProcesses: undefined,
   Nodes: undefined,
   Jobs: undefined,
@@ -23,20 +23,20 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnly<LocalMethods[
   Why: undefined,
   Watch: undefined,
   Destinations: undefined,
-  Past: undefined,
+  History: undefined,
   Config: undefined,
   Migrate: undefined,
   Capabilities: undefined,
-  Act: undefined,
-  Await: undefined,
+  Control: undefined,
+  AwaitExit: undefined,
   Balance: 'only root may switch automatic migration on or off',
   Scheduler: ({ settings }) =>
     settings.length > 0 ? 'only root may change how the nodes decide' : undefined,
-  Expel: 'only root may empty a node',
+  Drain: 'only root may empty a node',
   CreateToken: 'only root may let machines join',
   ListTokens: 'only root may see the tokens for joining',
   RevokeToken: 'only root may revoke a token',
-  Asking: 'only root may let machines join',
+  PendingJoins: 'only root may let machines join',
   Remove: 'only root may remove a node',
   Power: 'only root may switch the cluster off',
   Netboot: 'only root may have machines boot from here',
@@ -56,7 +56,7 @@ type Handler = handleUnaryCall<never, never>;
 /** The calls that a caller with this uid may not make at all, and why. */
 export function refusedCalls(uid: number): RefusedCall[] {
   return Object.entries(ROOT_ONLY).flatMap(([call, rule]) =>
-    uid !== 0 && typeof rule === 'string' ? [{ call, sentence: rule }] : [],
+    uid !== 0 && typeof rule === 'string' ? [{ call, message: rule }] : [],
   );
 }
 
@@ -66,9 +66,11 @@ export function guardRootOnly(handlers: LocalHandlers, uid: number): LocalHandle
   const guarded = Object.entries(ROOT_ONLY).map(([method, rule]): [string, Handler] => [
     method,
     (call, callback) => {
-      const why = typeof rule === 'function' ? rule(call.request) : rule;
+      const denialReason = typeof rule === 'function' ? rule(call.request) : rule;
       const handler =
-        why === undefined ? handlers[method] : refuseCall({ code: status.PERMISSION_DENIED, details: why });
+        denialReason === undefined
+          ? handlers[method]
+          : refuseCall({ code: status.PERMISSION_DENIED, details: denialReason });
       (handler as Handler)(call, callback);
     },
   ]);

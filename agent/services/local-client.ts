@@ -3,15 +3,15 @@
 import { EventEmitter } from 'node:events';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { LocalClient } from '../../proto';
-import { nonsenseIn, requestTypes } from '../../proto/nonsense';
-import { takeTurn } from '../cluster/turns';
-import { guardHandlers, type CallError, type Offer } from '../cluster/handlers';
+import { validateMessage, requestTypes } from '../../proto/nonsense';
+import { enqueueFairly } from '../cluster/turns';
+import { guardHandlers, type CallError, type ServiceBinding } from '../cluster/handlers';
 
-type Answer = (error: Partial<ServiceError> | null, reply?: unknown) => void;
-type Handler = (call: LocalCall, answer: Answer) => void;
+type Callback = (error: Partial<ServiceError> | null, reply?: unknown) => void;
+type Handler = (call: InProcessCall, callback: Callback) => void;
 
 /** As far as handlers look at a call. */
-class LocalCall extends EventEmitter {
+class InProcessCall extends EventEmitter {
   cancelled = false;
 
   constructor(readonly request: unknown) {
@@ -34,22 +34,22 @@ const types = requestTypes('Local');
  * `caller`: whose turns it takes. `gone` resolves when nobody waits for an answer any more. An answer of so many bytes
  * that is not affordable never comes.
  */
-export function localClient(
-  { service, handlers }: Offer,
+export function createInProcessClient(
+  { service, createPeerHandlers }: ServiceBinding,
   caller: string,
-  gone: Promise<void>,
+  disconnected: Promise<void>,
   isAffordable: (method: string, bytes: number) => boolean,
 ): LocalClient {
-  const guarded = guardHandlers({ service, handlers }, caller);
+  const guarded = guardHandlers({ service, createPeerHandlers }, caller);
   const methods = Object.entries(service).map(([name, method]) => {
-    const ask = (request: unknown, ...rest: readonly unknown[]): void => {
-      const answer = rest.at(-1) as Answer;
+    const invoke = (request: unknown, ...rest: readonly unknown[]): void => {
+      const callback = rest.at(-1) as Callback;
       const { deadline } = (rest.length > 1 ? rest[0] : {}) as { readonly deadline?: number };
-      const call = new LocalCall(method.requestDeserialize(method.requestSerialize(request)));
-      const finish = onceOnly(answer);
-      const nonsense = nonsenseIn(types[name] ?? '', call.request);
-      if (nonsense !== undefined)
-        return finish({ code: status.INVALID_ARGUMENT, details: `${name}: ${nonsense}` });
+      const call = new InProcessCall(method.requestDeserialize(method.requestSerialize(request)));
+      const finish = onceOnly(callback);
+      const validationError = validateMessage(types[name] ?? '', call.request);
+      if (validationError !== undefined)
+        return finish({ code: status.INVALID_ARGUMENT, details: `${name}: ${validationError}` });
       const timer =
         deadline === undefined
           ? undefined
@@ -57,28 +57,28 @@ export function localClient(
               finish({ code: status.DEADLINE_EXCEEDED, details: 'it took too long' });
               call.cancel();
             }, deadline - Date.now());
-      void gone.then(() => call.cancel());
+      void disconnected.then(() => call.cancel());
       (guarded[name] as unknown as Handler)(call, (error, reply) => {
         clearTimeout(timer);
         if (error !== null) return finish(error);
         // what the command makes of it is done in its caller's turn, too
-        takeTurn(caller, () => {
+        enqueueFairly(caller, () => {
           const bytes = method.responseSerialize(reply);
           if (isAffordable(name, bytes.length)) finish(null, method.responseDeserialize(bytes));
         });
       });
     };
-    return [method.originalName ?? name, ask];
+    return [method.originalName ?? name, invoke];
   });
   return Object.fromEntries(methods) as LocalClient;
 }
 
 function onceOnly(
-  answer: Answer,
+  callback: Callback,
 ): (error: Partial<ServiceError> | CallError | null, reply?: unknown) => void {
-  let isOpen = true;
+  let isPending = true;
   return (error, reply) => {
-    if (isOpen) answer(error, reply);
-    isOpen = false;
+    if (isPending) callback(error, reply);
+    isPending = false;
   };
 }

@@ -11,7 +11,7 @@ import {
   type Viewer,
 } from '../../proto';
 import type { Signals } from '../processes/signals';
-import type { Waits } from '../processes/waits';
+import type { ProcessWaits } from '../processes/waits';
 import type { Caller } from '../native/peer-credentials';
 import type { Jobs } from '../survival/jobs';
 import type { Checkpoints } from '../checkpoint/checkpoints';
@@ -22,7 +22,7 @@ import { guardMessages } from '../cluster/message-validation';
 import type { AdminRequests } from '../membership/admin-requests';
 import type { Inventory } from '../cluster/inventory';
 import type { LiveConfig } from '../config/live-config';
-import type { Power } from '../evacuation/power';
+import type { PowerControl } from '../evacuation/power';
 import type { Netboot } from '../netboot/netboot';
 import { userNames } from '../linux/user-names';
 import { readStatus } from '../linux/proc/proc';
@@ -32,30 +32,30 @@ import type { Restarts } from '../checkpoint/restarts';
 import type { SchedulerRequests } from '../balancing/scheduler-requests';
 import { limitOpenCalls } from '../cluster/open-calls';
 import type { ClusterWatch } from '../watch/cluster-watch';
-import { limitLongAnswers } from './long-answers';
-import { addServices, refuseService, unary, type Offer } from '../cluster/handlers';
+import { limitExpensiveCalls } from './long-answers';
+import { addServices, refuseService, unary, type ServiceBinding } from '../cluster/handlers';
 
-const OPTIONS = {
+const SERVER_OPTIONS = {
   interceptors: [guardMessages('Local'), guardMessages('Tasks')],
   'grpc.max_receive_message_length': 1 << 20, // room for the PIDs of 60,000 processes to be signalled
   'grpc.max_send_message_length': 64 << 20,
   'grpc.max_concurrent_streams': 100,
   'grpc.enable_channelz': 0,
 };
-const REFUSED_MS = 2_000; // for whoever is told why; a tool asks at once
+const REFUSED_CONNECTION_TIMEOUT_MS = 2_000; // for whoever is told why; a tool asks at once
 
 /** Who answers the tools. */
-export interface LocalParts {
+export interface LocalServiceDeps {
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
-  readonly live: LiveConfig;
+  readonly liveConfig: LiveConfig;
   readonly inventory: Inventory;
   readonly scheduler: SchedulerRequests;
-  readonly expulsions: DrainService;
+  readonly drainService: DrainService;
   readonly membership: AdminRequests;
   readonly signals: Signals;
-  readonly ends: Waits;
-  readonly power: Power;
+  readonly waits: ProcessWaits;
+  readonly power: PowerControl;
   readonly checkpoints: Checkpoints;
   readonly jobs: Jobs;
   readonly netboot: Netboot;
@@ -68,68 +68,68 @@ function handlers(
   {
     requests,
     migrations,
-    live,
+    liveConfig,
     inventory,
     scheduler,
-    expulsions,
+    drainService,
     membership,
     signals,
-    ends,
+    waits,
     power,
     checkpoints,
     jobs,
     netboot,
     restarts,
     clusterWatch,
-  }: LocalParts,
+  }: LocalServiceDeps,
   actor: Actor__Output,
-  gone: Promise<void>,
+  disconnected: Promise<void>,
 ): LocalHandlers {
   return {
     ListProcesses: unary((request) => requests.clusterProcesses(request)),
     Migrate: unary((request) => migrations.migrate({ ...request, actor })),
     Capabilities: unary((request) => requests.changeCapabilities({ ...request, actor })),
     Nodes: unary(() => requests.nodes()),
-    Inventories: unary(() => inventory.cluster()),
+    Inventories: unary(() => inventory.ofCluster()),
     Log: unary((request) => requests.clusterLog(request)),
     Balance: unary(async ({ on }) => ({ unreachable: await requests.setClusterBalance(on) })),
-    Scheduler: unary((request) => scheduler.cluster(request)),
-    Why: unary(({ pid }) => scheduler.why(pid)),
-    Expel: (stream) => expulsions.serve(stream),
+    Scheduler: unary((request) => scheduler.handleCluster(request)),
+    Why: unary(({ pid }) => scheduler.explain(pid)),
+    Drain: (stream) => drainService.serve(stream),
     CreateToken: unary((request) => membership.createToken(request)),
     ListTokens: unary(() => membership.listTokens()),
     RevokeToken: unary(({ id }) => membership.revokeToken(id)),
-    Asking: unary((request) => membership.asking(request)),
+    PendingJoins: unary((request) => membership.manageJoinRequests(request)),
     Remove: unary(({ node }) => membership.remove(node)),
     Power: unary((request) =>
-      request.node === '' ? power.cluster(request.ending, gone) : power.other(request),
+      request.node === '' ? power.shutDownCluster(request.action, disconnected) : power.shutDownNode(request),
     ),
-    Act: unary((request) => signals.cluster({ ...request, actor })),
-    Config: unary(() => live.shown()),
-    Await: (call, answer) => ends.cluster(call, actor, answer),
-    Checkpoint: unary((request) => checkpoints.cluster({ ...request, actor })),
+    Control: unary((request) => signals.actOnCluster({ ...request, actor })),
+    Config: unary(() => liveConfig.describeAll()),
+    AwaitExit: (call, answer) => waits.waitAnywhere(call, actor, answer),
+    Checkpoint: unary((request) => checkpoints.checkpointAnywhere({ ...request, actor })),
     Checkpoints: unary((request) => restarts.list(request, actor)),
     RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
     Restart: unary((request) => restarts.plan(request, actor)),
-    Jobs: unary(() => jobs.cluster()),
-    Netboot: unary((request) => netboot.answer(request)),
+    Jobs: unary(() => jobs.listCluster()),
+    Netboot: unary((request) => netboot.handleRequest(request)),
     Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor)),
     Destinations: unary(({ pid }) => migrations.destinations({ pid, actor })),
-    Past: unary((request) => requests.clusterPast(request)),
+    History: unary((request) => requests.clusterHistory(request)),
   };
 }
 
 /** What a caller may ask; `gone` resolves when he is. */
-export type Offers = (caller: Caller, gone: Promise<void>) => readonly Offer[];
+export type ServiceFactory = (caller: Caller, disconnected: Promise<void>) => readonly ServiceBinding[];
 
 const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
 
 /** The Local service of an agent that has all parts. */
-export function toolsOf(parts: LocalParts): Offers {
-  return (caller, gone) => [
+export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
+  return (caller, disconnected) => [
     {
       service: definition.krg.Local.service,
-      handlers: guardRootOnly(handlers(parts, actorOf(caller), gone), caller.uid),
+      createPeerHandlers: guardRootOnly(handlers(deps, actorOf(caller), disconnected), caller.uid),
     },
   ];
 }
@@ -148,37 +148,44 @@ export class LocalService {
   private readonly servers = new Set<Server>();
   private readonly budget = new RequestBudget();
 
-  private readonly offers: readonly Offers[];
+  private readonly factories: readonly ServiceFactory[];
 
-  constructor(...offers: readonly Offers[]) {
-    this.offers = offers;
+  constructor(...factories: readonly ServiceFactory[]) {
+    this.factories = factories;
   }
 
   /** Answers whatever is asked on this connection. */
   serve(socket: Socket, caller: Caller): void {
-    const gone = new Promise<void>((resolve) => socket.once('close', () => resolve()));
-    this.begin(
+    const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
+    this.startServer(
       socket,
-      this.offers
-        .flatMap((offers) => offers(caller, gone))
-        .map((offer) => this.budget.ration(limitLongAnswers(offer, caller.uid), caller.uid)),
+      this.factories
+        .flatMap((factory) => factory(caller, disconnected))
+        .map((boundService) =>
+          this.budget.withRateLimit(limitExpensiveCalls(boundService, caller.uid), caller.uid),
+        ),
       `user ${caller.uid}`,
       caller.uid,
     );
   }
 
   /** Answers whatever is asked that it is not answered. */
-  refuse(socket: Socket, sentence: string): void {
+  refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
-    const handlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: sentence });
-    this.begin(socket, [{ service, handlers }], 'too many');
-    setTimeout(() => socket.destroy(), REFUSED_MS).unref();
+    const createPeerHandlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
+    this.startServer(socket, [{ service, createPeerHandlers }], 'too many');
+    setTimeout(() => socket.destroy(), REFUSED_CONNECTION_TIMEOUT_MS).unref();
   }
 
-  private begin(socket: Socket, offers: readonly Offer[], caller: string, uid?: number): void {
-    const interceptors = [limitOpenCalls(() => uid), ...OPTIONS.interceptors];
-    const server = new Server({ ...OPTIONS, interceptors });
-    addServices(server, offers, caller);
+  private startServer(
+    socket: Socket,
+    services: readonly ServiceBinding[],
+    caller: string,
+    uid?: number,
+  ): void {
+    const interceptors = [limitOpenCalls(() => uid), ...SERVER_OPTIONS.interceptors];
+    const server = new Server({ ...SERVER_OPTIONS, interceptors });
+    addServices(server, services, caller);
     this.servers.add(server);
     socket.once('close', () => {
       this.servers.delete(server);

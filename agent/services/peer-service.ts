@@ -13,36 +13,36 @@ import {
   type Result,
 } from '../../proto';
 import type { Signals } from '../processes/signals';
-import type { Agent } from '../tasks/agent';
-import type { Waits } from '../processes/waits';
+import type { RootAgentContext } from '../tasks/agent';
+import type { ProcessWaits } from '../processes/waits';
 import type { Balancer } from '../balancing/balancer';
 import type { PostcopyClient } from '../units/postcopy-client';
-import { CallServer } from '../cluster/call-server';
+import { RpcServer } from '../cluster/call-server';
 import type { Jobs } from '../survival/jobs';
 import type { Checkpoints } from '../checkpoint/checkpoints';
 import type { DrainService } from '../evacuation/drain-service';
-import type { Power } from '../evacuation/power';
-import type { HomeLimits } from '../units/home-limits';
-import type { Priorities } from '../units/priorities';
+import type { PowerControl } from '../evacuation/power';
+import type { LimitSync } from '../units/home-limits';
+import type { PrioritySync } from '../units/priorities';
 import type { Inventory } from '../cluster/inventory';
 import type { Identity } from '../cluster/identity';
 import { memberOf } from '../cluster/member-names';
 import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { RosterExchange } from '../membership/roster-exchange';
-import { toMessage, type TlsFiles } from '../cluster/peer-client';
+import { toRefusalMessage, type TlsFiles } from '../cluster/peer-client';
 import { legacyRefusal, failure } from '../../proto/errors';
-import type { Dumped, OutgoingMigrations } from '../migration/outgoing/outgoing-migrations';
+import type { DumpResult, OutgoingMigrations } from '../migration/outgoing/outgoing-migrations';
 import type { SourceOutcome } from '../migration/outgoing/source-outcome';
 import type { PostcopyServer } from '../migration/outgoing/postcopy-server';
 import type { SchedulerRequests } from '../balancing/scheduler-requests';
-import type { UnitInspector } from '../migration/outgoing/unit-inspector';
+import type { TreeInspector } from '../migration/outgoing/unit-inspector';
 import type { IncomingMigrations } from '../migration/incoming/incoming-migrations';
 import { withTrace } from './move-trace';
 import { guardMessages } from '../cluster/message-validation';
 import { listenForPeers, type PeerListener } from '../cluster/peer-listener';
-import { guardTaskHost, hostHandlers } from '../tasks/task-host';
-import { whyNotSaid } from '../cluster/peer-authorization';
+import { guardTaskHost, taskHostHandlers } from '../tasks/task-host';
+import { callDenialReason } from '../cluster/peer-authorization';
 import type { AdminRequests } from '../membership/admin-requests';
 import { attachRelay } from '../migration/incoming/relay-server';
 import { receiveRound } from '../migration/round-transfer';
@@ -50,87 +50,93 @@ import { unary } from '../cluster/handlers';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
 
-export interface PeerParts {
-  readonly agent: Agent;
+export interface PeerServiceDeps {
+  readonly agent: RootAgentContext;
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
   readonly inventory: Inventory;
   readonly scheduler: SchedulerRequests;
-  readonly unitInspector: UnitInspector;
+  readonly treeInspector: TreeInspector;
   readonly outgoingMigrations: OutgoingMigrations;
   readonly sourceOutcome: SourceOutcome;
   readonly incomingMigrations: IncomingMigrations;
   readonly balancer: Balancer;
-  readonly expulsions: DrainService;
-  readonly memory: PostcopyClient;
+  readonly drainService: DrainService;
+  readonly postcopyClient: PostcopyClient;
   readonly postcopyServer: PostcopyServer;
   readonly viewSource: ViewSource;
   readonly signals: Signals;
-  readonly ends: Waits;
-  readonly priorities: Priorities;
-  readonly homeLimits: HomeLimits;
+  readonly waits: ProcessWaits;
+  readonly priorities: PrioritySync;
+  readonly homeLimits: LimitSync;
   readonly roster: RosterExchange;
-  readonly power: Power;
+  readonly power: PowerControl;
   readonly membership: AdminRequests;
   readonly checkpoints: Checkpoints;
-  readonly jobs: Pick<Jobs, 'own'>;
+  readonly jobs: Pick<Jobs, 'listLocal'>;
   readonly nodeWatch: NodeWatch;
 }
 
 /** A handler that answers that it was done, or why not. */
-function done<Request>(
-  act: (request: Request) => Promise<Refusal | undefined | void> | Refusal | undefined | void,
+function outcomeHandler<Request>(
+  action: (request: Request) => Promise<Refusal | undefined | void> | Refusal | undefined | void,
 ): handleUnaryCall<Request, Outcome> {
   return unary(async (request) => {
     try {
-      return { refusal: toMessage((await act(request)) ?? undefined) };
+      return { refusal: toRefusalMessage((await action(request)) ?? undefined) };
     } catch (error) {
-      return { refusal: toMessage(failure('the agent failed', error)) };
+      return { refusal: toRefusalMessage(failure('the agent failed', error)) };
     }
   });
 }
 
 /** A handler that answers with what was asked for, or why there is none. */
-function result<Request, Value, Reply>(
-  act: (request: Request) => Promise<Result<Value>> | Result<Value>,
+function resultHandler<Request, Value, Reply>(
+  action: (request: Request) => Promise<Result<Value>> | Result<Value>,
   toReply: (value: Value) => Reply,
 ): handleUnaryCall<Request, Reply | { refusal: RefusalMessage | null }> {
   return unary(async (request) => {
-    const answer = await act(request);
-    return answer.ok ? toReply(answer.value) : { refusal: toMessage(answer.error) };
+    const answer = await action(request);
+    return answer.ok ? toReply(answer.value) : { refusal: toRefusalMessage(answer.error) };
   });
 }
 
-function toDumpReply({ description, ...rest }: Dumped): DumpReply {
-  const { members = [], channels = [], ppid = 0, limits = null } = description;
-  return { ...rest, members: members.map((member) => ({ ...member, args: [] })), channels, ppid, limits };
+function toDumpReply({ description, ...rest }: DumpResult): DumpReply {
+  const { processes = [], channels = [], ppid = 0, limits = null } = description;
+  return {
+    ...rest,
+    processes: processes.map((treeProcess) => ({ ...treeProcess, args: [] })),
+    channels,
+    ppid,
+    limits,
+  };
 }
 
 // The member in the certificate, 0 for none.
-function callerOf(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
+function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
   return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
 }
 
-const NO_DATA = { port: 0, token: '', noLazy: '' };
-const NO_UNIT = { pid: 0, incarnation: 0, move: 0 };
+const NO_DATA_ENDPOINT = { port: 0, token: '', noPostcopyReason: '' };
+const NO_TREE = { pid: 0, generation: 0, migrationId: 0 };
 
-function handlers({
+function createPeerHandlers({
   agent,
   requests,
   migrations,
   inventory,
   scheduler,
-  unitInspector,
+  treeInspector,
   outgoingMigrations,
   sourceOutcome,
   incomingMigrations,
   balancer,
-  memory,
+  postcopyClient,
   postcopyServer,
-  expulsions,
+  drainService,
   viewSource,
   signals,
-  ends,
+  waits,
   priorities,
   homeLimits,
   roster,
@@ -139,153 +145,157 @@ function handlers({
   checkpoints,
   jobs,
   nodeWatch,
-}: PeerParts): PeerHandlers {
+}: PeerServiceDeps): PeerHandlers {
   return {
-    Gossip: (stream) => agent.gossip.streams.accept(stream, callerOf(stream)),
-    Roster: unary((request) => roster.answer(request)),
+    Gossip: (stream) => agent.gossip.streams.accept(stream, callerNodeId(stream)),
+    Roster: unary((request) => roster.handleRoster(request)),
     Renew: (call, answer) =>
-      unary(({ request }: RenewRequest__Output) => membership.renew(callerOf(call), request))(call, answer),
+      unary(({ csr }: RenewRequest__Output) => membership.renew(callerNodeId(call), csr))(call, answer),
     ListProcesses: unary(async (request) => ({
-      processes: await requests.ownProcesses(request),
+      processes: await requests.localProcesses(request),
       unreachable: [],
     })),
-    View: unary((request) => viewSource.tell(request)),
-    ViewFile: unary((request) => viewSource.one(request)),
-    Log: unary((request) => requests.ownLog(request)),
+    ProcView: unary((request) => viewSource.snapshotDelta(request)),
+    ProcFile: unary((request) => viewSource.readFile(request)),
+    Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
-    Past: unary((request) => requests.ownPast(request)),
-    Inventory: unary(() => inventory.own()),
+    History: unary((request) => requests.localHistory(request)),
+    Inventory: unary(() => inventory.ofLocalNode()),
     Capabilities: unary(
       async (request) =>
-        (await requests.ownCapabilities(request)) ?? {
+        (await requests.localCapabilities(request)) ?? {
           refusal: legacyRefusal('not-found', `process ${request.pid} has ended`),
         },
     ),
     SetBalance: unary(({ on }) => {
-      requests.setOwnBalance(on);
+      requests.setLocalBalance(on);
       return {};
     }),
     Migrate: unary((request) => migrations.migrate(request)),
     Destinations: unary((request) => migrations.destinations(request)),
-    Expel: (stream) => expulsions.serve(stream),
-    Power: unary((request) => power.own(request)),
-    Describe: result(
-      (ref) => unitInspector.describe(ref),
+    Drain: (stream) => drainService.serve(stream),
+    Power: unary((request) => power.shutDownLocal(request)),
+    Describe: resultHandler(
+      (ref) => treeInspector.describe(ref),
       (description) => ({ description }),
     ),
     ExpectDump: unary(({ pid }) => {
-      outgoingMigrations.expect(pid);
+      outgoingMigrations.expectDump(pid);
       return {};
     }),
-    Dump: result(
-      ({ unit, data, ...departure }) =>
+    Dump: resultHandler(
+      ({ tree, data, ...dumpOptions }) =>
         outgoingMigrations
-          .dump(unit ?? NO_UNIT, { ...departure, data: data ?? NO_DATA })
-          .finally(() => outgoingMigrations.forget(unit?.pid ?? 0)),
+          .dump(tree ?? NO_TREE, { ...dumpOptions, data: data ?? NO_DATA_ENDPOINT })
+          .finally(() => outgoingMigrations.cancelExpectedDump(tree?.pid ?? 0)),
       toDumpReply,
     ),
-    Thaw: done((ref) => {
-      outgoingMigrations.forget(ref.pid);
+    Thaw: outcomeHandler((ref) => {
+      outgoingMigrations.cancelExpectedDump(ref.pid);
       sourceOutcome.thaw(ref);
     }),
-    Discard: done(({ pid, incarnation }) => sourceOutcome.discard(pid, incarnation)),
-    Prepare: result(
+    Discard: outcomeHandler(({ pid, generation }) => sourceOutcome.discard(pid, generation)),
+    Prepare: resultHandler(
       (request) => incomingMigrations.prepare(request),
       (prepared) => prepared,
     ),
-    Consider: result(
+    CheckTarget: resultHandler(
       (request) => incomingMigrations.consider(request),
       (considered) => considered,
     ),
-    Arrived: done((ref) => incomingMigrations.arrived(ref)),
+    FinishTransfer: outcomeHandler((ref) => incomingMigrations.arrived(ref)),
     Transfer: (stream, callback) => {
-      receiveRound(stream, (unit) => incomingMigrations.accept(unit)).then(
-        (refusal) => callback(null, { refusal: toMessage(refusal) }),
-        (error: unknown) => callback(null, { refusal: toMessage(failure('receiving memory failed', error)) }),
+      receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree)).then(
+        (refusal) => callback(null, { refusal: toRefusalMessage(refusal) }),
+        (error: unknown) =>
+          callback(null, { refusal: toRefusalMessage(failure('receiving memory failed', error)) }),
       );
     },
-    AwaitHeld: result(
-      (ref) => incomingMigrations.awaitHeld(ref),
+    AwaitPaused: resultHandler(
+      (ref) => incomingMigrations.awaitPaused(ref),
       (steps) => ({ steps }),
     ),
-    StillHeld: done((ref) => incomingMigrations.stillHeld(ref)),
-    Go: done((ref) => incomingMigrations.go(ref)),
-    Abort: done((ref) => incomingMigrations.abort(ref)),
-    Settled: done(({ pid }) => memory.awaitComplete(pid)),
-    Kept: done(({ pid, incarnation }) =>
-      postcopyServer.isNeeded(pid, incarnation)
+    StillPaused: outcomeHandler((ref) => incomingMigrations.stillPaused(ref)),
+    Resume: outcomeHandler((ref) => incomingMigrations.resume(ref)),
+    Abort: outcomeHandler((ref) => incomingMigrations.abort(ref)),
+    AwaitMemory: outcomeHandler(({ pid }) => postcopyClient.awaitComplete(pid)),
+    CheckSourcePages: outcomeHandler(({ pid, generation }) =>
+      postcopyServer.isNeeded(pid, generation)
         ? undefined
         : legacyRefusal('not-found', `${agent.peers.self.name} does not have it any more`),
     ),
-    Checkpoint: unary((request) => checkpoints.own(request)),
-    Jobs: unary(() => jobs.own()),
-    Save: unary((request) => checkpoints.save(request)),
-    Reserve: unary((request) => balancer.reservations.reserveAsked(request)),
-    Steal: unary((request) => balancer.reservations.stealAsked(request)),
-    Scheduler: unary((request) => scheduler.own(request)),
-    Why: unary(({ pid }) => scheduler.ownWhy(pid)),
-    End: unary((request) => outgoingMigrations.end(request)),
-    Act: unary((request) => signals.own(request)),
-    Threads: unary((request) => signals.threadResolver.own(request)),
-    Await: (call, answer) => ends.own(call, call.request.actor, answer),
-    Renice: unary((request) => priorities.take(request)),
-    Limit: unary((request) => homeLimits.take(request)),
-    FileLocks: unary(async ({ id }) => ({ locks: await agent.homeLocks.inRoom(id) })),
-    HandLocks: done(({ unit, target, members, locks }) =>
-      agent.homeLocks.pass(unit?.pid ?? 0, target, members, locks),
+    Checkpoint: unary((request) => checkpoints.checkpointAtHome(request)),
+    Jobs: unary(() => jobs.listLocal()),
+    WriteCheckpoint: unary((request) => checkpoints.checkpointLocal(request)),
+    Reserve: unary((request) => balancer.reservations.handleReserve(request)),
+    Steal: unary((request) => balancer.reservations.handleSteal(request)),
+    Scheduler: unary((request) => scheduler.handleLocal(request)),
+    Why: unary(({ pid }) => scheduler.explainLocal(pid)),
+    Terminate: unary((request) => outgoingMigrations.endProcess(request)),
+    Control: unary((request) => signals.actLocally(request)),
+    ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
+    AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
+    Renice: unary((request) => priorities.applyPriority(request)),
+    SetLimits: unary((request) => homeLimits.applyLimits(request)),
+    FileLocks: unary(async ({ id }) => ({ locks: await agent.homeLocks.listInSandbox(id) })),
+    TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>
+      agent.homeLocks.passToTarget(tree?.pid ?? 0, target, treePids, locks),
     ),
-    HandSockets: done(({ pid }) => agent.homeSockets.pass(pid)),
-    MarkFiles: done(
-      ({ token, rewritten, variables }) =>
-        agent.awayUnits.marks.get(token)?.({ rewritten, variables }) ??
+    TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
+    CreateSavepoint: outcomeHandler(
+      ({ token, readWriteFiles, variables }) =>
+        agent.remoteTrees.savepointCallbacks.get(token)?.({ rewritten: readWriteFiles, variables }) ??
         legacyRefusal('not-found', 'its home does not save it'),
     ),
-    LendFiles: result(
-      ({ room, target, nodeNetwork }) => agent.fileServers.lend(room, target, nodeNetwork),
-      (lent) => lent,
+    ExportFiles: resultHandler(
+      ({ sandbox, target, nodeNetwork }) => agent.fileServers.shareWithNode(sandbox, target, nodeNetwork),
+      (exported) => exported,
     ),
-    RoomUse: unary(({ id }) => ({ used: agent.rooms.isUsed(id) || incomingMigrations.isExpecting })),
-    Where: unary(({ pid }) => ({
-      ...agent.awayUnits.locate(pid),
+    SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
+    Locate: unary(({ pid }) => ({
+      ...agent.remoteTrees.locate(pid),
       ...(agent.tasks.nodeOf(pid) === undefined ? {} : { node: agent.tasks.nodeOf(pid) }),
     })),
   };
 }
 
 /** Starts serving calls and relays; resolves when the port is bound. */
-export async function servePeers(parts: PeerParts, tls: TlsFiles | Identity): Promise<PeerListener> {
-  const { agent } = parts;
-  const ends = {
-    sourceOf: (pid: number) => parts.incomingMigrations.expected(pid)?.source,
-    targetOf: (pid: number) => parts.postcopyServer.targetOf(pid),
-    hostOf: (pid: number) => agent.awayUnits.get(pid)?.record.node ?? agent.tasks.nodeOf(pid),
+export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity): Promise<PeerListener> {
+  const { agent } = deps;
+  const migrationEndpoints = {
+    sourceOf: (pid: number) => deps.incomingMigrations.expected(pid)?.source,
+    targetOf: (pid: number) => deps.postcopyServer.targetOf(pid),
+    remoteNodeOf: (pid: number) => agent.remoteTrees.get(pid)?.record.node ?? agent.tasks.nodeOf(pid),
   };
   const guards = [
     guardMessages(
       'Peer',
-      (method, message, caller, kind) => whyNotSaid(method, message, caller, ends, kind),
+      (method, message, caller, kind) => callDenialReason(method, message, caller, migrationEndpoints, kind),
       agent.peers.self.id,
     ),
     guardTaskHost(),
   ];
   const definition = loadPackageDefinition(packageDefinition) as unknown as PeerPackage & TaskPackage;
-  const calls = new CallServer(
+  const callServer = new RpcServer(
     [
-      { service: definition.krg.Peer.service, handlers: withTrace(handlers(parts), parts.agent.log) },
-      { service: definition.krg.TaskHost.service, handlers: hostHandlers(parts.agent.taskHost) },
+      {
+        service: definition.krg.Peer.service,
+        createPeerHandlers: withTrace(createPeerHandlers(deps), deps.agent.log),
+      },
+      { service: definition.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(deps.agent.taskHost) },
     ],
     guards,
-    parts.agent.log,
+    deps.agent.log,
   );
-  const { address, port } = parts.agent.peers.self;
-  const listener = await listenForPeers(address, port, tls, parts.agent.roster, {
-    call: (socket, isBounded) => calls.take(socket, isBounded),
+  const { address, port } = deps.agent.peers.self;
+  const listener = await listenForPeers(address, port, tls, deps.agent.roster, {
+    call: (socket, isBounded) => callServer.accept(socket, isBounded),
     relay: (socket, node) =>
-      attachRelay(parts.agent, parts.sourceOutcome, parts.incomingMigrations, { socket, node }),
+      attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),
   });
   return {
     close: () => {
-      calls.close();
+      callServer.close();
       listener.close();
     },
   };

@@ -6,50 +6,50 @@ import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ok, legacyRefuse, type Result } from '../../proto';
-import { makeOpenFiles } from '../migration/home/open-files';
-import { orRemoveCopy, removeCopy } from '../criu/packed-memory';
+import { recreateOpenFiles } from '../migration/home/open-files';
+import { removeCopyOnError, removeCopy } from '../criu/packed-memory';
 import type { Restarts } from '../checkpoint/restarts';
-import type { Found, Manifest } from '../checkpoint/store';
-import { writeAheadReason } from '../checkpoint/rewritten-files';
-import { restoreTemporaryFiles, temporaryNote } from '../checkpoint/temporary-files';
+import type { StoredCheckpoint, Manifest } from '../checkpoint/store';
+import { findWriteAheadLogObstacle } from '../checkpoint/rewritten-files';
+import { restoreTemporaryFiles, readTemporaryFilesNote } from '../checkpoint/temporary-files';
 import { writtenFiles } from '../criu/images';
 import { spawn } from '../linux/child-process';
 import { readArgs } from '../linux/proc/proc';
-import type { Machine } from '../units/machine';
-import { rightsLeft } from './accounts';
-import { cuttingLines, type AppendedFile } from './appended-files';
-import { preparePuttingBack } from './put-back';
+import type { AgentContext } from '../units/machine';
+import { revalidateCredentials } from './accounts';
+import { truncationArguments, type AppendedFile } from './appended-files';
+import { prepareFileRollback } from './put-back';
 
-const REPORT = 3; // descriptor in which krg-restart says how it went
-const KEEPER = 'krg-job';
-const LIMIT_MS = 600_000; // a file system may be there late
+const REPORT_FD = 3; // descriptor in which krg-restart says how it went
+const STREAM_HOLDER_PROGRAM = 'krg-job';
+const RESTART_TIMEOUT_MS = 600_000; // a file system may be there late
 const STANDARD_STREAMS = [0, 1, 2] as const;
-const BEGUN = /(?:^|\n)ok\n$/;
+const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 
 /** What is known of a job's files beside its save. */
 export interface JobFiles {
   /** Those that it appended to when it was saved. */
   readonly appended: readonly AppendedFile[];
   /** Resolves with those that other jobs read and write. */
-  readonly ofOtherJobs: () => Promise<readonly string[]>;
+  readonly listOtherJobsFiles: () => Promise<readonly string[]>;
   /** Unix time by which it had died: what was changed since, others have changed. */
   readonly diedByMs: number;
 }
 
 /** Where the streams of the job with this PID are kept, for krg-job to attach others. */
-export function streamsOf(run: string, pid: number): string {
-  return join(run, 'jobs', String(pid));
+export function streamSocketPath(runDirectory: string, pid: number): string {
+  return join(runDirectory, 'jobs', String(pid));
 }
 
 /**
  * Begins a saved job again. Resolves, when it runs, with what the user should know; refused where somebody has to
  * decide, or look.
  */
-export async function beginAgain(
-  agent: Pick<Machine, 'config' | 'files' | 'nativeDirectory' | 'table'>,
+export async function restartJob(
+  agent: Pick<AgentContext, 'config' | 'files' | 'nativeDirectory' | 'table'>,
   restarts: Pick<Restarts, 'prepare'>,
-  { manifest, directory }: Found,
-  { appended, ofOtherJobs, diedByMs }: JobFiles,
+  { manifest, directory }: StoredCheckpoint,
+  { appended, listOtherJobsFiles, diedByMs }: JobFiles,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
   if (user === null)
@@ -57,91 +57,116 @@ export async function beginAgain(
       'not-permitted',
       `it has the rights of root, or of several users: root can begin it again with restart ${directory}`,
     );
-  const writeAhead = writeAheadReason(writtenPaths(directory));
+  const writeAhead = findWriteAheadLogObstacle(writtenPaths(directory));
   if (writeAhead !== undefined)
     return legacyRefuse(
       'cannot-move',
       `${writeAhead}: root can begin it all the same with restart ${directory}`,
     );
-  const rights = await rightsLeft(user, manifest.userName);
-  if (!rights.ok) return rights;
-  const prepared = await restarts.prepare({ manifest: { ...manifest, user: rights.value }, directory });
+  const credentials = await revalidateCredentials(user, manifest.userName);
+  if (!credentials.ok) return credentials;
+  const prepared = await restarts.prepare({ manifest: { ...manifest, user: credentials.value }, directory });
   if (!prepared.ok) return prepared;
-  const { images, words } = prepared.value;
-  const temporary = await restoreTemporaryFiles(agent, images, rights.value);
+  const { images, args } = prepared.value;
+  const temporary = await restoreTemporaryFiles(agent, images, credentials.value);
   if (!temporary.ok) {
     await removeCopy(images);
     return temporary;
   }
-  const back = await orRemoveCopy(images, () =>
-    preparePuttingBack(agent, { manifest, directory }, rights.value, ofOtherJobs, diedByMs),
+  const rollbackPlan = await removeCopyOnError(images, () =>
+    prepareFileRollback(agent, { manifest, directory }, credentials.value, listOtherJobsFiles, diedByMs),
   );
-  const said = await orRemoveCopy(images, async () => {
-    await makeOpenFiles(agent, directory, rights.value);
-    return run(agent, manifest, [...cuttingLines(directory, appended, diedByMs), ...back.lines, ...words]);
+  const report = await removeCopyOnError(images, async () => {
+    await recreateOpenFiles(agent, directory, credentials.value);
+    return spawnRestart(agent, manifest, [
+      ...truncationArguments(directory, appended, diedByMs),
+      ...rollbackPlan.args,
+      ...args,
+    ]);
   });
-  if (said === undefined)
+  if (report === undefined)
     return legacyRefuse(
       'busy',
       'it is being begun again: its files are not there yet, or its disk does not answer',
     );
-  if (!BEGUN.test(said)) await removeCopy(images); // krg-restart may never have been there
-  const sentences = said
-    .replace(BEGUN, '')
+  if (!SUCCESS_PATTERN.test(report)) await removeCopy(images); // krg-restart may never have been there
+  const reportText = report
+    .replace(SUCCESS_PATTERN, '')
     .trim()
     .replaceAll(/^restart: /gm, '')
     .replaceAll('\n', '; ');
-  if (!BEGUN.test(said)) return legacyRefuse('failed', sentences || `${pid} ended as it began`);
-  const shared = [...appended.filter(({ isShared }) => isShared).map(({ path }) => path), ...back.shared];
-  const left = shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
-  const all = back.whyNot === '' ? '' : `what it has written over is left as it is: ${back.whyNot}`;
+  if (!SUCCESS_PATTERN.test(report)) return legacyRefuse('failed', reportText || `${pid} ended as it began`);
+  const shared = [
+    ...appended.filter(({ isShared }) => isShared).map(({ path }) => path),
+    ...rollbackPlan.shared,
+  ];
+  const sharedFilesNote =
+    shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
+  const skippedRollbackNote =
+    rollbackPlan.skipReason === ''
+      ? ''
+      : `what it has written over is left as it is: ${rollbackPlan.skipReason}`;
   return ok(
-    [sentences, left, all, temporary.value, await temporaryNote(directory)].filter(Boolean).join('; '),
+    [
+      reportText,
+      sharedFilesNote,
+      skippedRollbackNote,
+      temporary.value,
+      await readTemporaryFilesNote(directory),
+    ]
+      .filter(Boolean)
+      .join('; '),
   );
 }
 
 // Of a save that is damaged its checksums tell, and the one before is taken then.
-function writtenPaths(save: string): string[] {
+function writtenPaths(checkpointDirectory: string): string[] {
   try {
-    return writtenFiles(save).map(({ path }) => path);
+    return writtenFiles(checkpointDirectory).map(({ path }) => path);
   } catch {
     return [];
   }
 }
 
 /** Whether that is still going on, begun by an agent that has ended, or has waited long enough. */
-export function isBeginning({ config, table }: Pick<Machine, 'config' | 'table'>, pid: number): boolean {
-  const socket = `socket=${streamsOf(config.paths.run, pid)}`;
+export function isRestartInProgress(
+  { config, table }: Pick<AgentContext, 'config' | 'table'>,
+  pid: number,
+): boolean {
+  const socket = `socket=${streamSocketPath(config.paths.run, pid)}`;
   return table
     .all()
-    .some(({ hostPid, uid, stat }) => uid === 0 && stat.comm === KEEPER && readArgs(hostPid)[1] === socket);
+    .some(
+      ({ outerPid, uid, stat }) =>
+        uid === 0 && stat.comm === STREAM_HOLDER_PROGRAM && readArgs(outerPid)[1] === socket,
+    );
 }
 
 // Resolves with what krg-restart has said when the program runs, or has not come into being; undefined: nothing yet.
-async function run(
-  { config, nativeDirectory }: Pick<Machine, 'config' | 'nativeDirectory'>,
+async function spawnRestart(
+  { config, nativeDirectory }: Pick<AgentContext, 'config' | 'nativeDirectory'>,
   { pid, uid, channels }: Manifest,
-  words: readonly string[],
+  args: readonly string[],
 ): Promise<string | undefined> {
-  const socket = streamsOf(config.paths.run, pid);
+  const socket = streamSocketPath(config.paths.run, pid);
   mkdirSync(join(config.paths.run, 'jobs'), { recursive: true, mode: 0o755 });
   const child = spawn(
-    join(nativeDirectory, KEEPER),
+    join(nativeDirectory, STREAM_HOLDER_PROGRAM),
     [
       `socket=${socket}`,
       `uid=${uid}`,
       `streams=${streamKinds(channels).join(',')}`,
       '--',
       join(nativeDirectory, 'krg-restart'),
-      `report=${REPORT}`,
-      ...words,
+      `report=${REPORT_FD}`,
+      ...args,
     ],
     { stdio: ['ignore', 'ignore', 'ignore', 'pipe'], detached: true, cwd: '/' },
   );
   child.unref();
   const failed = new Promise<never>((_resolve, reject) => child.once('error', reject));
-  const late = pause(LIMIT_MS, undefined, { ref: false });
-  return Promise.race([failed, late, text(child.stdio[REPORT] as Readable)]);
+  const timeout = pause(RESTART_TIMEOUT_MS, undefined, { ref: false });
+  return Promise.race([failed, timeout, text(child.stdio[REPORT_FD] as Readable)]);
 }
 
 type StreamKind = 'tty' | 'pipe' | 'sock' | 'none';
@@ -151,12 +176,13 @@ type StreamKind = 'tty' | 'pipe' | 'sock' | 'none';
  * same, so there is one to give. Pure.
  */
 export function streamKinds(channels: Manifest['channels']): StreamKind[] {
-  const others = channels.filter(({ fd }) => fd > 2);
+  const extraChannels = channels.filter(({ fd }) => fd > 2);
   const kinds = STANDARD_STREAMS.map((stream): StreamKind => {
-    const own = channels.find(({ fd, kind }) => fd === stream && kind !== 'file');
-    if (own !== undefined) return own.kind as StreamKind;
-    const wanted = stream === 0 ? 'in' : 'out';
-    return stream < 2 && others.some(({ kind, direction }) => kind === 'pipe' && direction === wanted)
+    const channel = channels.find(({ fd, kind }) => fd === stream && kind !== 'file');
+    if (channel !== undefined) return channel.kind as StreamKind;
+    const wantedDirection = stream === 0 ? 'in' : 'out';
+    return stream < 2 &&
+      extraChannels.some(({ kind, direction }) => kind === 'pipe' && direction === wantedDirection)
       ? 'pipe'
       : 'none';
   });

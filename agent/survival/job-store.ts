@@ -3,16 +3,21 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { lastApart } from '../checkpoint/earlier-save';
-import { allCheckpoints, bytesOnDisk, discard, type Found } from '../checkpoint/store';
-import { makeRootDirectory } from '../checkpoint/root-directory';
+import { findLastIndependent } from '../checkpoint/earlier-save';
+import {
+  listAllCheckpoints,
+  bytesOnDisk,
+  deleteCheckpoint,
+  type StoredCheckpoint,
+} from '../checkpoint/store';
+import { makeRootOwnedDirectory } from '../checkpoint/root-directory';
 import { replaceFile } from '../daemon/replace-file';
 import { attempt } from '../linux/proc/proc';
 import type { AppendedFile } from './appended-files';
 
-const RECORD = 'job.json';
-const KEPT_SAVES = 2; // the last may turn out not to start
-const THREAD_IMAGE = /^core-(\d+)\.img$/;
+const RECORD_FILE = 'job.json';
+const RETAINED_CHECKPOINTS = 2; // the last may turn out not to start
+const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
 /** A job, as the next agent has to know it. */
 export interface JobRecord {
@@ -35,18 +40,18 @@ export interface JobRecord {
 }
 
 export class JobStore {
-  constructor(private readonly base: string) {}
+  constructor(private readonly baseDirectory: string) {}
 
   /** Where `checkpoint` puts the saves of a job. */
   directoryOf({ id }: Pick<JobRecord, 'id'>): string {
-    return join(this.base, id);
+    return join(this.baseDirectory, id);
   }
 
   /** All jobs that were ever saved and have not ended. What cannot be read is none. */
   readAll(): JobRecord[] {
-    return (attempt(() => readdirSync(this.base)) ?? []).flatMap((id) => {
+    return (attempt(() => readdirSync(this.baseDirectory)) ?? []).flatMap((id) => {
       const record = attempt(
-        () => JSON.parse(readFileSync(join(this.base, id, RECORD), 'utf8')) as JobRecord,
+        () => JSON.parse(readFileSync(join(this.baseDirectory, id, RECORD_FILE), 'utf8')) as JobRecord,
       );
       return record?.id === id ? [record] : [];
     });
@@ -54,50 +59,51 @@ export class JobStore {
 
   /** The PIDs, those of threads too, that jobs of earlier boots need to be begun again. */
   neededPids(bootId: string): number[] {
-    const lost = this.readAll().filter((record) => record.bootId !== bootId);
-    return lost.flatMap(({ id, pid }) => {
-      const saves = join(this.base, id, String(pid));
-      const names = (attempt(() => readdirSync(saves)) ?? []).flatMap(
-        (save) => attempt(() => readdirSync(join(saves, save))) ?? [],
+    const deadJobs = this.readAll().filter((record) => record.bootId !== bootId);
+    return deadJobs.flatMap(({ id, pid }) => {
+      const checkpointsDirectory = join(this.baseDirectory, id, String(pid));
+      const names = (attempt(() => readdirSync(checkpointsDirectory)) ?? []).flatMap(
+        (checkpoint) => attempt(() => readdirSync(join(checkpointsDirectory, checkpoint))) ?? [],
       );
-      return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE.exec(name)?.[1] ?? pid))])];
+      return [...new Set([pid, ...names.map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? pid))])];
     });
   }
 
   /** Resolves when it would survive a loss of power. Rejects when the disk refuses. */
   async write(record: JobRecord): Promise<void> {
-    const directory = await makeRootDirectory(this.directoryOf(record));
-    if (!directory.ok) throw new Error(directory.error.sentence);
-    replaceFile(join(directory.value, RECORD), JSON.stringify(record), { sync: true });
-    for (const path of [directory.value, this.base]) {
+    const directory = await makeRootOwnedDirectory(this.directoryOf(record));
+    if (!directory.ok) throw new Error(directory.error.message);
+    replaceFile(join(directory.value, RECORD_FILE), JSON.stringify(record), { sync: true });
+    for (const path of [directory.value, this.baseDirectory]) {
       const opened = await open(path, 'r');
       await opened.sync().finally(() => opened.close());
     }
   }
 
   /** The whole saves of a job, the last one last. */
-  saves(record: Pick<JobRecord, 'id'>): Promise<Found[]> {
-    return allCheckpoints(this.directoryOf(record));
+  listCheckpoints(record: Pick<JobRecord, 'id'>): Promise<StoredCheckpoint[]> {
+    return listAllCheckpoints(this.directoryOf(record));
   }
 
   /** Removes those that are not needed any more. Resolves with what the others take on disk. */
-  async removeOld(record: Pick<JobRecord, 'id'>, kept = KEPT_SAVES): Promise<number> {
-    const saves = await this.saves(record);
-    const needed = new Set([...saves.slice(-kept), await lastApart(saves)]);
-    for (const save of saves) if (!needed.has(save)) await discard(save.directory);
-    return bytesOnDisk(saves.filter((save) => needed.has(save)));
+  async pruneCheckpoints(record: Pick<JobRecord, 'id'>, retainCount = RETAINED_CHECKPOINTS): Promise<number> {
+    const checkpoints = await this.listCheckpoints(record);
+    const needed = new Set([...checkpoints.slice(-retainCount), await findLastIndependent(checkpoints)]);
+    for (const checkpoint of checkpoints)
+      if (!needed.has(checkpoint)) await deleteCheckpoint(checkpoint.directory);
+    return bytesOnDisk(checkpoints.filter((checkpoint) => needed.has(checkpoint)));
   }
 
   /** What all jobs of a user take, those with more rights than his too. */
-  async bytesOf(uid: number): Promise<number> {
-    const records = this.readAll().filter((each) => each.uid === uid);
-    return bytesOnDisk((await Promise.all(records.map((record) => this.saves(record)))).flat());
+  async bytesUsedBy(uid: number): Promise<number> {
+    const records = this.readAll().filter((job) => job.uid === uid);
+    return bytesOnDisk((await Promise.all(records.map((record) => this.listCheckpoints(record)))).flat());
   }
 
   /** It has ended, and is never begun again. */
   async remove(record: Pick<JobRecord, 'id'>): Promise<void> {
     const directory = this.directoryOf(record);
-    await rm(join(directory, RECORD), { force: true }); // first: without it there is no job
+    await rm(join(directory, RECORD_FILE), { force: true }); // first: without it there is no job
     await rm(directory, { recursive: true, force: true });
   }
 }

@@ -1,106 +1,129 @@
 // One save of a job: what its user's part of the disk takes, which files it appends to, and then `checkpoint`.
 import { ok, legacyRefuse, type Refusal, type Result } from '../../proto';
 import type { Checkpoints } from '../checkpoint/checkpoints';
-import { keepOpenFiles } from '../migration/home/open-files';
-import { readRewritten } from '../checkpoint/rewritten-files';
-import { bytesOnDisk, checkpointAt, discard } from '../checkpoint/store';
-import { temporaryNote } from '../checkpoint/temporary-files';
+import { backUpOpenFiles } from '../migration/home/open-files';
+import { readFileSnapshot } from '../checkpoint/rewritten-files';
+import { bytesOnDisk, findCheckpointAt, deleteCheckpoint } from '../checkpoint/store';
+import { readTemporaryFilesNote } from '../checkpoint/temporary-files';
 import { readStatus } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
 import { SYSTEM_ACTOR } from '../native/may-signal';
-import type { Machine } from '../units/machine';
-import { findAppended, findAppendedAway, type AppendedFile } from './appended-files';
+import type { AgentContext } from '../units/machine';
+import { findAppendedFiles, findAppendedFilesRemote, type AppendedFile } from './appended-files';
 import type { JobRecord, JobStore } from './job-store';
-import type { Room } from '../checkpoint/disk-room';
-import { makeRoom } from './ration';
+import type { DiskCapacity } from '../checkpoint/disk-room';
+import { ensureQuota } from './ration';
 
-const COARSE_MS = 2000; // times of files are, and that of a start
-const KEPT_VERSIONS = 2; // beside the one that is being made
+const TIMESTAMP_TOLERANCE_MS = 2000; // times of files are, and that of a start
+const RETAINED_VERSIONS = 2; // beside the one that is being made
 
-export interface Saved {
+export interface JobCheckpointResult {
   readonly record: JobRecord;
-  readonly frozenMs: number;
+  readonly downtimeMs: number;
   /** What its user should know; empty: nothing. */
   readonly note: string;
 }
 
 /** Resolves when it would survive a loss of power. Whatever goes wrong, the program and its earlier saves stay. */
-export async function saveJob(
-  agent: Machine,
-  checkpoints: Pick<Checkpoints, 'own'>,
+export async function checkpointJob(
+  agent: AgentContext,
+  checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
   store: JobStore,
   record: JobRecord,
-): Promise<Result<Saved>> {
-  const { unit, comm, isAway } = find(agent, record);
-  const last = (await store.saves(record)).slice(-1);
-  const room = await makeRoom(agent, store, record, isAway ? await bytesOnDisk(last) : memoryOf(unit));
-  if (!room.ok) return room;
+): Promise<Result<JobCheckpointResult>> {
+  const { tree, comm, isRemote } = locateJob(agent, record);
+  const last = (await store.listCheckpoints(record)).slice(-1);
+  const quota = await ensureQuota(
+    agent,
+    store,
+    record,
+    isRemote ? await bytesOnDisk(last) : anonymousBytesOf(tree),
+  );
+  if (!quota.ok) return quota;
   const version = 1 + (last[0]?.manifest.version ?? 0);
-  const kept = Object.entries(record.appended).filter(([key]) => Number(key) >= version - KEPT_VERSIONS);
-  const noted = (appended: readonly AppendedFile[]): JobRecord => ({
+  const retainedEntries = Object.entries(record.appended).filter(
+    ([key]) => Number(key) >= version - RETAINED_VERSIONS,
+  );
+  const recordWithAppended = (appended: readonly AppendedFile[]): JobRecord => ({
     ...{ ...record, comm },
-    appended: { ...Object.fromEntries(kept), [version]: appended },
+    appended: { ...Object.fromEntries(retainedEntries), [version]: appended },
   });
-  const appended = isAway ? [] : await findAppended(agent, unit);
-  await store.write(noted(appended));
-  const temporarySinceMs = (record.startedMs ?? 0) - COARSE_MS;
-  const given = room.value.room && { ...room.value.room, temporarySinceMs };
-  const saved = await save(agent, checkpoints, record.pid, store.directoryOf(record), given);
-  if (!saved.ok) return saved;
-  const { directory, frozenMs } = saved.value;
-  const found = isAway ? await findAppendedAway(agent, record.pid, directory) : appended;
-  const costMs = (record.costMs + frozenMs) / 2;
-  const { whyNot } = await readRewritten(directory);
+  const appended = isRemote ? [] : await findAppendedFiles(agent, tree);
+  await store.write(recordWithAppended(appended));
+  const temporarySinceMs = (record.startedMs ?? 0) - TIMESTAMP_TOLERANCE_MS;
+  const givenCapacity = quota.value.capacity && { ...quota.value.capacity, temporarySinceMs };
+  const result = await runCheckpoint(
+    agent,
+    checkpoints,
+    record.pid,
+    store.directoryOf(record),
+    givenCapacity,
+  );
+  if (!result.ok) return result;
+  const { directory, downtimeMs } = result.value;
+  const finalAppended = isRemote ? await findAppendedFilesRemote(agent, record.pid, directory) : appended;
+  const costMs = (record.costMs + downtimeMs) / 2;
+  const { skipReason } = await readFileSnapshot(directory);
   const notes = [
-    room.value.note,
-    whyNot && `what it writes over would stay if its home died: ${whyNot}`,
-    await temporaryNote(directory),
+    quota.value.note,
+    skipReason && `what it writes over would stay if its home died: ${skipReason}`,
+    await readTemporaryFilesNote(directory),
   ];
-  return ok({ record: { ...noted(found), costMs }, frozenMs, note: notes.filter(Boolean).join('; ') });
+  return ok({
+    record: { ...recordWithAppended(finalAppended), costMs },
+    downtimeMs,
+    note: notes.filter(Boolean).join('; '),
+  });
 }
 
-async function save(
-  agent: Machine,
-  checkpoints: Pick<Checkpoints, 'own'>,
+async function runCheckpoint(
+  agent: AgentContext,
+  checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
   pid: number,
-  base: string,
-  room: Room | undefined,
-): Promise<Result<{ readonly directory: string; readonly frozenMs: number }>> {
-  const { refusal, frozenMs, checkpoint } = await checkpoints.own(
-    { pid, directory: base, kill: false, actor: SYSTEM_ACTOR, incarnation: 0 },
-    room,
+  baseDirectory: string,
+  capacity: DiskCapacity | undefined,
+): Promise<Result<{ readonly directory: string; readonly downtimeMs: number }>> {
+  const { refusal, downtimeMs, checkpoint } = await checkpoints.checkpointAtHome(
+    { pid, directory: baseDirectory, kill: false, actor: SYSTEM_ACTOR, generation: 0 },
+    capacity,
   );
   if (refusal) return { ok: false, error: refusal as Refusal };
   const directory = checkpoint?.directory ?? '';
-  const gone = await keepAtHome(agent, pid, directory);
-  return gone === undefined ? ok({ directory, frozenMs: Number(frozenMs ?? 0) }) : legacyRefuse('busy', gone);
+  const missingFileReason = await preserveOpenFiles(agent, pid, directory);
+  return missingFileReason === undefined
+    ? ok({ directory, downtimeMs: Number(downtimeMs ?? 0) })
+    : legacyRefuse('busy', missingFileReason);
 }
 
 // One that is away had that done before the save counted.
-async function keepAtHome(agent: Machine, pid: number, directory: string): Promise<string | undefined> {
-  if (agent.awayUnits.withMember(pid) !== undefined) return undefined;
-  const found = await checkpointAt(directory, 0);
-  const gone = found.ok
-    ? await keepOpenFiles(agent, directory, found.value.manifest.user)
-    : found.error.sentence;
-  if (gone !== undefined && found.ok) await discard(directory);
-  return gone;
+async function preserveOpenFiles(
+  agent: AgentContext,
+  pid: number,
+  directory: string,
+): Promise<string | undefined> {
+  if (agent.remoteTrees.findByProcess(pid) !== undefined) return undefined;
+  const found = await findCheckpointAt(directory, 0);
+  const missingFileReason = found.ok
+    ? await backUpOpenFiles(agent, directory, found.value.manifest.user)
+    : found.error.message;
+  if (missingFileReason !== undefined && found.ok) await deleteCheckpoint(directory);
+  return missingFileReason;
 }
 
 // By the time it is saved it is not krgrun any more.
-function find(
-  { awayUnits, peers, table }: Machine,
+function locateJob(
+  { remoteTrees, peers, table }: AgentContext,
   { pid, comm }: JobRecord,
-): { readonly unit: readonly NodeProcess[]; readonly comm: string; readonly isAway: boolean } {
-  const away = awayUnits.withMember(pid)?.record;
+): { readonly tree: readonly NodeProcess[]; readonly comm: string; readonly isRemote: boolean } {
+  const remoteRecord = remoteTrees.findByProcess(pid)?.record;
   const process = table.byPid(pid);
   return {
-    unit: process === undefined ? [] : table.unitOf(process),
-    comm: away?.comm ?? process?.stat.comm ?? comm,
-    isAway: away !== undefined && away.node !== peers.self.id,
+    tree: process === undefined ? [] : table.treeOf(process),
+    comm: remoteRecord?.comm ?? process?.stat.comm ?? comm,
+    isRemote: remoteRecord !== undefined && remoteRecord.node !== peers.self.id,
   };
 }
 
-function memoryOf(unit: readonly NodeProcess[]): number {
-  return unit.reduce((sum, { hostPid }) => sum + (readStatus(hostPid)?.anonymousBytes ?? 0), 0);
+function anonymousBytesOf(tree: readonly NodeProcess[]): number {
+  return tree.reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
 }

@@ -1,21 +1,21 @@
 // One task at its home, which has its newest state, delivers its output once and has it go on elsewhere.
 import { EventEmitter } from 'node:events';
 import { legacyRefuse, type Refusal, type Result, type TaskStart__Output } from '../../proto';
-import { whyLost } from '../../scheduler/transfer/task-loss';
-import { Incarnation, type Hosts } from './incarnation';
-import { StateKeeper } from './task-state';
+import { whyNotRestartable } from '../../scheduler/transfer/task-loss';
+import { TaskGeneration, type TaskHostContext } from './incarnation';
+import { StateForwarder } from './task-state';
 import { StateWait } from './task-state';
-import { statusOf, type MessageHandler, type TaskMessage } from './task-messages';
-import { NO_MEMORY } from './task-memory';
+import { waitStatusOf, type MessageHandler, type TaskMessage } from './task-messages';
+import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 import { TaskOutput } from './task-output';
 import { TaskState } from './task-state';
 
-const LARGE_BYTES = 4e6; // a state is sent ahead that would take longer to send than to send twice
-const MUCH_BYTES = 16 << 20; // so much output waits for a state before one is wanted out of turn
-const MOST_BYTES = 256 << 20; // and with so much the task has forgotten its checkpoints
+const PRECOPY_THRESHOLD_BYTES = 4e6; // a state is sent ahead that would take longer to send than to send twice
+const OUTPUT_CHECKPOINT_THRESHOLD_BYTES = 16 << 20; // so much output waits for a state before one is wanted out of turn
+const MAX_BUFFERED_OUTPUT_BYTES = 256 << 20; // and with so much the task has forgotten its checkpoints
 
 /** What krgrun hands over. */
-export interface Launched {
+export interface TaskLaunch {
   readonly start: TaskStart__Output;
   readonly bundle: Buffer;
   /** krgrun. */
@@ -23,14 +23,14 @@ export interface Launched {
   /** Where krgrun has one, the sealed state to begin from. */
   readonly state: Buffer | undefined;
   /** Whether krgrun keeps states. */
-  readonly isKept: boolean;
+  readonly persistsState: boolean;
   /** How many bytes more its user may have in the agent's memory. */
-  readonly room: () => number;
+  readonly freeBytes: () => number;
 }
 
 /** How a move went, in milliseconds. */
-export interface MovedTask {
-  readonly frozenMs: number;
+export interface TaskMigrationTimes {
+  readonly downtimeMs: number;
   readonly totalMs: number;
 }
 
@@ -47,263 +47,272 @@ interface HomeTaskEvents {
 export class HomeTask extends EventEmitter<HomeTaskEvents> {
   nmigs = 0;
   progress = 0;
-  figures = { cpuMs: 0, rssBytes: 0 };
-  private readonly bornMs = Date.now();
-  private cpuMsBefore = 0;
-  private lateSinceMs: number | undefined;
-  private number = 0;
-  private current: Incarnation | undefined;
+  usage = { cpuMs: 0, rssBytes: 0 };
+  private readonly startedAtMs = Date.now();
+  private priorCpuMs = 0;
+  private overdueSinceMs: number | undefined;
+  private generationCounter = 0;
+  private current: TaskGeneration | undefined;
   private readonly state: TaskState;
-  private readonly keeper: StateKeeper;
+  private readonly stateForwarder: StateForwarder;
   private stateBytes = 0; // of the current incarnation's output, before its newest state
   private losses = 0;
-  private isMoving = false;
-  private isSlow = false; // krgrun has not read yet what it was told
-  private comingBytes = 0; // of a state that waits for the output before it
+  private isMigrating = false;
+  private isClientBackpressured = false; // krgrun has not read yet what it was told
+  private pendingStateBytes = 0; // of a state that waits for the output before it
   private hasEnded = false;
-  private readonly arrival = new StateWait();
+  private readonly stateWait = new StateWait();
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
-    private readonly hosts: Hosts,
-    readonly launched: Launched,
+    private readonly hostContext: TaskHostContext,
+    readonly launch: TaskLaunch,
   ) {
     super();
-    this.state = new TaskState(launched.state);
-    this.keeper = new StateKeeper(launched.isKept, launched.send);
+    this.state = new TaskState(launch.state);
+    this.stateForwarder = new StateForwarder(launch.persistsState, launch.send);
   }
 
   /** Id of the node it runs on. */
   get node(): number {
-    return this.current?.node ?? this.hosts.peers.self.id;
+    return this.current?.node ?? this.hostContext.peers.self.id;
   }
 
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return (
-      this.launched.bundle.length + this.state.heldBytes + this.comingBytes + (this.current?.heldBytes ?? 0)
+      this.launch.bundle.length +
+      this.state.bufferedBytes +
+      this.pendingStateBytes +
+      (this.current?.bufferedBytes ?? 0)
     );
   }
 
   get cpuMs(): number {
-    return this.cpuMsBefore + this.figures.cpuMs;
+    return this.priorCpuMs + this.usage.cpuMs;
   }
 
   /** For how long its state has been wanted in vain. */
-  lateMs(nowMs: number): number {
-    return this.lateSinceMs === undefined ? 0 : nowMs - this.lateSinceMs;
+  overdueMs(nowMs: number): number {
+    return this.overdueSinceMs === undefined ? 0 : nowMs - this.overdueSinceMs;
   }
 
   /** Begins on a node; resolves when it runs there, or with why not. `limitRunnable`: see `next`. */
-  async begin(node: number, limitRunnable = 0): Promise<Refusal | undefined> {
-    const next = this.next(node, limitRunnable);
-    const refusal = (await next.ready()) ?? (await this.commit(next));
-    if (refusal !== undefined) next.close();
+  async start(node: number, limitRunnable = 0): Promise<Refusal | undefined> {
+    const nextGeneration = this.createGeneration(node, limitRunnable);
+    const refusal = (await nextGeneration.prepare()) ?? (await this.commit(nextGeneration));
+    if (refusal !== undefined) nextGeneration.close();
     return refusal;
   }
 
   // Decides which incarnation counts, before it begins, so that no message of it is lost. The one before
   // stands still or is gone; it counts again when this one does not begin.
-  private async commit(next: Incarnation): Promise<Refusal | undefined> {
+  private async commit(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
     if (this.hasEnded) return legacyRefuse('not-found', 'it has ended').error;
     const before = { current: this.current, stateBytes: this.stateBytes };
-    this.current = next;
-    this.stateBytes = this.comingBytes = 0;
-    const refusal = await next.begin(this.state);
+    this.current = nextGeneration;
+    this.stateBytes = this.pendingStateBytes = 0;
+    const refusal = await nextGeneration.startFrom(this.state);
     if (refusal !== undefined) {
       Object.assign(this, before);
       return refusal;
     }
     before.current?.close();
-    this.cpuMsBefore = this.cpuMs;
-    this.figures = { cpuMs: 0, rssBytes: 0 };
-    this.lateSinceMs = undefined;
-    this.arm();
+    this.priorCpuMs = this.cpuMs;
+    this.usage = { cpuMs: 0, rssBytes: 0 };
+    this.overdueSinceMs = undefined;
+    this.scheduleCheckpoint();
     return undefined;
   }
 
   // With `limitRunnable` the node refuses when it has more runnable tasks than that by now; 0: come what may.
-  private next(node: number, limitRunnable: number): Incarnation {
-    this.number += 1;
-    const { bundle, room } = this.launched;
+  private createGeneration(node: number, limitRunnable: number): TaskGeneration {
+    this.generationCounter += 1;
+    const { bundle, freeBytes } = this.launch;
     const start = {
-      ...this.launched.start,
-      incarnation: this.number,
-      moves: this.nmigs + Number(this.current !== undefined),
-      bornMs: this.bornMs,
+      ...this.launch.start,
+      generation: this.generationCounter,
+      migrations: this.nmigs + Number(this.current !== undefined),
+      startTimeMs: this.startedAtMs,
       cpuMs: this.cpuMs,
       limitRunnable,
       from: this.node,
     };
-    const output = new TaskOutput(start.checkpointMs > 0, (data) => this.tell({ kind: 'output', data }));
-    const next: Incarnation = new Incarnation(this.hosts, node, start, bundle, output, {
-      receive: (message) => (next === this.current ? this.receive(message, next) : undefined),
-      lost: (sentence) => (next === this.current ? void this.recover(sentence) : undefined),
-      room,
+    const output = new TaskOutput(start.checkpointMs > 0, (data) =>
+      this.sendToClient({ kind: 'output', data }),
+    );
+    const nextGeneration: TaskGeneration = new TaskGeneration(this.hostContext, node, start, bundle, output, {
+      receive: (message) =>
+        nextGeneration === this.current ? this.receive(message, nextGeneration) : undefined,
+      onLost: (message) => (nextGeneration === this.current ? void this.recover(message) : undefined),
+      freeBytes,
     });
-    return next;
+    return nextGeneration;
   }
 
   /** Has it go on elsewhere. When that fails it goes on where it was, from the same state. */
-  async move(node: number, limitRunnable = 0): Promise<Result<MovedTask>> {
-    if (this.isMoving) return legacyRefuse('busy', 'another move of it is under way');
-    if (node === this.node) return { ok: true, value: { frozenMs: 0, totalMs: 0 } };
-    this.isMoving = true;
-    const beganMs = performance.now();
-    const next = this.next(node, limitRunnable);
+  async migrate(node: number, limitRunnable = 0): Promise<Result<TaskMigrationTimes>> {
+    if (this.isMigrating) return legacyRefuse('busy', 'another move of it is under way');
+    if (node === this.node) return { ok: true, value: { downtimeMs: 0, totalMs: 0 } };
+    this.isMigrating = true;
+    const startMs = performance.now();
+    const nextGeneration = this.createGeneration(node, limitRunnable);
     let refusal =
-      (await next.ready()) ??
-      (await this.sendAhead(next)) ??
-      (await this.arrival.begin(true, () => this.current?.due(true)));
-    const stoppedMs = performance.now();
+      (await nextGeneration.prepare()) ??
+      (await this.precopyState(nextGeneration)) ??
+      (await this.stateWait.wait(true, () => this.current?.requestCheckpoint(true)));
+    const frozenAtMs = performance.now();
     if (refusal === undefined) {
-      refusal = await this.commit(next);
-      if (refusal !== undefined) this.goOn();
+      refusal = await this.commit(nextGeneration);
+      if (refusal !== undefined) this.resumeAfterFreeze();
     }
-    this.isMoving = false;
-    this.keeper.hand(this.state);
+    this.isMigrating = false;
+    this.stateForwarder.forward(this.state);
     if (refusal === undefined) {
       this.nmigs += 1;
       return {
         ok: true,
-        value: { frozenMs: performance.now() - stoppedMs, totalMs: performance.now() - beganMs },
+        value: { downtimeMs: performance.now() - frozenAtMs, totalMs: performance.now() - startMs },
       };
     }
-    next.close();
+    nextGeneration.close();
     return { ok: false, error: refusal };
   }
 
   // After it stood still.
-  private goOn(): void {
+  private resumeAfterFreeze(): void {
     if (this.current?.isClosed === true) void this.recover('its node was lost while it stood still');
     else this.current?.resume();
-    this.arm();
+    this.scheduleCheckpoint();
   }
 
   // Most of a large state travels while the task still runs, so that it stands still for what has changed
   // since.
-  private async sendAhead(next: Incarnation): Promise<Refusal | undefined> {
-    if (this.state.bytes < LARGE_BYTES) return undefined;
-    const refusal = await this.arrival.begin(false, () => this.current?.soon());
-    const state = this.state.whole();
-    return refusal ?? (state === undefined ? undefined : next.ahead(state));
+  private async precopyState(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
+    if (this.state.bytes < PRECOPY_THRESHOLD_BYTES) return undefined;
+    const refusal = await this.stateWait.wait(false, () => this.current?.requestPrecopyCheckpoint());
+    const state = this.state.materialize();
+    return refusal ?? (state === undefined ? undefined : nextGeneration.precopy(state));
   }
 
-  private receive(message: TaskMessage, from: Incarnation): void {
-    if (this.launched.room() < 0) return this.end({ kind: 'failed', text: NO_MEMORY });
+  private receive(message: TaskMessage, from: TaskGeneration): void {
+    if (this.launch.freeBytes() < 0) return this.end({ kind: 'failed', text: MEMORY_LIMIT_MESSAGE });
     switch (message.kind) {
       case 'output':
-        return this.lookAtHeld(from);
+        return this.checkBufferedOutput(from);
       case 'checkpoint':
-        return this.expect(message, from);
+        return this.awaitOutputBeforeState(message, from);
       case 'figures':
-        return this.count(message);
+        return this.updateUsage(message);
       case 'done':
       case 'failed':
       case 'ended':
         return this.end(message);
       case 'late':
-        this.lateSinceMs = performance.now() - (message.figure ?? 0);
+        this.overdueSinceMs = performance.now() - (message.value ?? 0);
         return;
       case 'progress':
-        return this.advance(message);
+        return this.updateProgress(message);
       case 'log':
-        return this.tell(message);
+        return this.sendToClient(message);
       default: // what only its beginning is answered with, and a task can say again and again
     }
   }
 
   // A state counts when all output before it is here.
-  private expect(message: TaskMessage, from: Incarnation): void {
-    this.comingBytes = message.data?.length ?? 0;
-    from.output.when(message.outputBytes ?? 0, () => {
-      this.comingBytes = 0;
-      if (from === this.current) this.keep(message, from);
+  private awaitOutputBeforeState(message: TaskMessage, from: TaskGeneration): void {
+    this.pendingStateBytes = message.data?.length ?? 0;
+    from.output.whenReceived(message.outputBytes ?? 0, () => {
+      this.pendingStateBytes = 0;
+      if (from === this.current) this.acceptState(message, from);
     });
   }
 
-  private advance(message: TaskMessage): void {
-    this.progress = message.figure ?? 0;
-    if (!this.isSlow) this.tell(message); // else the next one says more
+  private updateProgress(message: TaskMessage): void {
+    this.progress = message.value ?? 0;
+    if (!this.isClientBackpressured) this.sendToClient(message); // else the next one says more
   }
 
   // While krgrun does not read, the task does not write.
-  private tell(message: TaskMessage): void {
-    if (this.launched.send(message) !== false) return;
-    this.isSlow = true;
-    this.current?.hold(true);
+  private sendToClient(message: TaskMessage): void {
+    if (this.launch.send(message) !== false) return;
+    this.isClientBackpressured = true;
+    this.current?.setOutputPaused(true);
   }
 
-  private count({ cpuMs = 0, rssBytes = 0 }: TaskMessage): void {
-    this.figures = { cpuMs, rssBytes };
+  private updateUsage({ cpuMs = 0, rssBytes = 0 }: TaskMessage): void {
+    this.usage = { cpuMs, rssBytes };
   }
 
-  private lookAtHeld({ output }: Incarnation): void {
-    if (output.heldBytes > MOST_BYTES)
+  private checkBufferedOutput({ output }: TaskGeneration): void {
+    if (output.bufferedBytes > MAX_BUFFERED_OUTPUT_BYTES)
       this.end({
         kind: 'failed',
-        text: `it wrote ${MOST_BYTES >> 20} MiB without coming to a checkpoint, before which nothing is delivered`,
+        text: `it wrote ${MAX_BUFFERED_OUTPUT_BYTES >> 20} MiB without coming to a checkpoint, before which nothing is delivered`,
       });
-    else if (output.heldBytes > MUCH_BYTES && this.lateSinceMs === undefined) this.wantState();
+    else if (output.bufferedBytes > OUTPUT_CHECKPOINT_THRESHOLD_BYTES && this.overdueSinceMs === undefined)
+      this.requestCheckpoint();
   }
 
-  private wantState(): void {
+  private requestCheckpoint(): void {
     clearTimeout(this.timer);
-    if (this.isMoving) this.arm();
-    else this.current?.due(false);
+    if (this.isMigrating) this.scheduleCheckpoint();
+    else this.current?.requestCheckpoint(false);
   }
 
-  private keep(
+  private acceptState(
     { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,
-    { output }: Incarnation,
+    { output }: TaskGeneration,
   ): void {
-    if (!this.state.take(data)) return void this.recover('its node sent what is no state of it');
+    if (!this.state.update(data)) return void this.recover('its node sent what is no state of it');
     this.stateBytes = outputBytes;
     output.release(outputBytes);
-    [this.losses, this.lateSinceMs] = [0, undefined];
-    const isAwaited = this.arrival.came(stop);
-    if (!this.isMoving) this.keeper.hand(this.state); // else when it has moved
-    if (!stop) this.arm();
-    else if (!isAwaited) this.goOn(); // the move was given up before
+    [this.losses, this.overdueSinceMs] = [0, undefined];
+    const isAwaited = this.stateWait.onStateReceived(stop);
+    if (!this.isMigrating) this.stateForwarder.forward(this.state); // else when it has moved
+    if (!stop) this.scheduleCheckpoint();
+    else if (!isAwaited) this.resumeAfterFreeze(); // the move was given up before
   }
 
   // From the newest state, here: of this node it is known that it lives.
-  private async recover(sentence: string): Promise<void> {
+  private async recover(message: string): Promise<void> {
     if (this.hasEnded) return;
-    this.arrival.end(legacyRefuse('unreachable', sentence).error);
-    const deliveredSince = this.current?.output.deliveredBehind(this.stateBytes) ?? 0;
-    const why = whyLost({ deliveredSince, losses: this.losses });
+    this.stateWait.finish(legacyRefuse('unreachable', message).error);
+    const deliveredSinceCheckpoint = this.current?.output.deliveredAfter(this.stateBytes) ?? 0;
+    const fatalReason = whyNotRestartable({ deliveredSinceCheckpoint, losses: this.losses });
     this.losses += 1;
-    if (why !== undefined) return this.end({ kind: 'failed', text: `${sentence}; the task ${why}` });
-    this.emit('note', `${sentence}; it goes on here from its newest state`);
-    const refusal = await this.begin(this.hosts.peers.self.id);
-    if (refusal !== undefined) void this.recover(refusal.sentence);
+    if (fatalReason !== undefined)
+      return this.end({ kind: 'failed', text: `${message}; the task ${fatalReason}` });
+    this.emit('note', `${message}; it goes on here from its newest state`);
+    const refusal = await this.start(this.hostContext.peers.self.id);
+    if (refusal !== undefined) void this.recover(refusal.message);
   }
 
   // The next state is wanted an interval after the last one came, however long that took.
-  private arm(): void {
-    const { checkpointMs } = this.launched.start;
+  private scheduleCheckpoint(): void {
+    const { checkpointMs } = this.launch.start;
     clearTimeout(this.timer);
-    if (checkpointMs > 0 && !this.hasEnded) this.timer = setTimeout(() => this.wantState(), checkpointMs);
+    if (checkpointMs > 0 && !this.hasEnded)
+      this.timer = setTimeout(() => this.requestCheckpoint(), checkpointMs);
   }
 
   /** Has it end as by this signal. */
   signal(signal: string): void {
-    this.current?.end(signal);
+    this.current?.terminate(signal);
   }
 
   /** Its user reads again. */
-  drained(): void {
-    this.isSlow = false;
-    this.keeper.drained();
-    this.current?.hold(false);
+  onDrain(): void {
+    this.isClientBackpressured = false;
+    this.stateForwarder.onDrain();
+    this.current?.setOutputPaused(false);
   }
 
   private end(message: TaskMessage): void {
     if (this.hasEnded) return;
     this.current?.output.release();
-    this.launched.send(message);
-    this.arrival.end(legacyRefuse('not-found', 'it has ended').error);
-    this.close(statusOf(message));
+    this.launch.send(message);
+    this.stateWait.finish(legacyRefuse('not-found', 'it has ended').error);
+    this.close(waitStatusOf(message));
   }
 
   /** Nobody waits for it any more. `status`: how it ended, when it did. */

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { loadPackageDefinition, type ServerDuplexStream } from '@grpc/grpc-js';
 import {
   alias,
-  nativeRange,
+  localRange,
   ok,
   packageDefinition,
   legacyRefuse,
@@ -19,92 +19,99 @@ import {
   type TaskStart__Output,
 } from '../../proto';
 import type { PlacedDecision } from '../../scheduler/state/decisions';
-import type { BirthSpec } from '../../scheduler/state/requests';
-import { shortArguments } from '../native/memory-texts';
+import type { PlacementSpec } from '../../scheduler/state/requests';
+import { truncateArguments } from '../native/memory-texts';
 import type { Caller } from '../native/peer-credentials';
 import { HomeTask } from './home-task';
-import type { Hosts } from './incarnation';
-import type { Offer } from '../cluster/handlers';
+import type { TaskHostContext } from './incarnation';
+import type { ServiceBinding } from '../cluster/handlers';
 import type { Journal } from '../daemon/log';
-import { withoutHosts } from '../cluster/hosts';
+import { applyUntrustedRestrictions } from '../cluster/hosts';
 import type { ClusterNode } from '../cluster/member-names';
 import { readStat, readStatus, readUptimeMs, TICK_MS } from '../linux/proc/proc';
 import { terminalName } from '../linux/terminal';
 import { failure } from '../../proto/errors';
-import { toldName } from '../linux/user-names';
-import { toMessage } from '../cluster/peer-client';
-import type { TaskMemory } from './task-memory';
+import { reportedUserName } from '../linux/user-names';
+import { toRefusalMessage } from '../cluster/peer-client';
+import type { TaskMemoryQuota } from './task-memory';
 import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
-import type { ReadRights } from './task-rights';
+import type { ReadCredentials } from './task-rights';
 
 const KEY_BYTES = 32;
 const UNKNOWN_BYTES = 0; // nobody knows what it will need
-const LATE_MS = 1000; // a task has the state ready sooner, or is worth a word
+const OVERDUE_THRESHOLD_MS = 1000; // a task has the state ready sooner, or is worth a word
 
 /** A task and its krgrun. */
-interface Entry {
+interface TaskEntry {
   readonly task: HomeTask;
-  readonly hostPid: number;
+  readonly outerPid: number;
   readonly uid: number;
   readonly file: string;
   readonly args: readonly string[];
 }
 
 /** Where a task begins. */
-interface Place {
+interface TaskPlacement {
   readonly node: ClusterNode;
   /** The node refuses when it has more runnable tasks; 0: come what may. */
   readonly limitRunnable: number;
 }
 
 export class HomeTasks {
-  private readonly entries = new Map<number, Entry>();
+  private readonly entries = new Map<number, TaskEntry>();
 
   /** `place`: where a task is to begin whose user has not said it. */
   constructor(
-    private readonly hosts: Hosts,
+    private readonly hostContext: TaskHostContext,
     private readonly journal: Journal,
-    private readonly place: (spec: BirthSpec) => Promise<PlacedDecision>,
-    private readonly memory: TaskMemory,
-    private readonly readRights: ReadRights,
+    private readonly choosePlacement: (spec: PlacementSpec) => Promise<PlacedDecision>,
+    private readonly quota: TaskMemoryQuota,
+    private readonly readCredentials: ReadCredentials,
   ) {}
 
   /** Answers a krgrun --task: the very process that has made the connection. */
   serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, caller: Caller): void {
     const send = (message: TaskMessage): boolean =>
       sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
-    const room = (): number => this.memory.roomFor(caller.uid);
+    const freeBytes = (): number => this.quota.freeBytesFor(caller.uid);
     let task: HomeTask | undefined;
     let state: Buffer | undefined;
     const chunks = new ChunkReader((message) => {
       if (message.kind === 'state') state = message.data;
       if (message.kind === 'end') task?.signal(message.signal ?? 'SIGTERM');
       if (message.kind !== 'launch' || message.start === undefined || task !== undefined) return;
-      const start = this.startFor(message.start, caller);
+      const start = this.buildTaskStart(message.start, caller);
       if (!start.ok)
         return void send({
           kind: 'refused',
           refusalKind: start.error.kind,
           refusalCode: start.error.code,
-          text: start.error.sentence,
+          text: start.error.message,
         });
-      const isKept = message.start.key.length > 0; // and has to be sealed with the key of whoever keeps it
+      const persistsState = message.start.key.length > 0; // and has to be sealed with the key of whoever keeps it
       const bundle = message.data ?? Buffer.alloc(0);
-      task = new HomeTask(this.hosts, { start: start.value, bundle, send, state, isKept, room });
+      task = new HomeTask(this.hostContext, {
+        start: start.value,
+        bundle,
+        send,
+        state,
+        persistsState,
+        freeBytes,
+      });
       state = undefined;
       void this.launch(caller, task);
-    }, room);
+    }, freeBytes);
     const holder = {
       uid: caller.uid,
-      get heldBytes() {
-        return chunks.heldBytes + (state?.length ?? 0) + (task?.heldBytes ?? 0);
+      get bufferedBytes() {
+        return chunks.bufferedBytes + (state?.length ?? 0) + (task?.bufferedBytes ?? 0);
       },
     };
-    this.memory.add(holder);
-    stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.drained());
+    this.quota.add(holder);
+    stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.onDrain());
     for (const event of ['end', 'cancelled', 'error', 'close'] as const)
       stream.on(event, () => {
-        this.memory.remove(holder);
+        this.quota.remove(holder);
         chunks.close();
         state = undefined;
         task?.close(); // nobody waits for it any more
@@ -113,73 +120,83 @@ export class HomeTasks {
   }
 
   // As it is told to nodes, whatever krgrun says of itself.
-  private startFor(said: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
-    const pid = this.shown(caller.pid);
+  private buildTaskStart(requested: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
+    const pid = this.clusterPid(caller.pid);
     if (this.entries.has(pid)) return legacyRefuse('busy', `${pid} has a task already`);
-    const rights = this.readRights(caller);
-    const { uid, gid } = this.hosts.peers.self.owner ?? caller; // as machines know him
-    const key = said.key.length > 0 ? said.key : randomBytes(KEY_BYTES);
-    const userName = this.hosts.peers.self.owner === undefined ? toldName(uid) : '';
-    return rights.ok ? ok({ ...said, pid, uid, gid, userName, rights: rights.value, key }) : rights;
+    const credentials = this.readCredentials(caller);
+    const { uid, gid } = this.hostContext.peers.self.owner ?? caller; // as machines know him
+    const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
+    const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';
+    return credentials.ok
+      ? ok({ ...requested, pid, uid, gid, userName, credentials: credentials.value, key })
+      : credentials;
   }
 
-  private async launch({ pid: hostPid, uid }: Caller, task: HomeTask): Promise<void> {
-    const { start, send } = task.launched;
+  private async launch({ pid: outerPid, uid }: Caller, task: HomeTask): Promise<void> {
+    const { start, send } = task.launch;
     const { pid, args } = start;
     const file = basename(start.file);
     this.entries.set(pid, {
       task,
-      hostPid,
+      outerPid,
       uid,
       file,
-      args: shortArguments(['krgrun', '--task', start.file, ...args]),
+      args: truncateArguments(['krgrun', '--task', start.file, ...args]),
     });
     task.on('ended', () => this.entries.delete(pid));
     task.on('note', (text) => this.journal.add('note', `${pid} (${file}): ${text}`, { pid }));
-    const refusal = await this.beginSomewhere(task).catch((error: unknown) =>
+    const refusal = await this.placeAndStart(task).catch((error: unknown) =>
       failure('it cannot begin', error),
     );
     if (refusal === undefined) return;
-    send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.sentence });
+    send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.message });
     task.close();
   }
 
-  private async beginSomewhere(task: HomeTask): Promise<Refusal | undefined> {
-    const place = await this.placeFor(task.launched.start);
-    return place.ok ? this.begin(task, place.value) : place.error;
+  private async placeAndStart(task: HomeTask): Promise<Refusal | undefined> {
+    const placement = await this.resolvePlacement(task.launch.start);
+    return placement.ok ? this.startOnNode(task, placement.value) : placement.error;
   }
 
   // Where nobody has asked for a node there is always this one.
-  private async begin(task: HomeTask, { node, limitRunnable }: Place): Promise<Refusal | undefined> {
-    const { self } = this.hosts.peers;
-    const refusal = await task.begin(node.id, limitRunnable);
+  private async startOnNode(
+    task: HomeTask,
+    { node, limitRunnable }: TaskPlacement,
+  ): Promise<Refusal | undefined> {
+    const { self } = this.hostContext.peers;
+    const refusal = await task.start(node.id, limitRunnable);
     if (refusal === undefined) return undefined;
-    const sentence = `${node.name} did not take the task: ${refusal.sentence}`;
-    if (node.id === self.id || limitRunnable === 0) return { ...refusal, sentence };
-    this.journal.add('note', `${task.launched.start.pid} begins here: ${sentence}`);
-    return task.begin(self.id);
+    const message = `${node.name} did not take the task: ${refusal.message}`;
+    if (node.id === self.id || limitRunnable === 0) return { ...refusal, message };
+    this.journal.add('note', `${task.launch.start.pid} begins here: ${message}`);
+    return task.start(self.id);
   }
 
-  private async placeFor({ node, wish, pid, uid }: TaskStart__Output): Promise<Result<Place>> {
-    const { peers } = this.hosts;
+  private async resolvePlacement({
+    node,
+    placement,
+    pid,
+    uid,
+  }: TaskStart__Output): Promise<Result<TaskPlacement>> {
+    const { peers } = this.hostContext;
     if (node !== '') {
       const found = peers.findMember(node);
       return found.ok
         ? ok({ node: found.value, limitRunnable: 0 })
-        : legacyRefuse('bad-input', found.error.sentence);
+        : legacyRefuse('bad-input', found.error.message);
     }
-    const placed =
-      wish === 'home'
+    const decision =
+      placement === 'home'
         ? undefined
-        : await this.place({
-            wish: wish === 'best' ? 'best' : 'auto',
+        : await this.choosePlacement({
+            mode: placement === 'best' ? 'best' : 'auto',
             pid,
             rssBytes: UNKNOWN_BYTES,
-            ...withoutHosts({}, peers, { pid, isRoots: uid === 0 }),
+            ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }),
           });
     return ok({
-      node: peers.nodes.find(({ id }) => id === placed?.nodeId) ?? peers.self,
-      limitRunnable: placed?.limitRunnable ?? 0,
+      node: peers.nodes.find(({ id }) => id === decision?.nodeId) ?? peers.self,
+      limitRunnable: decision?.limitRunnable ?? 0,
     });
   }
 
@@ -188,9 +205,9 @@ export class HomeTasks {
   }
 
   /** Those that run on other nodes. */
-  get away(): readonly { readonly pid: number; readonly comm: string }[] {
+  get remoteTasks(): readonly { readonly pid: number; readonly comm: string }[] {
     return [...this.entries]
-      .filter(([, { task }]) => task.node !== this.hosts.peers.self.id)
+      .filter(([, { task }]) => task.node !== this.hostContext.peers.self.id)
       .map(([pid, { file }]) => ({ pid, comm: file }));
   }
 
@@ -205,15 +222,15 @@ export class HomeTasks {
   }
 
   /** The PID under which the cluster sees a process of this node. */
-  shown(hostPid: number): number {
-    const { id } = this.hosts.peers.self;
-    const { low, high } = nativeRange(id);
-    return hostPid >= low && hostPid <= high ? hostPid : alias(id, hostPid);
+  clusterPid(outerPid: number): number {
+    const { id } = this.hostContext.peers.self;
+    const { low, high } = localRange(id);
+    return outerPid >= low && outerPid <= high ? outerPid : alias(id, outerPid);
   }
 
   /** The PID here of a task's krgrun; undefined when it is none. */
-  hostPid(pid: number): number | undefined {
-    return this.entries.get(pid)?.hostPid;
+  outerPid(pid: number): number | undefined {
+    return this.entries.get(pid)?.outerPid;
   }
 
   /**
@@ -230,74 +247,82 @@ export class HomeTasks {
    * Has a task go on at another node, which refuses when it has more runnable tasks than `limitRunnable`; 0:
    * come what may.
    */
-  async move(pid: number, target: ClusterNode, reason: string, limitRunnable: number): Promise<MigrateReply> {
+  async migrate(
+    pid: number,
+    target: ClusterNode,
+    reason: string,
+    limitRunnable: number,
+  ): Promise<MigrateReply> {
     const entry = this.entries.get(pid);
     if (entry === undefined)
-      return { refusal: toMessage(legacyRefuse('not-found', `there is no task ${pid}`).error) };
+      return { refusal: toRefusalMessage(legacyRefuse('not-found', `there is no task ${pid}`).error) };
     const source = entry.task.node;
-    const done = await entry.task.move(target.id, limitRunnable);
+    const result = await entry.task.migrate(target.id, limitRunnable);
     const name = `${pid} (${entry.file})`;
-    if (!done.ok) {
+    if (!result.ok) {
       this.journal.add(
         'refused',
-        `${name} was not moved to ${target.name} (${reason}): ${done.error.sentence}`,
+        `${name} was not moved to ${target.name} (${reason}): ${result.error.message}`,
         { pid },
       );
       return {
-        refusal: toMessage({
-          ...done.error,
-          sentence: `${pid} was not moved to ${target.name}: ${done.error.sentence}`,
+        refusal: toRefusalMessage({
+          ...result.error,
+          message: `${pid} was not moved to ${target.name}: ${result.error.message}`,
         }),
       };
     }
-    const { frozenMs, totalMs } = done.value;
-    const move = { pid, comm: entry.file, source, target: target.id, reason, frozenMs };
+    const { downtimeMs, totalMs } = result.value;
+    const loggedMigration = { pid, comm: entry.file, source, target: target.id, reason, downtimeMs };
     if (totalMs > 0)
       this.journal.add(
         'migration',
-        `${name} moved to ${target.name}, ${reason}: stood still for ${frozenMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms`,
+        `${name} moved to ${target.name}, ${reason}: stood still for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms`,
         { pid },
-        move,
+        loggedMigration,
       );
-    return { node: target.id, frozenMs, totalMs };
+    return { node: target.id, downtimeMs, totalMs };
   }
 
   /** One task as krgps shows it; undefined when there is none of this PID. */
-  shownAs(pid: number): Process | undefined {
+  rowOf(pid: number): Process | undefined {
     const entry = this.entries.get(pid);
-    return entry === undefined ? undefined : this.row(pid, entry);
+    return entry === undefined ? undefined : this.toRow(pid, entry);
   }
 
   /** All tasks, or those asked for, as krgps shows them. */
   list(pids: readonly number[]): Process[] {
-    const wanted = new Set(pids);
+    const wantedPids = new Set(pids);
     return [...this.entries]
-      .filter(([pid]) => wanted.size === 0 || wanted.has(pid))
-      .map(([pid, entry]) => this.row(pid, entry));
+      .filter(([pid]) => wantedPids.size === 0 || wantedPids.has(pid))
+      .map(([pid, entry]) => this.toRow(pid, entry));
   }
 
-  private row(pid: number, { task, hostPid, uid, file, args }: Entry): Process {
-    const stat = readStat(hostPid);
-    const lateMs = task.lateMs(performance.now());
+  private toRow(pid: number, { task, outerPid, uid, file, args }: TaskEntry): Process {
+    const stat = readStat(outerPid);
+    const overdueMs = task.overdueMs(performance.now());
     return {
       pid,
-      ppid: stat === undefined ? 0 : this.shown(stat.ppid),
+      ppid: stat === undefined ? 0 : this.clusterPid(stat.ppid),
       node: task.node,
-      home: this.hosts.peers.self.id,
+      home: this.hostContext.peers.self.id,
       nmigs: task.nmigs,
       state: 'R',
-      uid: readStatus(hostPid)?.uid ?? uid,
+      uid: readStatus(outerPid)?.uid ?? uid,
       cpuMs: task.cpuMs,
-      rssBytes: task.figures.rssBytes,
+      rssBytes: task.usage.rssBytes,
       comm: file,
       args: [...args],
       load: 1,
-      mayMigrate: true,
-      unitRoot: pid,
+      autoMigratable: true,
+      treeRoot: pid,
       tty: terminalName(stat?.ttyNr ?? 0),
       ageMs: stat === undefined ? 0 : readUptimeMs() - stat.startTicks * TICK_MS,
       progress: task.progress,
-      cantmove: lateMs < LATE_MS ? '' : `has not reached a checkpoint for ${Math.round(lateMs / 1000)} s`,
+      cantmove:
+        overdueMs < OVERDUE_THRESHOLD_MS
+          ? ''
+          : `has not reached a checkpoint for ${Math.round(overdueMs / 1000)} s`,
     };
   }
 
@@ -309,7 +334,7 @@ export class HomeTasks {
 type LaunchStream = ServerDuplexStream<TaskChunk__Output, TaskChunk>;
 
 /** What krgrun --task asks, as one caller is offered it. */
-export function taskOffer(tasks: HomeTasks, caller: Caller): Offer {
+export function createTasksService(tasks: HomeTasks, caller: Caller): ServiceBinding {
   const { service } = (loadPackageDefinition(packageDefinition) as unknown as TaskPackage).krg.Tasks;
-  return { service, handlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
+  return { service, createPeerHandlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
 }

@@ -8,7 +8,7 @@ import {
   type TaskPackage,
 } from '../../proto';
 import type { Peers } from '../cluster/peers';
-import { sentenceOf } from '../cluster/peer-client';
+import { describeCallError } from '../cluster/peer-client';
 import type { TaskHost } from './task-host';
 import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages';
 
@@ -18,7 +18,7 @@ import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages'
 export interface TaskLink {
   send: MessageHandler;
   /** Of a message that is not whole yet. */
-  readonly heldBytes: number;
+  readonly bufferedBytes: number;
   /** Ends the incarnation. */
   close(): void;
 }
@@ -27,67 +27,76 @@ export interface TaskLink {
 export interface LinkListener {
   readonly receive: MessageHandler;
   /** The line was cut, with the reason in a sentence; not called after `close`. */
-  readonly lost: (sentence: string) => void;
+  readonly onLost: (message: string) => void;
   /** How many bytes more it may take in. */
-  readonly room: () => number;
+  readonly freeBytes: () => number;
 }
 
 /** Opens a line to a node; nothing is said on it yet. */
-export function openTaskLink(peers: Peers, own: TaskHost, node: number, listener: LinkListener): TaskLink {
-  return node === peers.self.id ? within(own, listener) : across(peers, node, listener);
+export function openTaskLink(
+  peers: Peers,
+  localHost: TaskHost,
+  node: number,
+  listener: LinkListener,
+): TaskLink {
+  return node === peers.self.id ? openLocalLink(localHost, listener) : openRemoteLink(peers, node, listener);
 }
 
 // In turns, as over a wire: whoever speaks is not answered before he has finished.
-function within(own: TaskHost, listener: LinkListener): TaskLink {
+function openLocalLink(localHost: TaskHost, listener: LinkListener): TaskLink {
   let isOpen = true;
   const close = (): void => {
     isOpen = false;
     hosted.close();
   };
   // What its user or the task itself says may be impossible, such as to start it there.
-  const inTurn = (say: () => void): void =>
+  const deliverAsync = (deliver: () => void): void =>
     void setImmediate(() => {
       try {
-        if (isOpen) say();
+        if (isOpen) deliver();
       } catch (error) {
         close();
-        listener.lost(String(error));
+        listener.onLost(String(error));
       }
     });
-  const hosted = own.take((message) => inTurn(() => listener.receive(message)));
-  return { send: (message) => inTurn(() => hosted.receive(message)), heldBytes: 0, close };
+  const hosted = localHost.accept((message) => deliverAsync(() => listener.receive(message)));
+  return { send: (message) => deliverAsync(() => hosted.receive(message)), bufferedBytes: 0, close };
 }
 
-function across(peers: Peers, node: number, listener: LinkListener): TaskLink {
+function openRemoteLink(peers: Peers, node: number, listener: LinkListener): TaskLink {
   let isOpen = true;
-  const stream = hostClient(peers, node).host();
-  const lose = (sentence: string): void => {
+  const stream = taskHostClient(peers, node).host();
+  const handleLoss = (message: string): void => {
     if (!isOpen) return;
     isOpen = false;
     stream.cancel();
-    listener.lost(sentence);
+    listener.onLost(message);
   };
   const chunks = new ChunkReader(
     (message) => (isOpen ? listener.receive(message) : undefined),
-    listener.room,
+    listener.freeBytes,
   );
   stream.on('data', (chunk: TaskChunk__Output) => {
     try {
       chunks.push(chunk);
     } catch (error) {
-      lose(String(error));
+      handleLoss(String(error));
     }
   });
   stream.on('error', (error) =>
-    lose(
-      sentenceOf('code' in error ? (error as Parameters<typeof sentenceOf>[0]) : null, peers.name(node), 0),
+    handleLoss(
+      describeCallError(
+        'code' in error ? (error as Parameters<typeof describeCallError>[0]) : null,
+        peers.name(node),
+        0,
+      ),
     ),
   );
-  stream.on('end', () => lose(`${peers.name(node)} gave it up`));
+  stream.on('end', () => handleLoss(`${peers.name(node)} gave it up`));
   return {
     send: (message) => (isOpen ? sendInChunks((chunk) => stream.write(chunk), message) : true),
-    get heldBytes() {
-      return chunks.heldBytes;
+    get bufferedBytes() {
+      return chunks.bufferedBytes;
     },
     close: () => {
       isOpen = false;
@@ -100,7 +109,7 @@ function across(peers: Peers, node: number, listener: LinkListener): TaskLink {
  * The client of a node's TaskHost service, on the connection of all other calls, whose credentials count.
  * Throws for an id that is not in the cluster.
  */
-export function hostClient(peers: Peers, node: number): TaskHostClient {
+export function taskHostClient(peers: Peers, node: number): TaskHostClient {
   const definition = loadPackageDefinition(packageDefinition) as unknown as TaskPackage;
   return new definition.krg.TaskHost('', credentials.createInsecure(), {
     channelOverride: peers.client(node).getChannel(),

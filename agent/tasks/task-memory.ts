@@ -2,18 +2,18 @@
 // their way, and what is kept of them.
 import { totalmem } from 'node:os';
 
-const MOST_BYTES = Math.min(1 << 30, totalmem() / 4);
+const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 
 /** Why a task ends or does not begin. */
-export const NO_MEMORY = `the tasks of a user may have ${Math.floor(MOST_BYTES / 2 ** 20)} MiB in the memory of an agent, and his would have more`;
+export const MEMORY_LIMIT_MESSAGE = `the tasks of a user may have ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB in the memory of an agent, and his would have more`;
 
 /** A task, or what will be one. */
 export interface MemoryHolder {
   readonly uid: number;
-  readonly heldBytes: number;
+  readonly bufferedBytes: number;
 }
 
-export class TaskMemory {
+export class TaskMemoryQuota {
   private readonly holders = new Set<MemoryHolder>();
 
   add(holder: MemoryHolder): void {
@@ -25,9 +25,9 @@ export class TaskMemory {
   }
 
   /** How many bytes more a user may have; negative when he has too much. */
-  roomFor(uid: number): number {
-    let room = MOST_BYTES;
-    for (const holder of this.holders) if (holder.uid === uid) room -= holder.heldBytes;
-    return room;
+  freeBytesFor(uid: number): number {
+    let freeBytes = MAX_BYTES_PER_USER;
+    for (const holder of this.holders) if (holder.uid === uid) freeBytes -= holder.bufferedBytes;
+    return freeBytes;
   }
 }

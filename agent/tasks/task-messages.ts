@@ -2,11 +2,11 @@
 // chunks (proto/task.proto).
 import { constants } from 'node:os';
 import type { TaskChunk, TaskChunk__Output, TaskStart__Output } from '../../proto';
-import { addPiece } from './pieces';
-import { NO_MEMORY } from './task-memory';
+import { appendChunk } from './pieces';
+import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 
 /** From the home, in the order in which a node receives them. */
-export type HostOrder =
+export type HostCommand =
   | 'prepare' // `start`: whether this node takes it
   | 'code' // `data`: the bundle, when it was asked for
   | 'ahead' // `data`: a sealed state from shortly before it will begin; answered by 'ready'
@@ -19,7 +19,7 @@ export type HostOrder =
   | 'end'; // `signal`: as if by this
 
 /** From the node of a task to its home, and most of them on to krgrun. */
-export type TaskNews =
+export type TaskEvent =
   | 'code' // the bundle is not here
   | 'ready' // for all that was sent before
   | 'refused' // `refusalKind`, `refusalCode`, `text`
@@ -37,18 +37,18 @@ export type TaskNews =
   | 'ended'; // `signal`: as it was asked
 
 /** The first ones of krgrun. */
-export type Launching =
+export type LaunchMessageKind =
   | 'state' // `data`: a sealed state to begin from, where there is one
   | 'launch'; // `start`, and `data`, the bundle
 
 export interface TaskMessage {
-  readonly kind: HostOrder | TaskNews | Launching;
+  readonly kind: HostCommand | TaskEvent | LaunchMessageKind;
   readonly data?: Buffer;
   readonly start?: TaskStart__Output;
   readonly text?: string;
   readonly stop?: boolean;
   readonly signal?: string;
-  readonly figure?: number;
+  readonly value?: number;
   readonly outputBytes?: number;
   readonly cpuMs?: number;
   readonly rssBytes?: number;
@@ -59,15 +59,15 @@ export interface TaskMessage {
 /** Takes a message about a task. False: the receiver is slow, and should get no more output for now. */
 export type MessageHandler = (message: TaskMessage) => boolean | void;
 
-const PART_BYTES = 1 << 20; // a fourth of what gRPC takes at once by default
+const CHUNK_BYTES = 1 << 20; // a fourth of what gRPC takes at once by default
 
 /** Sends a message, a long one in several chunks; returns what the last `send` returns. */
 export function sendInChunks(send: (chunk: TaskChunk) => boolean, message: TaskMessage): boolean {
   const data = message.data ?? Buffer.alloc(0);
-  let at = 0;
-  for (; data.length - at > PART_BYTES; at += PART_BYTES)
-    send({ data: data.subarray(at, at + PART_BYTES), more: true });
-  return send({ ...message, data: data.subarray(at) });
+  let offset = 0;
+  for (; data.length - offset > CHUNK_BYTES; offset += CHUNK_BYTES)
+    send({ data: data.subarray(offset, offset + CHUNK_BYTES), more: true });
+  return send({ ...message, data: data.subarray(offset) });
 }
 
 /** Puts the chunks of messages together again. */
@@ -75,31 +75,31 @@ export class ChunkReader {
   private parts: Buffer[] = [];
   private isClosed = false;
   /** Of a message that is not whole yet. */
-  heldBytes = 0;
+  bufferedBytes = 0;
 
   /** `room`: how many bytes more it may take in. */
   constructor(
     private readonly receive: MessageHandler,
-    private readonly room: () => number,
+    private readonly freeBytes: () => number,
   ) {}
 
   /** Throws where there is no room for the chunk; nothing is kept or heard after that. */
   push({ more, data, start, kind, ...rest }: TaskChunk__Output): void {
     if (this.isClosed) return;
-    if (data.length > this.room()) {
+    if (data.length > this.freeBytes()) {
       this.close();
-      throw new Error(NO_MEMORY);
+      throw new Error(MEMORY_LIMIT_MESSAGE);
     }
-    addPiece(this.parts, data);
-    this.heldBytes += data.length;
+    appendChunk(this.parts, data);
+    this.bufferedBytes += data.length;
     if (more) return;
     const [first = data] = this.parts;
-    const whole = this.parts.length <= 1 ? first : Buffer.concat(this.parts, this.heldBytes);
-    [this.parts, this.heldBytes] = [[], 0];
+    const payload = this.parts.length <= 1 ? first : Buffer.concat(this.parts, this.bufferedBytes);
+    [this.parts, this.bufferedBytes] = [[], 0];
     this.receive({
       ...rest,
       kind: kind as TaskMessage['kind'],
-      data: whole,
+      data: payload,
       ...(start === null ? {} : { start }),
     });
   }
@@ -107,14 +107,14 @@ export class ChunkReader {
   /** Nobody listens any more, though more may come. */
   close(): void {
     this.isClosed = true;
-    [this.parts, this.heldBytes] = [[], 0];
+    [this.parts, this.bufferedBytes] = [[], 0];
   }
 }
 
 /**
  * The status of a task by its last message, as krgrun ends that is told the same (cli/task/task-stand-in.ts).
  */
-export function statusOf({ kind, figure = 0, signal }: TaskMessage): number {
+export function waitStatusOf({ kind, value = 0, signal }: TaskMessage): number {
   if (kind === 'ended') return constants.signals[signal as NodeJS.Signals];
-  return kind === 'done' ? 0 : (figure || 1) << 8;
+  return kind === 'done' ? 0 : (value || 1) << 8;
 }

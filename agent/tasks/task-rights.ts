@@ -2,28 +2,28 @@
 import { join } from 'node:path';
 import { homeOf, ok, legacyRefuse, type Result, type TaskStart__Output } from '../../proto';
 import type { Cgroups } from '../linux/cgroups';
-import { readKernelTexts } from '../linux/proc/exec-texts';
+import { readProcessSnapshot } from '../linux/proc/exec-texts';
 import type { Caller } from '../native/peer-credentials';
-import { kernelLimits, kernelRights } from '../native/program-rights';
+import { kernelLimits, kernelCredentials } from '../native/program-rights';
 
 /** Says what a krgrun may do, in words for krg-become, or why nobody starts a task for it. */
-export type ReadRights = (krgrun: Caller) => Result<string[]>;
+export type ReadCredentials = (krgrun: Caller) => Result<string[]>;
 
 /** The command that becomes the process of a task. */
-export type BecomeTask = (start: TaskStart__Output) => string[];
+export type RunAsCommand = (start: TaskStart__Output) => string[];
 
 /** `ReadRights` of a machine. */
-export function readRights(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
+export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
   // first: whoever is its user's alone after that was so then
   const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
-  const kernel = readKernelTexts(krgrun.pid);
-  if (kernel === undefined) return legacyRefuse('not-found', 'whoever asked for the task has ended');
-  const rights = kernelRights(kernel, krgrun, 0);
-  if (!rights.ok)
-    return legacyRefuse('not-permitted', `no task begins for this process: ${rights.error.sentence}`);
+  const procTexts = readProcessSnapshot(krgrun.pid);
+  if (procTexts === undefined) return legacyRefuse('not-found', 'whoever asked for the task has ended');
+  const credentials = kernelCredentials(procTexts, krgrun, 0);
+  if (!credentials.ok)
+    return legacyRefuse('not-permitted', `no task begins for this process: ${credentials.error.message}`);
   return ok([
-    ...rights.value,
-    ...kernelLimits(kernel),
+    ...credentials.value,
+    ...kernelLimits(procTexts),
     ...(cgroup === undefined ? [] : [`cgroup=${cgroup}`]),
   ]);
 }
@@ -32,17 +32,17 @@ export function readRights(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
  * `BecomeTask` of the machine `self`. What is at home there shares the weight and the limits of its krgrun's
  * cgroup; all others are in one beside the bodies, where they weigh what these do.
  */
-export function becomeTask(
+export function buildRunAsCommand(
   nativeDirectory: string,
   cgroups: Cgroups,
-  self: number,
-  { pid, uid, gid, rights, directory }: TaskStart__Output,
+  selfId: number,
+  { pid, uid, gid, credentials, directory }: TaskStart__Output,
 ): string[] {
-  const isHome = homeOf(pid) === self;
-  const said = rights.length > 0 ? rights : ordinaryRights(uid, gid);
+  const isHome = homeOf(pid) === selfId;
+  const credentialArgs = credentials.length > 0 ? credentials : unprivilegedCredentials(uid, gid);
   return [
     join(nativeDirectory, 'krg-become'),
-    ...said.filter((word) => isHome || !word.startsWith('cgroup=')),
+    ...credentialArgs.filter((arg) => isHome || !arg.startsWith('cgroup=')),
     `cgroup=${cgroups.make('tasks')}`,
     `directory=${directory}`,
     '--',
@@ -50,7 +50,7 @@ export function becomeTask(
 }
 
 // The home is the agent of a user, who would say of himself what he likes.
-function ordinaryRights(uid: number, gid: number): string[] {
+function unprivilegedCredentials(uid: number, gid: number): string[] {
   return [
     `users=${uid}:${uid}:${uid}`,
     `groups=${gid}:${gid}:${gid}`,

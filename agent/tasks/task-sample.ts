@@ -2,13 +2,13 @@
 // Pure but for the clock.
 import { homeOf, type Process } from '../../proto';
 import type { ProcessSample } from '../../scheduler/load/samples';
-import { shortArguments } from '../native/memory-texts';
-import type { HostedFacts } from './hosted-task';
+import { truncateArguments } from '../native/memory-texts';
+import type { RunningTask } from './hosted-task';
 import type { Usage } from '../../scheduler/load/samples';
 
-const LATE_MS = 2000; // one that has not come to a checkpoint for so long would only keep a move waiting
+const OVERDUE_THRESHOLD_MS = 2000; // one that has not come to a checkpoint for so long would only keep a move waiting
 
-interface Clocks {
+interface SampleTimes {
   /** What a move costs it. */
   readonly costMs: number;
   /** Monotonic. */
@@ -18,47 +18,49 @@ interface Clocks {
 
 /** `usage` is that of the last second. */
 export function taskSample(
-  { start, sinceMs, lateSinceMs, used }: HostedFacts,
+  { start, runningSinceMs, overdueSinceMs, usage: used }: RunningTask,
   usage: Usage,
-  { costMs, nowMs, unixMs }: Clocks,
+  { costMs, nowMs, unixMs }: SampleTimes,
 ): ProcessSample {
-  const lateMs = lateSinceMs === undefined ? 0 : nowMs - lateSinceMs;
-  const cantMove =
-    lateMs < LATE_MS ? undefined : `has not reached a checkpoint for ${Math.round(lateMs / 1000)} s`;
+  const overdueMs = overdueSinceMs === undefined ? 0 : nowMs - overdueSinceMs;
+  const blockedReason =
+    overdueMs < OVERDUE_THRESHOLD_MS
+      ? undefined
+      : `has not reached a checkpoint for ${Math.round(overdueMs / 1000)} s`;
   return {
     pid: start.pid,
     name: start.file,
     load: usage.cpus,
     runnable: usage.runnable,
-    movable: cantMove === undefined,
-    cantMove,
+    migratable: blockedReason === undefined,
+    blockedReason,
     rssBytes: used.rssBytes,
-    bornAtMs: nowMs - Math.max(0, unixMs - start.bornMs),
+    startedAtMs: nowMs - Math.max(0, unixMs - start.startTimeMs),
     cpuMs: start.cpuMs + used.cpuMs,
-    moves: start.moves,
-    moveCostMs: costMs,
-    arrivedAtMs: sinceMs,
-    lastMovedAtMs: start.moves === 0 ? undefined : sinceMs,
+    migrationCount: start.migrations,
+    migrationCostMs: costMs,
+    arrivedAtMs: runningSinceMs,
+    lastMigratedAtMs: start.migrations === 0 ? undefined : runningSinceMs,
   };
 }
 
 /** A task of another home, as krgps shows it. */
-export function guestTask({ start, used }: HostedFacts, self: number): Process {
-  const { pid, file, args, moves, uid, bornMs, cpuMs } = start;
+export function guestTaskRow({ start, usage }: RunningTask, selfId: number): Process {
+  const { pid, file, args, migrations, uid, startTimeMs, cpuMs } = start;
   return {
     pid,
-    node: self,
-    home: homeOf(pid) ?? self,
-    nmigs: moves,
+    node: selfId,
+    home: homeOf(pid) ?? selfId,
+    nmigs: migrations,
     state: 'R',
     uid,
     comm: file,
-    args: shortArguments(['krgrun', '--task', file, ...args]),
-    unitRoot: pid,
-    mayMigrate: true,
-    cpuMs: cpuMs + used.cpuMs,
-    rssBytes: used.rssBytes,
-    load: used.cpus,
-    ageMs: Math.max(0, Date.now() - bornMs),
+    args: truncateArguments(['krgrun', '--task', file, ...args]),
+    treeRoot: pid,
+    autoMigratable: true,
+    cpuMs: cpuMs + usage.cpuMs,
+    rssBytes: usage.rssBytes,
+    load: usage.cpus,
+    ageMs: Math.max(0, Date.now() - startTimeMs),
   };
 }

@@ -1,15 +1,15 @@
 // The newest state of a task at its home. While the task stands still it comes and goes on as a change of the
 // state before; a whole state is made of it only when somebody needs one.
 import { type Refusal, legacyRefuse } from '../../proto';
-import { changed, fits, isChange } from '../../task/change';
+import { applyDelta, isDeltaApplicable, isDelta } from '../../task/change';
 import type { MessageHandler } from './task-messages';
 
 export class TaskState {
   private latest: Buffer | undefined;
-  private change: Buffer | undefined;
+  private delta: Buffer | undefined;
 
-  constructor(first?: Buffer) {
-    this.latest = first;
+  constructor(initial?: Buffer) {
+    this.latest = initial;
   }
 
   /** Of the whole, about. */
@@ -17,72 +17,72 @@ export class TaskState {
     return this.latest?.length ?? 0;
   }
 
-  get heldBytes(): number {
-    return this.bytes + (this.change?.length ?? 0);
+  get bufferedBytes(): number {
+    return this.bytes + (this.delta?.length ?? 0);
   }
 
   /** Takes a new one. False: it is what has changed since one that is not here. */
-  take(said: Buffer): boolean {
-    if (!isChange(said)) [this.latest, this.change] = [said, undefined];
-    else if (fits(this.whole(), said)) this.change = said;
+  update(received: Buffer): boolean {
+    if (!isDelta(received)) [this.latest, this.delta] = [received, undefined];
+    else if (isDeltaApplicable(this.materialize(), received)) this.delta = received;
     else return false;
     return true;
   }
 
   /** Undefined: there is none yet. */
-  whole(): Buffer | undefined {
-    if (this.latest !== undefined && this.change !== undefined)
-      this.latest = changed(this.latest, this.change);
-    this.change = undefined;
+  materialize(): Buffer | undefined {
+    if (this.latest !== undefined && this.delta !== undefined)
+      this.latest = applyDelta(this.latest, this.delta);
+    this.delta = undefined;
     return this.latest;
   }
 
   /** What a node needs to have it that was sent `ahead`. */
-  after(ahead: Buffer | undefined): Buffer | undefined {
-    return this.change !== undefined && ahead === this.latest ? this.change : this.whole();
+  payloadAfter(precopied: Buffer | undefined): Buffer | undefined {
+    return this.delta !== undefined && precopied === this.latest ? this.delta : this.materialize();
   }
 }
 
 // Waits for a state that was asked for, with a limit.
 
-const LIMIT_MS = 60_000; // a task that has not come to a checkpoint by then is left where it is
+const CHECKPOINT_TIMEOUT_MS = 60_000; // a task that has not come to a checkpoint by then is left where it is
 
 export class StateWait {
   private settle: ((refusal?: Refusal) => void) | undefined;
-  private isForStop = false;
+  private expectsStop = false;
 
   /**
    * Resolves when one has come after which the task stands still, or one after which it does not; or with why
    * none will. `ask` asks for it.
    */
-  begin(isForStop: boolean, ask: () => void): Promise<Refusal | undefined> {
+  wait(expectsStop: boolean, request: () => void): Promise<Refusal | undefined> {
     return new Promise((resolve) => {
       const timer = setTimeout(
         () =>
-          this.end(
+          this.finish(
             legacyRefuse(
               'cannot-move',
-              `it has not reached a checkpoint for ${LIMIT_MS / 1000} s, and goes on`,
+              `it has not reached a checkpoint for ${CHECKPOINT_TIMEOUT_MS / 1000} s, and goes on`,
             ).error,
           ),
-        LIMIT_MS,
+        CHECKPOINT_TIMEOUT_MS,
       );
-      this.isForStop = isForStop;
+      this.expectsStop = expectsStop;
       this.settle = (refusal) => {
         clearTimeout(timer);
         resolve(refusal);
       };
-      ask();
+      request();
     });
   }
 
   /** A state has come. False: nobody waits for one of this kind. */
-  came(isStopped: boolean): boolean {
-    return isStopped === this.isForStop && this.end();
+  onStateReceived(isStopped: boolean): boolean {
+    return isStopped === this.expectsStop && this.finish();
   }
 
   /** False: nobody has waited. */
-  end(refusal?: Refusal): boolean {
+  finish(refusal?: Refusal): boolean {
     const { settle } = this;
     this.settle = undefined;
     settle?.(refusal);
@@ -93,21 +93,21 @@ export class StateWait {
 // Hands the states of a task to its krgrun, where that keeps them on disk. While krgrun is slow
 // there is one under way, and it gets the newest when it has that.
 
-export class StateKeeper {
+export class StateForwarder {
   private isBusy = false;
 
   constructor(
-    private readonly isWanted: boolean,
+    private readonly isEnabled: boolean,
     private readonly send: MessageHandler,
   ) {}
 
-  hand(state: TaskState): void {
-    const data = this.isWanted && !this.isBusy ? state.whole() : undefined;
+  forward(state: TaskState): void {
+    const data = this.isEnabled && !this.isBusy ? state.materialize() : undefined;
     if (data !== undefined) this.isBusy = this.send({ kind: 'checkpoint', data }) === false;
   }
 
   /** All that krgrun was told has left. */
-  drained(): void {
+  onDrain(): void {
     this.isBusy = false;
   }
 }

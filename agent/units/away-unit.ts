@@ -2,12 +2,12 @@
 // Carries frames and keeps the path up; looks inside none of them beyond whom they are for.
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
-import type { UserRights__Output } from '../../proto';
+import type { UserCredentials__Output } from '../../proto';
 import { awakeMs } from '../daemon/awake-clock';
 import {
   FRAME,
   isEndToEnd,
-  isOfDeputy,
+  isAllowedFromDeputy,
   readExit,
   readRefused,
   routeOf,
@@ -17,29 +17,29 @@ import type { Logger } from '../daemon/log';
 import { encodeSaved } from '../native/stream-places';
 import type { NativeLink } from '../native/native-link';
 import { deputyId, type NativeSockets } from '../native/native-sockets';
-import type { AppendedFiles, AwayWriter } from '../native/open-files';
+import type { AppendedFiles, RemoteWriter } from '../native/open-files';
 import type { Peers } from '../cluster/peers';
 import {
   attempt,
-  firstOfGroups,
+  onePerProcessGroup,
   isDeputy,
   readCgroupPath,
   readStat,
   readStatus,
   readStatusText,
 } from '../linux/proc/proc';
-import { unitUser } from '../linux/proc/user-rights';
-import type { ChannelRecord, HomeRecord, StreamPlace } from '../daemon/record-store';
+import { treeUser } from '../linux/proc/user-rights';
+import type { ChannelRecord, HomeRecord, StreamPosition } from '../daemon/record-store';
 import type { RelaySocket } from '../cluster/relay-socket';
-import { isHostLost } from '../../scheduler/handoff/doubt';
-import { mayBeginAgain, msUntilBegun, type LeaseView } from '../../scheduler/handoff/lease';
-import { msText } from '../../scheduler/state/quantities';
+import { isRemoteNodeDead } from '../../scheduler/handoff/doubt';
+import { mayRestart, msUntilRestart, type LeaseView } from '../../scheduler/handoff/lease';
+import { formatMs } from '../../scheduler/state/quantities';
 
-const RETRY_FIRST_MS = 100;
-const BRIEF_MS = 3000; // a connection that is begun anew is no news
-const RETRY_LONGEST_MS = 2000; // a node that is back is found within this; the body waits for us in its pipes
+const INITIAL_RETRY_DELAY_MS = 100;
+const SILENCE_REPORT_AFTER_MS = 3000; // a connection that is begun anew is no news
+const MAX_RETRY_DELAY_MS = 2000; // a node that is back is found within this; the body waits for us in its pipes
 
-interface AwayEvents {
+interface RemoteTreeEvents {
   /**
    * A deputy's process is gone: `exit` is the wait status the shim reported for it, undefined when it was
    * killed here, alone or with its whole process group.
@@ -55,41 +55,41 @@ interface AwayEvents {
   leased: [];
 }
 
-export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
+export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
   /** By member: the priority that its body's node knows of; at first the one it left with. */
   readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();
-  private readonly statuses = new Map<number, number>();
+  private readonly exitStatuses = new Map<number, number>();
   /** Deputies that were not there in time: looked for briefly from then on. */
-  private readonly late = new Set<number>();
+  private readonly lateDeputies = new Set<number>();
   /** By member: the stop of its deputy that its body was told of last. */
-  private readonly stopped = new Map<number, number>();
+  private readonly forwardedStops = new Map<number, number>();
   /** By member: the stop of its deputy that somebody ended for the body where that is. */
-  private readonly continued = new Map<number, number>();
+  private readonly continuedStops = new Map<number, number>();
   /** Deputies that have a witness in their process group, one for each group (native/deputy/witness.h). */
-  private readonly watching = new Set<number>();
+  private readonly withSentinel = new Set<number>();
   /** By member: the path of its deputy's cgroup, and its user. */
-  readonly places = new Map<number, { readonly cgroup: string; readonly user: number }>();
+  readonly deputyCgroups = new Map<number, { readonly cgroup: string; readonly user: number }>();
   /** Deputies that were killed, and their process groups were not. */
   private readonly killedAlone = new Set<number>();
   private relay: RelaySocket | undefined;
   private joined = false;
-  private retryMs = RETRY_FIRST_MS;
+  private retryMs = INITIAL_RETRY_DELAY_MS;
   private retryTimer: NodeJS.Timeout | undefined;
   private suspended = true;
   private closed = false;
-  private lostSinceMs: number | undefined;
-  private machineSeenMs = 0;
-  private answeredMs = awakeMs(); // an earlier agent may have answered just now
+  private disconnectedSinceMs: number | undefined;
+  private nodeSeenMs = 0;
+  private leaseRenewedMs = awakeMs(); // an earlier agent may have answered just now
   private connecting = Promise.resolve();
   /** A deputy makes the program wait until it is saved again: it can keep no more. */
-  isFull = false;
+  isReplayBufferFull = false;
   /** Members that were killed before the save that is being made. */
-  killedBefore: readonly number[] = [];
+  killedBeforeCheckpoint: readonly number[] = [];
   /** Its body is gone; what stands for it here is being ended. */
   isLost = false;
   /** Its host is dead, and this is what keeps it from being begun again. */
-  trouble: string | undefined;
+  problem: string | undefined;
 
   constructor(
     public record: HomeRecord,
@@ -100,21 +100,21 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
     private readonly log: Logger,
   ) {
     super();
-    for (const pid of record.members) {
-      const priority = attempt(() => getPriority(this.hostPid(pid)));
+    for (const pid of record.pids) {
+      const priority = attempt(() => getPriority(this.outerPid(pid)));
       if (priority !== undefined) this.priorities.set(pid, priority);
     }
   }
 
   /** PID of a deputy in the agent's namespace. */
-  hostPid(pid: number): number {
-    return this.record.hostPids?.[pid] ?? pid;
+  outerPid(pid: number): number {
+    return this.record.outerPids?.[pid] ?? pid;
   }
 
   /** Whose rights it has, by the kernel of this node: those of its deputies. null: root's; undefined: it has ended. */
-  get user(): UserRights__Output | null | undefined {
-    const statuses = this.record.members.flatMap((member) => readStatusText(this.hostPid(member)) ?? []);
-    return statuses.length === 0 ? undefined : unitUser(statuses).user;
+  get user(): UserCredentials__Output | null | undefined {
+    const statusTexts = this.record.pids.flatMap((pid) => readStatusText(this.outerPid(pid)) ?? []);
+    return statusTexts.length === 0 ? undefined : treeUser(statusTexts).user;
   }
 
   /**
@@ -129,94 +129,100 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
 
   private async connectMissing(isOriginal: (pid: number) => boolean): Promise<void> {
     let isChanged = false;
-    for (const pid of this.record.members) {
+    for (const pid of this.record.pids) {
       if (this.deputies.has(pid) || isOriginal(pid)) continue;
       try {
-        const link = await this.openDeputy(pid);
-        this.late.delete(pid);
-        this.adopt(pid, link);
+        const linkDeputy = await this.openDeputy(pid);
+        this.lateDeputies.delete(pid);
+        this.registerDeputy(pid, linkDeputy);
         isChanged = true;
       } catch (error) {
-        if (!this.late.has(pid)) this.log.warn({ pid, error: String(error) }, 'deputy cannot be reached');
-        if (isDeputy(this.hostPid(pid))) this.late.add(pid);
+        if (!this.lateDeputies.has(pid))
+          this.log.warn({ pid, error: String(error) }, 'deputy cannot be reached');
+        if (isDeputy(this.outerPid(pid))) this.lateDeputies.add(pid);
         else this.emit('ended', pid, undefined, pid === this.record.pid);
       }
     }
-    if (isChanged) this.watchGroups();
+    if (isChanged) this.assignSentinels();
   }
 
   // Those that do it already come first: no group gets a second one.
-  private watchGroups(): void {
-    const others = this.record.members.filter((pid) => !this.watching.has(pid));
-    const members = [...this.watching, ...others].map((pid) => ({ pid, hostPid: this.hostPid(pid) }));
-    for (const { pid } of firstOfGroups(members)) {
-      const link = this.deputies.get(pid);
-      if (link === undefined || this.watching.has(pid)) continue;
-      link.send(FRAME.watch); // the first does it from its start
-      this.watching.add(pid);
+  private assignSentinels(): void {
+    const withoutSentinel = this.record.pids.filter((pid) => !this.withSentinel.has(pid));
+    const processes = [...this.withSentinel, ...withoutSentinel].map((pid) => ({
+      pid,
+      outerPid: this.outerPid(pid),
+    }));
+    for (const { pid } of onePerProcessGroup(processes)) {
+      const linkDeputy = this.deputies.get(pid);
+      if (linkDeputy === undefined || this.withSentinel.has(pid)) continue;
+      linkDeputy.send(FRAME.watchGroup); // the first does it from its start
+      this.withSentinel.add(pid);
     }
   }
 
-  private openDeputy(pid: number, tries = this.late.has(pid) ? 1 : undefined): Promise<NativeLink> {
-    const id = deputyId(pid, this.record.move);
-    return this.sockets.open('deputy', id, { hostPid: this.hostPid(pid), tries });
+  private openDeputy(pid: number, tries = this.lateDeputies.has(pid) ? 1 : undefined): Promise<NativeLink> {
+    const id = deputyId(pid, this.record.migrationId);
+    return this.sockets.open('deputy', id, { outerPid: this.outerPid(pid), tries });
   }
 
-  private adopt(pid: number, link: NativeLink): void {
-    this.deputies.set(pid, link);
-    const cgroup = readCgroupPath(this.hostPid(pid));
-    const user = readStatus(this.hostPid(pid))?.uid;
-    if (cgroup !== undefined && user !== undefined) this.places.set(pid, { cgroup, user });
-    link.on('frame', (frame) => this.fromDeputy(pid, frame));
-    link.on('close', () => {
-      if (this.deputies.get(pid) !== link) return;
+  private registerDeputy(pid: number, linkDeputy: NativeLink): void {
+    this.deputies.set(pid, linkDeputy);
+    const cgroup = readCgroupPath(this.outerPid(pid));
+    const user = readStatus(this.outerPid(pid))?.uid;
+    if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
+    linkDeputy.on('frame', (frame) => this.onDeputyFrame(pid, frame));
+    linkDeputy.on('close', () => {
+      if (this.deputies.get(pid) !== linkDeputy) return;
       this.deputies.delete(pid);
       // one that is still there is connected to again: no broken link may cost the program its life
-      if (!this.closed && !isDeputy(this.hostPid(pid))) void this.deputyEnded(pid);
+      if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
-    if (this.joined) this.link(link);
+    if (this.joined) this.linkDeputy(linkDeputy);
   }
 
   // One that has gone back already does not hear it again.
-  private link(link: NativeLink): void {
-    const { again } = this.record;
-    if (again !== undefined) link.send(FRAME.saved, encodeSaved('again', again.incarnation, again.streams));
+  private linkDeputy(link: NativeLink): void {
+    const { restarted } = this.record;
+    if (restarted !== undefined)
+      link.send(FRAME.checkpoint, encodeSaved('again', restarted.generation, restarted.streams));
     link.send(FRAME.link);
   }
 
   /** Has its deputies keep what goes through their streams from now on, or since it was saved, or no longer. */
-  keepStreams(word: 'keep' | 'hold' | 'saved' | 'forget', streams?: readonly StreamPlace[]): void {
-    for (const link of this.deputies.values()) link.send(FRAME.saved, encodeSaved(word, 0, streams));
+  setStreamRetention(mode: 'keep' | 'hold' | 'saved' | 'forget', streams?: readonly StreamPosition[]): void {
+    for (const linkDeputy of this.deputies.values())
+      linkDeputy.send(FRAME.checkpoint, encodeSaved(mode, 0, streams));
   }
 
   // One that was killed alone has left its witness, which answers in its place, and says so.
-  private async deputyEnded(pid: number): Promise<void> {
-    const status = this.statuses.get(pid);
-    const isWatching = this.watching.delete(pid);
-    const isAsked = isWatching && status === undefined && !this.killedAlone.has(pid);
-    const witness = isAsked ? await this.openDeputy(pid, 1).catch(() => undefined) : undefined;
+  private async onDeputyExit(pid: number): Promise<void> {
+    const status = this.exitStatuses.get(pid);
+    const hadSentinel = this.withSentinel.delete(pid);
+    const triesSentinel = hadSentinel && status === undefined && !this.killedAlone.has(pid);
+    const sentinel = triesSentinel ? await this.openDeputy(pid, 1).catch(() => undefined) : undefined;
     if (this.closed) {
-      witness?.close();
-    } else if (witness !== undefined) {
-      this.watching.add(pid);
-      this.adopt(pid, witness);
+      sentinel?.close();
+    } else if (sentinel !== undefined) {
+      this.withSentinel.add(pid);
+      this.registerDeputy(pid, sentinel);
     } else {
-      this.emit('ended', pid, status, isAsked);
-      if (isWatching) this.watchGroups();
+      this.emit('ended', pid, status, triesSentinel);
+      if (hadSentinel) this.assignSentinels();
     }
   }
 
-  private fromDeputy(pid: number, frame: ReceivedFrame): void {
-    if (frame.type === FRAME.alone) this.killedAlone.add(pid);
-    if (frame.type === FRAME.full) {
-      this.isFull = true;
+  private onDeputyFrame(pid: number, frame: ReceivedFrame): void {
+    if (frame.type === FRAME.deputyKilled) this.killedAlone.add(pid);
+    if (frame.type === FRAME.replayFull) {
+      this.isReplayBufferFull = true;
       this.emit('full');
     }
     // sent again after the next HELLO
     if (!isEndToEnd(frame) || this.relay === undefined || !this.joined) return;
-    if (!isOfDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
+    if (!isAllowedFromDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
       return void this.emit('foreign', pid);
-    if (!this.relay.forward(frame)) for (const link of this.deputies.values()) link.pause();
+    if (!this.relay.forward(frame)) for (const linkDeputy of this.deputies.values()) linkDeputy.pause();
   }
 
   /**
@@ -224,92 +230,92 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
    * that the SIGCONT which the deputy passes on when it goes on comes after it. One that is not joined is
    * found again. `stop` tells this stop of the deputy from its others: one that was heard counts once.
    */
-  stop(pid: number, stop: number, withGroup: boolean): void {
-    if (this.stopped.get(pid) === stop || !this.joined || this.relay === undefined) return;
-    const payload = packNumbers([pid, stop, withGroup ? 1 : 0]);
+  forwardStop(pid: number, stopId: number, withGroup: boolean): void {
+    if (this.forwardedStops.get(pid) === stopId || !this.joined || this.relay === undefined) return;
+    const payload = packNumbers([pid, stopId, withGroup ? 1 : 0]);
     this.relay.send(FRAME.stop, payload);
-    this.stopped.set(pid, stop);
+    this.forwardedStops.set(pid, stopId);
   }
 
   /** Whether the body goes on all the same, which its deputy, stopped as it is, cannot hear. True once. */
-  takeContinued(pid: number, stop: number): boolean {
-    if (this.continued.get(pid) !== stop) return false;
-    this.stopped.delete(pid); // said again, if its deputy does not go on
-    return this.continued.delete(pid);
+  takeContinued(pid: number, stopId: number): boolean {
+    if (this.continuedStops.get(pid) !== stopId) return false;
+    this.forwardedStops.delete(pid); // said again, if its deputy does not go on
+    return this.continuedStops.delete(pid);
   }
 
-  private noteContinued({ payload }: ReceivedFrame): void {
-    if (payload.length >= 8) this.continued.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
+  private recordContinued({ payload }: ReceivedFrame): void {
+    if (payload.length >= 8) this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
   }
 
   // The deputy would stop once more when it is continued.
-  private isStoppedHere({ payload }: ReceivedFrame): boolean {
+  private isDeputyStopped({ payload }: ReceivedFrame): boolean {
     const pid = payload.readUInt32LE(0);
-    this.continued.delete(pid);
-    this.stopped.delete(pid);
-    return readStat(this.hostPid(pid))?.state === 'T';
+    this.continuedStops.delete(pid);
+    this.forwardedStops.delete(pid);
+    return readStat(this.outerPid(pid))?.state === 'T';
   }
 
-  private releaseDeputies(): void {
-    for (const link of this.deputies.values()) link.continue();
+  private unpauseDeputies(): void {
+    for (const linkDeputy of this.deputies.values()) linkDeputy.resume();
   }
 
   /** Cuts the relay while the unit moves; deputies keep what they have read and read no more. */
   suspend(): void {
     this.suspended = true;
-    this.lostSinceMs = undefined;
+    this.disconnectedSinceMs = undefined;
     clearTimeout(this.retryTimer);
-    this.drop();
+    this.dropRelay();
   }
 
   /** Joins the relay to where the record says the unit is, and keeps trying until `suspend` or `close`. */
   resume(): void {
     if (this.closed || !this.suspended) return;
     this.suspended = false;
-    this.retryMs = RETRY_FIRST_MS;
-    this.lostSinceMs ??= awakeMs();
-    this.join();
+    this.retryMs = INITIAL_RETRY_DELAY_MS;
+    this.disconnectedSinceMs ??= awakeMs();
+    this.connectRelay();
   }
 
   /** Its host was given up: it is not joined again before it has another one. */
-  leaveHost(): void {
+  abandonNode(): void {
     clearTimeout(this.retryTimer);
-    this.drop();
+    this.dropRelay();
   }
 
-  private drop(): void {
+  private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;
-    if (this.joined) for (const link of this.deputies.values()) link.send(FRAME.unlink);
+    if (this.joined) for (const linkDeputy of this.deputies.values()) linkDeputy.send(FRAME.unlink);
     this.joined = false;
-    this.releaseDeputies();
+    this.unpauseDeputies();
     relay?.close();
   }
 
-  private join(): void {
-    if (this.record.givenUp === this.record.incarnation) return; // it is lost as soon as it stands still for sure
+  private connectRelay(): void {
+    if (this.record.fencedGeneration === this.record.generation) return; // it is lost as soon as it stands still for sure
     const relay = this.peers.relay(this.record.node, this.record);
     this.relay = relay;
-    relay.on('frame', (frame) => this.fromHost(relay, frame));
-    relay.on('drain', () => this.releaseDeputies());
-    relay.on('close', () => this.lost(relay));
+    relay.on('frame', (frame) => this.onRemoteFrame(relay, frame));
+    relay.on('drain', () => this.unpauseDeputies());
+    relay.on('close', () => this.onRelayClosed(relay));
   }
 
-  private lost(relay: RelaySocket): void {
+  private onRelayClosed(relay: RelaySocket): void {
     if (this.relay !== relay) return; // an older one, dropped on purpose
-    if (relay.isReached) this.machineSeenMs = awakeMs();
-    this.drop();
+    if (relay.isMachineReachable) this.nodeSeenMs = awakeMs();
+    this.dropRelay();
     if (this.suspended || this.closed) return;
-    this.lostSinceMs ??= awakeMs();
-    this.retryTimer = setTimeout(() => this.join(), this.retryMs);
-    this.retryMs = Math.min(2 * this.retryMs, RETRY_LONGEST_MS);
+    this.disconnectedSinceMs ??= awakeMs();
+    this.retryTimer = setTimeout(() => this.connectRelay(), this.retryMs);
+    this.retryMs = Math.min(2 * this.retryMs, MAX_RETRY_DELAY_MS);
   }
 
   /** A host that has been silent for too long is taken for dead. `nowMs` as awake-clock.ts counts. */
-  giveUpLost(nowMs: number): void {
-    if (this.suspended || this.isLost || this.lostSinceMs === undefined) return;
-    const silentMs = nowMs - this.lostSinceMs;
-    if (this.isHostDead(nowMs, silentMs))
+  checkNodeFailure(nowMs: number): void {
+    if (this.suspended || this.isLost || this.disconnectedSinceMs === undefined) return;
+    const silentMs = nowMs - this.disconnectedSinceMs;
+    if (this.isNodeDead(nowMs, silentMs))
       this.emit('gone', `it has been unreachable for ${Math.round(silentMs / 1000)} s`);
   }
 
@@ -317,48 +323,51 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
    * Whether nothing of it runs on its host any more, though that does not say so: its home may end it, or begin it
    * again elsewhere. Asked nowhere else.
    */
-  private isHostDead(nowMs: number, silentMs: number): boolean {
-    const view = this.viewOfHost(nowMs, silentMs);
-    const limitMs = this.lostAfterMs;
-    return this.isLeased ? mayBeginAgain(view, nowMs, limitMs) : isHostLost(silentMs, view.unseenMs, limitMs);
+  private isNodeDead(nowMs: number, silentMs: number): boolean {
+    const view = this.leaseView(nowMs, silentMs);
+    const timeoutMs = this.failureTimeoutMs;
+    return this.isLeased
+      ? mayRestart(view, nowMs, timeoutMs)
+      : isRemoteNodeDead(silentMs, view.unreachableMs, timeoutMs);
   }
 
   // A host that has not taken the lease yet has the program stand still by a limit of its own, which is as long.
-  private get lostAfterMs(): number {
-    const limitMs = 1000 * this.limits.host_lost_s;
-    return this.record.saved?.survives === true && !this.isLeased ? 2 * limitMs : limitMs;
+  private get failureTimeoutMs(): number {
+    const timeoutMs = 1000 * this.limits.host_lost_s;
+    return this.record.checkpoint?.survives === true && !this.isLeased ? 2 * timeoutMs : timeoutMs;
   }
 
-  private viewOfHost(nowMs: number, silentMs: number): LeaseView {
-    const unseenMs = this.relay?.isReached === true ? 0 : nowMs - this.machineSeenMs;
-    return { answeredMs: this.answeredMs, silentMs, unseenMs };
+  private leaseView(nowMs: number, silentMs: number): LeaseView {
+    const unreachableMs = this.relay?.isMachineReachable === true ? 0 : nowMs - this.nodeSeenMs;
+    return { leaseRenewedMs: this.leaseRenewedMs, silentMs, unreachableMs };
   }
 
   /** What one that is to survive its host waits for, which is silent; undefined: it runs, as far as is known here. */
-  whyLost(nowMs = awakeMs()): string | undefined {
-    if (this.joined || this.record.saved?.survives !== true) return undefined;
-    const silentMs = nowMs - (this.lostSinceMs ?? nowMs);
-    if (this.trouble !== undefined || silentMs < BRIEF_MS) return this.trouble;
-    const host = this.peers.name(this.record.node);
-    const leftMs = msUntilBegun(this.viewOfHost(nowMs, silentMs), nowMs, this.lostAfterMs);
-    const left = msText(Math.max(1000, leftMs));
-    return `${host} does not answer: if that lasts, it is begun again elsewhere in ${left}, from its last save`;
+  describeOutage(nowMs = awakeMs()): string | undefined {
+    if (this.joined || this.record.checkpoint?.survives !== true) return undefined;
+    const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
+    if (this.problem !== undefined || silentMs < SILENCE_REPORT_AFTER_MS) return this.problem;
+    const nodeName = this.peers.name(this.record.node);
+    const remainingMs = msUntilRestart(this.leaseView(nowMs, silentMs), nowMs, this.failureTimeoutMs);
+    const remaining = formatMs(Math.max(1000, remainingMs));
+    return `${nodeName} does not answer: if that lasts, it is begun again elsewhere in ${remaining}, from its last save`;
   }
 
   /** The host runs it only as long as this home has lately let it. */
   get isLeased(): boolean {
-    return this.record.leased === this.record.incarnation;
+    return this.record.leasedGeneration === this.record.generation;
   }
 
   /** Has the host of a unit that is to survive it take a lease, now or as soon as it is joined. */
-  lease(): void {
-    if (this.joined && this.record.saved?.survives === true) this.relay?.send(FRAME.lease, Buffer.alloc(8));
+  offerLease(): void {
+    if (this.joined && this.record.checkpoint?.survives === true)
+      this.relay?.send(FRAME.lease, Buffer.alloc(8));
   }
 
   // The question comes back as it is: it says by the host's clock when it was asked.
-  private answerLease({ payload }: ReceivedFrame): void {
+  private renewLease({ payload }: ReceivedFrame): void {
     if (payload.length < 9) return;
-    this.answeredMs = awakeMs();
+    this.leaseRenewedMs = awakeMs();
     this.relay?.send(FRAME.lease, payload.subarray(0, 8));
     if (payload[8] === 1 && !this.isLeased) this.emit('leased');
   }
@@ -373,60 +382,61 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
     return this.joined;
   }
 
-  private fromHost(relay: RelaySocket, frame: ReceivedFrame): void {
+  private onRemoteFrame(relay: RelaySocket, frame: ReceivedFrame): void {
     if (this.relay !== relay) return;
-    if (frame.type === FRAME.joined) return this.attached();
-    if (frame.type === FRAME.refused) return this.refused(relay, frame);
+    if (frame.type === FRAME.joined) return this.onJoined();
+    if (frame.type === FRAME.refused) return this.onRefused(relay, frame);
     if (!isEndToEnd(frame)) return;
-    if (frame.type === FRAME.lease) return this.answerLease(frame);
-    if (frame.type === FRAME.continued) return this.noteContinued(frame);
-    if (frame.type === FRAME.stopped && this.isStoppedHere(frame)) return;
-    if (frame.type === FRAME.exit) this.noteExit(frame);
-    for (const link of this.receivers(frame)) link.forward(frame); // a slow deputy bounds it by its windows
+    if (frame.type === FRAME.lease) return this.renewLease(frame);
+    if (frame.type === FRAME.continued) return this.recordContinued(frame);
+    if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
+    if (frame.type === FRAME.exit) this.recordExit(frame);
+    for (const linkDeputy of this.receivers(frame)) linkDeputy.forward(frame); // a slow deputy bounds it by its windows
   }
 
-  private refused(relay: RelaySocket, frame: ReceivedFrame): void {
-    const { gone, sentence } = readRefused(frame);
-    if (gone) this.emit('gone', sentence);
-    this.lost(relay);
+  private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
+    const { permanent, message } = readRefused(frame);
+    if (permanent) this.emit('gone', message);
+    this.onRelayClosed(relay);
   }
 
   // The host's shim listens now, so both ends may say HELLO.
-  private attached(): void {
+  private onJoined(): void {
     this.joined = true;
-    this.trouble = undefined;
-    this.stopped.clear(); // what was said last may not have been heard
-    this.lostSinceMs = undefined;
-    this.retryMs = RETRY_FIRST_MS;
-    this.relay?.send(FRAME.deputies, packNumbers(this.record.members));
-    for (const link of this.deputies.values()) this.link(link);
-    this.lease();
-    if (this.isFull) this.emit('full');
+    this.problem = undefined;
+    this.forwardedStops.clear(); // what was said last may not have been heard
+    this.disconnectedSinceMs = undefined;
+    this.retryMs = INITIAL_RETRY_DELAY_MS;
+    this.relay?.send(FRAME.deputies, packNumbers(this.record.pids));
+    for (const linkDeputy of this.deputies.values()) this.linkDeputy(linkDeputy);
+    this.offerLease();
+    if (this.isReplayBufferFull) this.emit('full');
   }
 
   appends(key: string): boolean {
-    return this.record.members.some(
-      (pid) => !this.statuses.has(pid) && this.appendedBy(pid).some((channel) => channel.key === key),
+    return this.record.pids.some(
+      (pid) =>
+        !this.exitStatuses.has(pid) && this.appendChannelsOf(pid).some((channel) => channel.key === key),
     );
   }
 
-  private appendedBy(pid: number): ChannelRecord[] {
+  private appendChannelsOf(pid: number): ChannelRecord[] {
     return this.record.channels.filter(
       (channel) => channel.pid === pid && channel.kind === 'file' && channel.shared,
     );
   }
 
   leaveAppended(key: string): void {
-    for (const [pid, link] of this.deputies)
-      for (const channel of this.statuses.has(pid) ? this.appendedBy(pid) : [])
-        if (channel.key === key) link.send(FRAME.appended, Buffer.of(channel.id, 0));
+    for (const [pid, linkDeputy] of this.deputies)
+      for (const channel of this.exitStatuses.has(pid) ? this.appendChannelsOf(pid) : [])
+        if (channel.key === key) linkDeputy.send(FRAME.keepAppend, Buffer.of(channel.id, 0));
   }
 
   // A deputy ends when it hears of it, and has to know before whether others still append to its files.
-  private noteExit(frame: ReceivedFrame): void {
+  private recordExit(frame: ReceivedFrame): void {
     const { pid, status } = readExit(frame);
-    this.statuses.set(pid, status);
-    for (const { key } of this.appendedBy(pid)) if (this.appended.has(key)) this.leaveAppended(key);
+    this.exitStatuses.set(pid, status);
+    for (const { key } of this.appendChannelsOf(pid)) if (this.appended.has(key)) this.leaveAppended(key);
   }
 
   private holderOf(channel: number): number | undefined {
@@ -434,17 +444,17 @@ export class AwayUnit extends EventEmitter<AwayEvents> implements AwayWriter {
   }
 
   private receivers(frame: ReceivedFrame): NativeLink[] {
-    const route = routeOf(frame.front);
+    const route = routeOf(frame.routingPrefix);
     if (route === 'all') return [...this.deputies.values()];
     const pid = 'pid' in route ? route.pid : this.holderOf(route.channel);
-    const link = this.deputies.get(pid ?? this.record.pid);
-    return link === undefined ? [] : [link];
+    const linkDeputy = this.deputies.get(pid ?? this.record.pid);
+    return linkDeputy === undefined ? [] : [linkDeputy];
   }
 
   close(): void {
     this.closed = true;
     this.suspend();
-    for (const link of this.deputies.values()) link.close();
+    for (const linkDeputy of this.deputies.values()) linkDeputy.close();
   }
 }
 

@@ -2,37 +2,37 @@
 // two.
 import { EventEmitter } from 'node:events';
 import { awakeMs } from '../daemon/awake-clock';
-import { encodeFrame, FRAME, isEndToEnd, STATE_GOES_ON, type ReceivedFrame } from '../native/frames';
+import { encodeFrame, FRAME, isEndToEnd, STATE_CONTINUES, type ReceivedFrame } from '../native/frames';
 import type { NativeLink } from '../native/native-link';
-import type { BodyRecord } from '../daemon/record-store';
+import type { GuestRecord } from '../daemon/record-store';
 import type { RelaySocket } from '../cluster/relay-socket';
 
-interface BodyEvents {
+interface GuestEvents {
   /** The shim is gone, or CRIU failed after it was told to let the body run: there is no body any more. */
   lost: [why: string];
 }
 
-export class Body extends EventEmitter<BodyEvents> {
+export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
-  private muted = false;
+  private isClosing = false;
   /** Since when no relay has joined it to its home; undefined while one does. As awake-clock.ts counts. */
   detachedSinceMs: number | undefined = awakeMs();
   /** It is frozen, and no move is the reason: its home is silent. */
-  get standsStill(): boolean {
-    return this.record.standsStill === true;
+  get isSuspended(): boolean {
+    return this.record.isSuspended === true;
   }
 
   constructor(
-    public record: BodyRecord,
+    public record: GuestRecord,
     readonly shim: NativeLink,
   ) {
     super();
     shim.on('frame', (frame) => {
       if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed when it was to let it run');
-      else this.fromShim(frame);
+      else this.onShimFrame(frame);
     });
     shim.on('close', () => {
-      if (!this.muted) this.emit('lost', 'its shim is gone');
+      if (!this.isClosing) this.emit('lost', 'its shim is gone');
     });
   }
 
@@ -45,26 +45,26 @@ export class Body extends EventEmitter<BodyEvents> {
       // a slow shim bounds it by its windows
       if (this.relay === relay && isEndToEnd(frame)) this.shim.forward(frame);
     });
-    relay.on('drain', () => this.shim.continue());
-    relay.on('close', () => this.lose(relay));
+    relay.on('drain', () => this.shim.resume());
+    relay.on('close', () => this.onRelayClosed(relay));
     relay.send(FRAME.joined); // both ends may begin
     this.shim.send(FRAME.link);
   }
 
-  private lose(relay: RelaySocket): void {
+  private onRelayClosed(relay: RelaySocket): void {
     relay.close();
     if (this.relay !== relay) return;
     this.relay = undefined;
     this.detachedSinceMs = awakeMs();
-    this.shim.continue();
+    this.shim.resume();
     this.shim.send(FRAME.unlink);
   }
 
   private detachRelay(): void {
-    if (this.relay !== undefined) this.lose(this.relay);
+    if (this.relay !== undefined) this.onRelayClosed(this.relay);
   }
 
-  private fromShim(frame: ReceivedFrame): void {
+  private onShimFrame(frame: ReceivedFrame): void {
     if (this.relay === undefined || !isEndToEnd(frame)) return;
     if (!this.relay.forward(frame)) this.shim.pause();
   }
@@ -73,33 +73,33 @@ export class Body extends EventEmitter<BodyEvents> {
    * The body is frozen: stops its streams and returns them as they stand (STATE frames), to go on elsewhere
    * or here again.
    */
-  async detach(limitMs: number): Promise<Buffer> {
+  async detachStreams(timeoutMs: number): Promise<Buffer> {
     this.detachRelay();
     const frames: Buffer[] = [];
     const answer = this.shim.until((frame) => {
       if (frame.type !== FRAME.state) return false;
       frames.push(encodeFrame(FRAME.state, frame.payload));
-      return frame.payload.readUInt32LE(0) !== STATE_GOES_ON;
-    }, limitMs);
+      return frame.payload.readUInt32LE(0) !== STATE_CONTINUES;
+    }, timeoutMs);
     this.shim.send(FRAME.detach);
     await answer;
     return Buffer.concat(frames);
   }
 
   /** The move failed: the streams go on from here as soon as the home attaches again. */
-  resume(): void {
-    this.shim.send(FRAME.resume);
+  resumeStreams(): void {
+    this.shim.send(FRAME.reattach);
   }
 
   /** Nothing of the body is left here: the shim exits without a word. */
-  leave(): void {
-    this.muted = true;
+  dismissShim(): void {
+    this.isClosing = true;
     this.detachRelay();
-    this.shim.send(FRAME.leave);
+    this.shim.send(FRAME.quit);
   }
 
   close(): void {
-    this.muted = true;
+    this.isClosing = true;
     this.detachRelay();
     this.shim.close();
   }

@@ -31,33 +31,33 @@ const SET_NAMES: ReadonlyMap<string, SetName> = new Map([
 ]);
 
 /** What a record says besides the capability sets and whose they are. */
-type Written = Pick<CapabilityRecord, 'locked' | 'filtered' | 'nodes'>;
+type RecordFlags = Pick<CapabilityRecord, 'locked' | 'filtered' | 'nodes'>;
 
-const UNWRITTEN: Written = { locked: false, filtered: false, nodes: ANYWHERE };
+const DEFAULT_FLAGS: RecordFlags = { locked: false, filtered: false, nodes: ANYWHERE };
 
 /** What a command line asks for, taken apart. */
-interface Wanted extends Pick<Written, 'locked' | 'nodes'> {
+interface ParsedChanges extends Pick<RecordFlags, 'locked' | 'nodes'> {
   readonly sets: readonly SetChange[];
 }
 
 /** What decides whether a process may move, and where to. */
-export interface Rights {
+export interface MigrationPermissions {
   readonly mayMigrate: boolean;
   readonly locked: boolean;
   readonly nodes: NodeSets;
 }
 
 /** By which rule a process moves by itself, or what keeps it from that. */
-export interface MoveRule {
-  readonly mayMove: boolean;
+export interface MigrationRule {
+  readonly mayMigrate: boolean;
   /** A sentence without an end. */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** Judges processes that were not given CAN_MIGRATE. */
-export interface UnaskedMoves {
-  mayMove(process: NodeProcess): boolean;
-  verdict(process: NodeProcess): MoveRule;
+export interface AutoMigrationPolicy {
+  mayMigrate(process: NodeProcess): boolean;
+  evaluate(process: NodeProcess): MigrationRule;
 }
 
 interface CapabilityStoreEvents {
@@ -76,92 +76,95 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   constructor(
     private readonly cgroups: Cgroups,
     private readonly nodes: () => readonly number[],
-    private readonly isMoving: (process: NodeProcess) => boolean,
-    private readonly unaskedMoves: UnaskedMoves,
+    private readonly isMigrating: (process: NodeProcess) => boolean,
+    private readonly autoMigration: AutoMigrationPolicy,
   ) {
     super();
   }
 
-  private nameOf(process: NodeProcess): string {
-    return this.cgroups.recordAt(this.cgroups.pathOf(process.hostPid));
+  private recordNameOf(process: NodeProcess): string {
+    return this.cgroups.recordAt(this.cgroups.pathOf(process.outerPid));
   }
 
   sets(process: NodeProcess): CapabilitySets {
-    return effectiveSetsFor(this.nameOf(process), process.pid) ?? defaultSets();
+    return effectiveSetsFor(this.recordNameOf(process), process.pid) ?? defaultSets();
   }
 
-  private written(process: NodeProcess): Written {
-    return decodeSets(this.nameOf(process)) ?? UNWRITTEN;
+  private flagsOf(process: NodeProcess): RecordFlags {
+    return decodeSets(this.recordNameOf(process)) ?? DEFAULT_FLAGS;
   }
 
   isLocked(process: NodeProcess): boolean {
-    return this.written(process).locked;
+    return this.flagsOf(process).locked;
   }
 
   /** Where this one process may run; a unit may where all its members may. */
   nodeSets(process: NodeProcess): NodeSets {
-    return this.written(process).nodes;
+    return this.flagsOf(process).nodes;
   }
 
   /** All of them in one look. */
-  rights(process: NodeProcess): Rights {
-    const name = this.nameOf(process);
+  permissions(process: NodeProcess): MigrationPermissions {
+    const name = this.recordNameOf(process);
     const sets = effectiveSetsFor(name, process.pid) ?? defaultSets();
-    const { locked, nodes } = decodeSets(name) ?? UNWRITTEN;
+    const { locked, nodes } = decodeSets(name) ?? DEFAULT_FLAGS;
     const mayMigrate =
       hasCapability(sets.effective, 'CAN_MIGRATE') ||
-      (hasCapability(sets.permitted, 'CAN_MIGRATE') && this.unaskedMoves.mayMove(process));
+      (hasCapability(sets.permitted, 'CAN_MIGRATE') && this.autoMigration.mayMigrate(process));
     return { mayMigrate, locked, nodes };
   }
 
   mayMigrate(process: NodeProcess): boolean {
-    return this.rights(process).mayMigrate;
+    return this.permissions(process).mayMigrate;
   }
 
   /** The same for people, with the reason. */
-  moveRule(process: NodeProcess): MoveRule {
+  migrationRule(process: NodeProcess): MigrationRule {
     const { effective, permitted } = this.sets(process);
-    if (hasCapability(effective, 'CAN_MIGRATE')) return { mayMove: true, why: 'it has CAN_MIGRATE' };
+    if (hasCapability(effective, 'CAN_MIGRATE')) return { mayMigrate: true, reason: 'it has CAN_MIGRATE' };
     if (!hasCapability(permitted, 'CAN_MIGRATE'))
-      return { mayMove: false, why: 'it has given up CAN_MIGRATE' };
-    return this.unaskedMoves.verdict(process);
+      return { mayMigrate: false, reason: 'it has given up CAN_MIGRATE' };
+    return this.autoMigration.evaluate(process);
   }
 
   /** Applies the changes of one command line together; all or none. */
   change(process: NodeProcess, changes: CapabilityRequest__Output['changes']): Result<CapabilitySets> {
     if (changes.length === 0) return ok(this.sets(process));
-    const wanted = this.read(changes, this.written(process));
-    if (!wanted.ok) return wanted;
-    const sets = applyChanges(this.sets(process), wanted.value.sets);
-    if (sets.ok && this.isMoving(process)) return refuse('migration-in-progress', { pid: process.pid });
-    if (sets.ok) this.assign(process, sets.value, wanted.value);
+    const parsed = this.parseChanges(changes, this.flagsOf(process));
+    if (!parsed.ok) return parsed;
+    const sets = applyChanges(this.sets(process), parsed.value.sets);
+    if (sets.ok && this.isMigrating(process)) return refuse('migration-in-progress', { pid: process.pid });
+    if (sets.ok) this.assign(process, sets.value, parsed.value);
     return sets;
   }
 
-  private read(changes: CapabilityRequest__Output['changes'], { locked, nodes }: Written): Result<Wanted> {
+  private parseChanges(
+    changes: CapabilityRequest__Output['changes'],
+    { locked, nodes }: RecordFlags,
+  ): Result<ParsedChanges> {
     const sets: SetChange[] = [];
-    const wanted = { locked, nodes, sets };
+    const parsed = { locked, nodes, sets };
     for (const { set, spec } of changes) {
-      const which = SET_NAMES.get(set);
-      if (set === 'lock' && (spec === 'on' || spec === 'off')) wanted.locked = spec === 'on';
+      const setName = SET_NAMES.get(set);
+      if (set === 'lock' && (spec === 'on' || spec === 'off')) parsed.locked = spec === 'on';
       else if (set === 'allow' || set === 'deny') {
-        const changed = withNodes(wanted.nodes, set, spec, this.nodes());
+        const changed = withNodes(parsed.nodes, set, spec, this.nodes());
         if (!changed.ok) return changed;
-        wanted.nodes = changed.value;
-      } else if (which !== undefined) sets.push({ which, spec });
+        parsed.nodes = changed.value;
+      } else if (setName !== undefined) sets.push({ setName, spec });
       else return refuse('unknown-capability-set', { name: JSON.stringify(set) });
     }
-    return ok(wanted);
+    return ok(parsed);
   }
 
   /**
    * Gives a process sets and the rest of a record of its own, what is not named as before; its future
    * children inherit them by being born into its cgroup.
    */
-  private assign(process: NodeProcess, sets: CapabilitySets, written: Partial<Written>): void {
-    const { locked, filtered, nodes } = { ...this.written(process), ...written };
+  private assign(process: NodeProcess, sets: CapabilitySets, flags: Partial<RecordFlags>): void {
+    const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
     const name = encodeSets(process.pid, sets, locked, ++this.serial, filtered, nodes);
-    this.cgroups.record(name, process.hostPid);
+    this.cgroups.assignRecord(name, process.outerPid);
     this.emit('changed', process);
   }
 
@@ -169,21 +172,26 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    * The same for a process that began without an agent, and for its descendants but those with a record of their own.
    * False: one of them is being moved.
    */
-  adopt(unit: readonly NodeProcess[], written: Written, others: readonly CapabilityName[] = []): boolean {
-    const [root, ...descendants] = unit;
-    if (root === undefined || unit.some(this.isMoving)) return false;
-    const cgroupOf = ({ hostPid }: NodeProcess): string | undefined => this.cgroups.pathOf(hostPid);
+  adopt(
+    tree: readonly NodeProcess[],
+    flags: RecordFlags,
+    extraCapabilities: readonly CapabilityName[] = [],
+  ): boolean {
+    const [root, ...descendants] = tree;
+    if (root === undefined || tree.some(this.isMigrating)) return false;
+    const cgroupOf = ({ outerPid }: NodeProcess): string | undefined => this.cgroups.pathOf(outerPid);
     const before = cgroupOf(root);
     const heirs = descendants.filter((process) => cgroupOf(process) === before);
-    this.makeMigratable(root, written, others);
+    this.makeMigratable(root, flags, extraCapabilities);
     const record = cgroupOf(root);
-    if (record !== undefined) for (const { hostPid } of heirs) Cgroups.tryAdd(record, hostPid);
+    if (record !== undefined) for (const { outerPid } of heirs) Cgroups.tryAdd(record, outerPid);
     return true;
   }
 
   /** Removes capability cgroups that have no members left, except those whose members come back to them. */
-  collect(kept: ReadonlySet<string>): void {
-    for (const path of this.cgroups.recorded()) if (!kept.has(path)) this.cgroups.collect(path);
+  removeEmptyCgroups(reservedPaths: ReadonlySet<string>): void {
+    for (const path of this.cgroups.recordPaths())
+      if (!reservedPaths.has(path)) this.cgroups.removeRecordIfEmpty(path);
   }
 
   /**
@@ -192,19 +200,19 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
    */
   makeMigratable(
     process: NodeProcess,
-    { locked, filtered, nodes }: Written,
-    others: readonly CapabilityName[] = [],
+    { locked, filtered, nodes }: RecordFlags,
+    extraCapabilities: readonly CapabilityName[] = [],
   ): Result<CapabilitySets> {
     const distant = hasCapability(this.sets(process).permitted, 'DISTANT_FORK') ? ['DISTANT_FORK'] : [];
-    const spec = `+${['CAN_MIGRATE', ...distant, ...others].join(',')}`;
-    const everywhere = (
-      ['permitted', 'effective', 'inheritablePermitted', 'inheritableEffective'] as const
-    ).map((which) => ({ which, spec }));
-    const sets = applyChanges(this.sets(process), everywhere);
+    const spec = `+${['CAN_MIGRATE', ...distant, ...extraCapabilities].join(',')}`;
+    const changes = (['permitted', 'effective', 'inheritablePermitted', 'inheritableEffective'] as const).map(
+      (setName) => ({ setName, spec }),
+    );
+    const sets = applyChanges(this.sets(process), changes);
     if (sets.ok)
       this.assign(process, sets.value, {
         locked,
-        filtered: filtered || this.written(process).filtered,
+        filtered: filtered || this.flagsOf(process).filtered,
         nodes,
       });
     return sets;

@@ -1,37 +1,38 @@
 // The end of a member that its home has decided on: its deputy is gone, so it must not live on here.
-import type { EndRequest__Output, Outcome } from '../../proto';
+import type { TerminateRequest__Output, Outcome } from '../../proto';
 import { attempt } from '../linux/proc/proc';
 import type { NodeProcess } from '../linux/process-table';
-import type { Around } from './bodies';
-import type { Machine } from './machine';
-import { bodyOf } from './nested-units';
+import type { EnclosingGuest } from './bodies';
+import type { AgentContext } from './machine';
+import { enclosingGuestOf } from './nested-units';
 
 /**
  * Ends one member of a body, if it has not ended already, and with it those of its group that were born here, or all
  * of its user's that were, those included that it has left here when it moved on.
  */
-export function endMember(
-  agent: Pick<Machine, 'bodies' | 'table' | 'cgroups'>,
-  { unit, member, group, job, user }: EndRequest__Output,
+export function endGuestProcess(
+  agent: Pick<AgentContext, 'guests' | 'table' | 'cgroups'>,
+  { tree, pid: processPid, group, job, user }: TerminateRequest__Output,
 ): Outcome {
-  const body = unit === null ? undefined : agent.bodies.get(unit.pid);
-  const isIts = ({ record }: Around): boolean =>
-    record.pid === unit?.pid && (record.incarnation === unit.incarnation || (job && record.incarnation < 0));
-  if (!agent.bodies.around().some(isIts)) return {};
-  agent.table.refreshRan();
-  const members = agent.table.all().filter((process) => {
-    const around = process.place === 'guest' ? bodyOf(agent, process) : undefined;
-    return around !== undefined && isIts(around);
+  const guest = tree === null ? undefined : agent.guests.get(tree.pid);
+  const belongsToTree = ({ record }: EnclosingGuest): boolean =>
+    record.pid === tree?.pid && (record.generation === tree.generation || (job && record.generation < 0));
+  if (!agent.guests.allWithLeftBehind().some(belongsToTree)) return {};
+  agent.table.refreshChanged();
+  const treeProcesses = agent.table.all().filter((process) => {
+    const enclosingGuest = process.kind === 'guest' ? enclosingGuestOf(agent, process) : undefined;
+    return enclosingGuest !== undefined && belongsToTree(enclosingGuest);
   });
-  const ended = members.find(({ pid }) => pid === member);
+  const ended = treeProcesses.find(({ pid }) => pid === processPid);
   // Its user can have his deputies say anything, so this is about his own processes alone.
-  const isMeant = ({ uid, stat }: NodeProcess): boolean =>
+  const shouldKill = ({ uid, stat }: NodeProcess): boolean =>
     (job && (user === 0 || uid === user)) || (group && uid === ended?.uid && stat.pgrp === ended.stat.pgrp);
-  for (const process of members) if (process === ended || isMeant(process)) kill(process);
-  if (body !== undefined && isIts(body) && member === body.record.pid) agent.bodies.endWhenEmpty(body);
+  for (const process of treeProcesses) if (process === ended || shouldKill(process)) kill(process);
+  if (guest !== undefined && belongsToTree(guest) && processPid === guest.record.pid)
+    agent.guests.endWhenEmpty(guest);
   return {};
 }
 
-function kill({ hostPid }: NodeProcess): void {
-  attempt(() => process.kill(hostPid, 'SIGKILL'));
+function kill({ outerPid }: NodeProcess): void {
+  attempt(() => process.kill(outerPid, 'SIGKILL'));
 }

@@ -1,48 +1,49 @@
 // Keeps the limits of bodies what the cgroups of their deputies allow at home: `systemctl set-property` tells nobody,
 // so it is looked at.
-import type { LimitRequest__Output, Outcome } from '../../proto';
+import type { SetLimitsRequest__Output, Outcome } from '../../proto';
 import { refusal } from '../../proto/errors';
 import { limitLevels, limitTexts, type CgroupLimits } from '../linux/cgroup-limits';
-import type { AwayUnit } from './away-unit';
-import type { Machine } from './machine';
+import type { RemoteTree } from './away-unit';
+import type { AgentContext } from './machine';
 
-const TELL_LIMIT_MS = 2_000;
+const RPC_TIMEOUT_MS = 2_000;
 
-export class HomeLimits {
-  constructor(private readonly agent: Pick<Machine, 'awayUnits' | 'bodies' | 'cgroups' | 'peers'>) {}
+export class LimitSync {
+  constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>) {}
 
   /** Has the bodies of deputies whose cgroups have other limits now follow. A node that cannot be told is told next time. */
-  async look(): Promise<void> {
-    const { awayUnits, cgroups } = this.agent;
-    const read = new Map<string, CgroupLimits | undefined>(); // many programs of one service are in the same
-    const told = awayUnits.all().map(async (unit) => {
-      const { pid, members, limits } = unit.record;
-      const cgroup = members.includes(pid) ? cgroups.pathOf(unit.hostPid(pid)) : undefined;
+  async poll(): Promise<void> {
+    const { remoteTrees, cgroups } = this.agent;
+    const limitsByCgroup = new Map<string, CgroupLimits | undefined>(); // many programs of one service are in the same
+    const updates = remoteTrees.all().map(async (tree) => {
+      const { pid, pids: processes, limits } = tree.record;
+      const cgroup = processes.includes(pid) ? cgroups.pathOf(tree.outerPid(pid)) : undefined;
       if (cgroup === undefined) return;
-      if (!read.has(cgroup)) read.set(cgroup, cgroups.limitsAt(cgroup));
-      const now = read.get(cgroup);
-      if (textOf(now) !== textOf(limits)) await this.tell(unit, now);
+      if (!limitsByCgroup.has(cgroup)) limitsByCgroup.set(cgroup, cgroups.limitsAt(cgroup));
+      const current = limitsByCgroup.get(cgroup);
+      if (serializeLimits(current) !== serializeLimits(limits)) await this.sendLimits(tree, current);
     });
-    await Promise.all(told);
+    await Promise.all(updates);
   }
 
-  private async tell(unit: AwayUnit, limits: CgroupLimits | undefined): Promise<void> {
-    const { awayUnits, peers } = this.agent;
-    const { pid, incarnation, node } = unit.record;
-    const request = { unit: { pid, incarnation }, limits: limits ?? {} };
-    const answer = await peers.ask(node, 'Limit', request, TELL_LIMIT_MS);
-    const isCurrent = awayUnits.get(pid) === unit && unit.record.incarnation === incarnation;
-    if (answer.ok && answer.value.refusal === null && isCurrent) awayUnits.commit({ ...unit.record, limits });
+  private async sendLimits(tree: RemoteTree, limits: CgroupLimits | undefined): Promise<void> {
+    const { remoteTrees, peers } = this.agent;
+    const { pid, generation, node } = tree.record;
+    const request = { tree: { pid, generation }, limits: limits ?? {} };
+    const answer = await peers.call(node, 'SetLimits', request, RPC_TIMEOUT_MS);
+    const isCurrent = remoteTrees.get(pid) === tree && tree.record.generation === generation;
+    if (answer.ok && answer.value.refusal === null && isCurrent)
+      remoteTrees.commit({ ...tree.record, limits });
   }
 
   /** The home of a body that runs here says what its cgroups allow by now. */
-  take({ unit, limits }: LimitRequest__Output): Outcome {
-    const isDone = unit !== null && this.agent.bodies.limit(unit, limits ?? {});
-    return isDone ? {} : { refusal: refusal('guest-not-found', { pid: unit?.pid ?? 0 }) };
+  applyLimits({ tree, limits }: SetLimitsRequest__Output): Outcome {
+    const isApplied = tree !== null && this.agent.guests.setLimits(tree, limits ?? {});
+    return isApplied ? {} : { refusal: refusal('guest-not-found', { pid: tree?.pid ?? 0 }) };
   }
 }
 
-function textOf(limits: CgroupLimits | undefined): string {
+function serializeLimits(limits: CgroupLimits | undefined): string {
   const shared = limitLevels(limits ?? {}).map((level) => [level.cgroup, limitTexts(level, 0)]);
   return JSON.stringify([limitTexts(limits ?? {}, 0), shared]);
 }

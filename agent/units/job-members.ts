@@ -5,20 +5,20 @@ import type { NodeProcess, ProcessTable } from '../linux/process-table';
 import type { CapabilityStore } from './capability-store';
 
 /** The nearest process above this one that has SURVIVE in force, as the table has them; undefined: none. */
-export function jobAbove(
-  table: Pick<ProcessTable, 'byHostPid'>,
+export function findEnclosingJob(
+  table: Pick<ProcessTable, 'byOuterPid'>,
   capabilities: Pick<CapabilityStore, 'sets'>,
   process: NodeProcess,
 ): NodeProcess | undefined {
-  const seen = new Set([process.hostPid]); // a table that is read while PIDs are given out again may have a circle
+  const seen = new Set([process.outerPid]); // a table that is read while PIDs are given out again may have a circle
   for (
-    let at = table.byHostPid(process.parentHostPid);
-    at !== undefined;
-    at = table.byHostPid(at.parentHostPid)
+    let ancestor = table.byOuterPid(process.parentOuterPid);
+    ancestor !== undefined;
+    ancestor = table.byOuterPid(ancestor.parentOuterPid)
   ) {
-    if (at.place !== process.place || seen.has(at.hostPid)) return undefined;
-    if (hasCapability(capabilities.sets(at).effective, 'SURVIVE')) return at;
-    seen.add(at.hostPid);
+    if (ancestor.kind !== process.kind || seen.has(ancestor.outerPid)) return undefined;
+    if (hasCapability(capabilities.sets(ancestor).effective, 'SURVIVE')) return ancestor;
+    seen.add(ancestor.outerPid);
   }
   return undefined;
 }

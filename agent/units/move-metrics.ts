@@ -3,21 +3,21 @@ import type { Result, Step } from '../../proto';
 import { Histogram, type Metric } from '../daemon/prometheus-text';
 
 /** In seconds: from what nobody notices to what everybody does. */
-const BOUNDS_S = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];
+const BUCKET_BOUNDS_S = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];
 
-export class MoveMetrics {
+export class MigrationMetrics {
   private readonly results = new Map<string, number>();
-  private readonly totalS = new Histogram(BOUNDS_S);
-  private readonly frozenS = new Histogram(BOUNDS_S);
+  private readonly totalS = new Histogram(BUCKET_BOUNDS_S);
+  private readonly downtimeS = new Histogram(BUCKET_BOUNDS_S);
 
   /** A move that this node coordinated has ended; one of a process that was there already counts as none. */
-  note(done: Result<Moved>): void {
-    if (done.ok && done.value.totalMs === 0) return;
-    const result = done.ok ? 'moved' : done.error.kind;
+  record(outcome: Result<MigrationResult>): void {
+    if (outcome.ok && outcome.value.totalMs === 0) return;
+    const result = outcome.ok ? 'moved' : outcome.error.kind;
     this.results.set(result, (this.results.get(result) ?? 0) + 1);
-    if (!done.ok) return;
-    this.totalS.observe(done.value.totalMs / 1000);
-    this.frozenS.observe(done.value.frozenMs / 1000);
+    if (!outcome.ok) return;
+    this.totalS.observe(outcome.value.totalMs / 1000);
+    this.downtimeS.observe(outcome.value.downtimeMs / 1000);
   }
 
   get metrics(): Metric[] {
@@ -40,16 +40,16 @@ export class MoveMetrics {
         name: 'krg_freeze_seconds',
         help: 'How long programs stood still in moves that were made.',
         type: 'histogram',
-        samples: this.frozenS.samples,
+        samples: this.downtimeS.samples,
       },
     ];
   }
 }
 
 /** A move that was made: where the unit runs, and for how long nothing of it ran. */
-export interface Moved {
+export interface MigrationResult {
   readonly node: number;
-  readonly frozenMs: number;
+  readonly downtimeMs: number;
   readonly totalMs: number;
   /** It is committed, but something has not been heard of yet. */
   readonly note: string;
@@ -61,16 +61,16 @@ export interface Moved {
 }
 
 /** A process that is where it shall be. */
-export function notMoved(node: number): Moved {
-  return { node, frozenMs: 0, totalMs: 0, note: '', steps: [], mode: '', modeReason: '' };
+export function alreadyThereResult(node: number): MigrationResult {
+  return { node, downtimeMs: 0, totalMs: 0, note: '', steps: [], mode: '', modeReason: '' };
 }
 
 /** The journal's line about a move that was made. */
-export function journalLine(
-  who: string,
+export function formatJournalLine(
+  subject: string,
   target: string,
   reason: string,
-  { frozenMs, mode, modeReason, note }: Moved,
+  { downtimeMs, mode, modeReason, note }: MigrationResult,
 ): string {
-  return `${who} moved to ${target} (${reason}), frozen for ${frozenMs.toFixed(0)} ms; ${mode}: ${modeReason}${note === '' ? '' : `; ${note}`}`;
+  return `${subject} moved to ${target} (${reason}), frozen for ${downtimeMs.toFixed(0)} ms; ${mode}: ${modeReason}${note === '' ? '' : `; ${note}`}`;
 }

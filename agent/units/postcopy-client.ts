@@ -2,150 +2,157 @@
 // source.
 import type { Refusal } from '../../proto';
 import { refusal } from '../../proto/errors';
-import type { Machine } from './machine';
+import type { AgentContext } from './machine';
 import { awakeMs } from '../daemon/awake-clock';
 import { Cgroups } from '../linux/cgroups';
-import { Pages } from '../native/pages-link';
+import { PagesLink } from '../native/pages-link';
 import { pagesId } from '../native/native-link';
-import type { BodyRecord } from '../daemon/record-store';
+import type { GuestRecord } from '../daemon/record-store';
 
-const ASK_LIMIT_MS = 2000;
-const COMPLETE_LIMIT_MS = 300_000; // that a home waits before it moves the body on
-const ASK_EVERY_MS = 1000; // while the connection is broken
+const RPC_TIMEOUT_MS = 2000;
+const COMPLETE_TIMEOUT_MS = 300_000; // that a home waits before it moves the body on
+const SOURCE_POLL_INTERVAL_MS = 1000; // while the connection is broken
 
-interface Incomplete {
+interface PendingFetch {
   readonly pid: number;
-  readonly incarnation: number;
+  readonly generation: number;
   readonly comm: string;
   /** Node that has the rest. */
-  readonly from: number;
-  readonly pages: Pages;
+  readonly source: number;
+  readonly pages: PagesLink;
   /** Since when the connection has been broken, in awake time (agent/daemon/awake-clock.ts). */
   brokenSinceMs: number | undefined;
-  isOver: boolean;
+  isFinished: boolean;
 }
 
 export class PostcopyClient {
-  private readonly incomplete = new Map<number, Incomplete>();
-  private lastAskedMs = 0;
+  private readonly pendingFetches = new Map<number, PendingFetch>();
+  private lastPollMs = 0;
 
   constructor(
     private readonly agent: Pick<
-      Machine,
-      'bodies' | 'config' | 'journal' | 'log' | 'nativeSockets' | 'peers'
+      AgentContext,
+      'guests' | 'config' | 'journal' | 'log' | 'nativeSockets' | 'peers'
     >,
   ) {}
 
   /** A body is let go; its data connection is of no more use unless memory of it is still missing. */
-  take(record: BodyRecord, pages: Pages | undefined): void {
-    if (record.memoryFrom === undefined || pages === undefined) pages?.end();
-    else this.follow(record, record.memoryFrom, pages);
+  takeOver(record: GuestRecord, pages: PagesLink | undefined): void {
+    if (record.postcopySource === undefined || pages === undefined) pages?.end();
+    else this.track(record, record.postcopySource, pages);
   }
 
   /**
    * A body that an earlier agent has let go. Without krg-pages nothing is left to be fetched: that stays
    * until it is told to end, and if it dies before, so does the body.
    */
-  async adopt(record: BodyRecord): Promise<void> {
-    if (record.memoryFrom === undefined) return;
-    const pages = await Pages.find(this.agent, 'fetch', pagesId(record));
-    if (pages === undefined) this.agent.bodies.memoryComplete(record.pid, record.incarnation);
-    else this.follow(record, record.memoryFrom, pages);
+  async adopt(record: GuestRecord): Promise<void> {
+    if (record.postcopySource === undefined) return;
+    const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
+    if (pages === undefined) this.agent.guests.markMemoryComplete(record.pid, record.generation);
+    else this.track(record, record.postcopySource, pages);
   }
 
-  private follow({ pid, incarnation, comm }: BodyRecord, from: number, pages: Pages): void {
-    const entry: Incomplete = {
+  private track({ pid, generation, comm }: GuestRecord, source: number, pages: PagesLink): void {
+    const entry: PendingFetch = {
       pid,
-      incarnation,
+      generation,
       comm,
-      from,
+      source,
       pages,
       brokenSinceMs: undefined,
-      isOver: false,
+      isFinished: false,
     };
-    this.incomplete.set(pid, entry);
-    pages.on('changed', () => this.look(entry));
-    this.look(entry);
+    this.pendingFetches.set(pid, entry);
+    pages.on('changed', () => this.onPagesChanged(entry));
+    this.onPagesChanged(entry);
   }
 
-  private look(entry: Incomplete): void {
+  private onPagesChanged(entry: PendingFetch): void {
     const { pages } = entry;
-    if (entry.isOver) return;
+    if (entry.isFinished) return;
     if (pages.completion !== undefined) return this.finish(entry);
-    if (pages.failure !== undefined) return this.lose(entry, pages.failure);
+    if (pages.failure !== undefined) return this.fail(entry, pages.failure);
     entry.brokenSinceMs = pages.isLinked ? undefined : (entry.brokenSinceMs ?? awakeMs());
   }
 
   // The body may have ended, or have moved on and been forgotten here; then there is no record to put right.
-  private finish(entry: Incomplete): void {
-    entry.isOver = true;
-    this.incomplete.delete(entry.pid);
+  private finish(entry: PendingFetch): void {
+    entry.isFinished = true;
+    this.pendingFetches.delete(entry.pid);
     entry.pages.end();
-    this.agent.bodies.memoryComplete(entry.pid, entry.incarnation);
+    this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
   }
 
   // krg-pages kills what is left of the body before its end, so that nothing runs on with holes; should that
   // have gone wrong, so do we.
-  private lose(entry: Incomplete, why: string): void {
-    entry.isOver = true;
-    this.incomplete.delete(entry.pid);
+  private fail(entry: PendingFetch, reason: string): void {
+    entry.isFinished = true;
+    this.pendingFetches.delete(entry.pid);
     if (!entry.pages.closed) entry.pages.end();
     this.agent.journal.add(
       'error',
-      `${entry.pid} (${entry.comm}) is ended here: the rest of its memory was on ${this.agent.peers.name(entry.from)} and cannot come any more: ${why}`,
+      `${entry.pid} (${entry.comm}) is ended here: the rest of its memory was on ${this.agent.peers.name(entry.source)} and cannot come any more: ${reason}`,
     );
-    const body = this.agent.bodies.get(entry.pid); // its home may have heard of the end already
-    if (body?.record.incarnation !== entry.incarnation) return;
-    this.agent.bodies.memoryComplete(entry.pid, entry.incarnation);
-    if (this.agent.bodies.populated(entry))
-      Cgroups.kill(this.agent.bodies.cgroupOf(entry)).catch((error: unknown) =>
+    const guest = this.agent.guests.get(entry.pid); // its home may have heard of the end already
+    if (guest?.record.generation !== entry.generation) return;
+    this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
+    if (this.agent.guests.isPopulated(entry))
+      Cgroups.kill(this.agent.guests.cgroupOf(entry)).catch((error: unknown) =>
         this.agent.log.error({ pid: entry.pid, error: String(error) }, 'cannot end a body'),
       );
   }
 
   /** What a user reads about a body whose memory is not all here; undefined when it is. */
-  troubleOf(pid: number): string | undefined {
-    const entry = this.incomplete.get(pid);
+  problemOf(pid: number): string | undefined {
+    const entry = this.pendingFetches.get(pid);
     if (entry === undefined) return undefined;
-    const from = this.agent.peers.name(entry.from);
+    const source = this.agent.peers.name(entry.source);
     return entry.brokenSinceMs === undefined
-      ? `its memory still follows from ${from}`
-      : `its memory still follows from ${from}, which cannot be reached; where it needs that it waits`;
+      ? `its memory still follows from ${source}`
+      : `its memory still follows from ${source}, which cannot be reached; where it needs that it waits`;
   }
 
   /** How much is still to come, as far as krg-pages has said. */
   get missingBytes(): number {
-    return [...this.incomplete.values()].reduce((sum, { pages }) => sum + (pages.missingBytes ?? 0), 0);
+    return [...this.pendingFetches.values()].reduce((sum, { pages }) => sum + (pages.missingBytes ?? 0), 0);
   }
 
   /** Resolves when all memory of a body is here, or it has ended; with a refusal when that takes too long. */
   async awaitComplete(pid: number): Promise<Refusal | undefined> {
-    const entry = this.incomplete.get(pid);
+    const entry = this.pendingFetches.get(pid);
     if (entry === undefined) return undefined;
-    const isComplete = (): boolean => entry.isOver || entry.pages.completion !== undefined;
-    await entry.pages.until(isComplete, COMPLETE_LIMIT_MS, 'its memory is not here').catch(() => undefined);
+    const isComplete = (): boolean => entry.isFinished || entry.pages.completion !== undefined;
+    await entry.pages.until(isComplete, COMPLETE_TIMEOUT_MS, 'its memory is not here').catch(() => undefined);
     return isComplete() ? undefined : refusal('post-copy-timeout', { pid });
   }
 
   /** Asks the sources of broken connections whether they still have the memory. Periodic. */
   async check(nowMs: number): Promise<void> {
-    if (nowMs - this.lastAskedMs < ASK_EVERY_MS) return;
-    this.lastAskedMs = nowMs;
-    const broken = [...this.incomplete.values()].filter(({ brokenSinceMs }) => brokenSinceMs !== undefined);
-    await Promise.all(broken.map((entry) => this.ask(entry, nowMs)));
+    if (nowMs - this.lastPollMs < SOURCE_POLL_INTERVAL_MS) return;
+    this.lastPollMs = nowMs;
+    const broken = [...this.pendingFetches.values()].filter(
+      ({ brokenSinceMs }) => brokenSinceMs !== undefined,
+    );
+    await Promise.all(broken.map((entry) => this.querySource(entry, nowMs)));
   }
 
-  private async ask(entry: Incomplete, nowMs: number): Promise<void> {
+  private async querySource(entry: PendingFetch, nowMs: number): Promise<void> {
     const { peers, config } = this.agent;
-    const { pid, incarnation, from } = entry;
-    const answer = await peers.ask(from, 'Kept', { pid, incarnation: incarnation - 1 }, ASK_LIMIT_MS);
-    if (entry.isOver || entry.brokenSinceMs === undefined) return;
-    if (answer.ok && answer.value.refusal !== null) this.lose(entry, answer.value.refusal.sentence);
+    const { pid, generation, source } = entry;
+    const answer = await peers.call(
+      source,
+      'CheckSourcePages',
+      { pid, generation: generation - 1 },
+      RPC_TIMEOUT_MS,
+    );
+    if (entry.isFinished || entry.brokenSinceMs === undefined) return;
+    if (answer.ok && answer.value.refusal !== null) this.fail(entry, answer.value.refusal.message);
     else if (!answer.ok && nowMs - entry.brokenSinceMs > 1000 * config.limits.host_lost_s)
-      this.lose(entry, `it has been unreachable for ${config.limits.host_lost_s} s`);
+      this.fail(entry, `it has been unreachable for ${config.limits.host_lost_s} s`);
   }
 
   close(): void {
-    for (const { pages } of this.incomplete.values()) pages.leave();
+    for (const { pages } of this.pendingFetches.values()) pages.detach();
   }
 }

@@ -3,66 +3,68 @@
 import { getPriority, setPriority } from 'node:os';
 import type { Outcome, ReniceRequest__Output } from '../../proto';
 import { refusal } from '../../proto/errors';
-import type { Machine } from './machine';
-import type { AwayUnit } from './away-unit';
-import { bodyOf } from './nested-units';
+import type { AgentContext } from './machine';
+import type { RemoteTree } from './away-unit';
+import { enclosingGuestOf } from './nested-units';
 import { attempt } from '../linux/proc/proc';
 
-const TELL_LIMIT_MS = 2_000;
+const RPC_TIMEOUT_MS = 2_000;
 
-export class Priorities {
-  private looking = Promise.resolve();
+export class PrioritySync {
+  private polling = Promise.resolve();
 
-  constructor(private readonly agent: Machine) {}
+  constructor(private readonly agent: AgentContext) {}
 
   /**
    * Looks at all deputies and has the bodies of those that were changed follow. A node that cannot be told
    * now is told at the next look.
    */
-  look(): Promise<void> {
-    const look = this.looking.then(() => this.lookOnce());
-    this.looking = look.catch(() => undefined); // whoever asked hears of it, and the next look takes place
-    return look;
+  poll(): Promise<void> {
+    const poll = this.polling.then(() => this.pollOnce());
+    this.polling = poll.catch(() => undefined); // whoever asked hears of it, and the next look takes place
+    return poll;
   }
 
-  private async lookOnce(): Promise<void> {
+  private async pollOnce(): Promise<void> {
     const changed: Promise<void>[] = [];
-    for (const unit of this.agent.awayUnits.all()) {
-      for (const member of unit.record.members) {
-        const now = attempt(() => getPriority(unit.hostPid(member)));
-        if (now === undefined) continue;
-        const before = unit.priorities.get(member);
-        if (before === undefined) unit.priorities.set(member, now);
-        else if (before !== now)
+    for (const tree of this.agent.remoteTrees.all()) {
+      for (const processPid of tree.record.pids) {
+        const current = attempt(() => getPriority(tree.outerPid(processPid)));
+        if (current === undefined) continue;
+        const before = tree.priorities.get(processPid);
+        if (before === undefined) tree.priorities.set(processPid, current);
+        else if (before !== current)
           changed.push(
-            this.tell(unit, member, now).then((done) => void (done && unit.priorities.set(member, now))),
+            this.sendPriority(tree, processPid, current).then(
+              (isApplied) => void (isApplied && tree.priorities.set(processPid, current)),
+            ),
           );
       }
     }
     await Promise.all(changed);
   }
 
-  private async tell(unit: AwayUnit, member: number, priority: number): Promise<boolean> {
-    const { pid, incarnation, node } = unit.record;
-    const request = { unit: { pid, incarnation, move: 0 }, member, priority };
-    if (node === this.agent.peers.self.id) return this.take(request).refusal === undefined;
-    const answer = await this.agent.peers.ask(node, 'Renice', request, TELL_LIMIT_MS);
+  private async sendPriority(tree: RemoteTree, processPid: number, priority: number): Promise<boolean> {
+    const { pid, generation, node } = tree.record;
+    const request = { tree: { pid, generation, migrationId: 0 }, pid: processPid, priority };
+    if (node === this.agent.peers.self.id) return this.applyPriority(request).refusal === undefined;
+    const answer = await this.agent.peers.call(node, 'Renice', request, RPC_TIMEOUT_MS);
     return answer.ok && answer.value.refusal === null;
   }
 
   /** The home of a body that runs here says that its deputy was given this priority. */
-  take({ unit, member, priority }: ReniceRequest__Output): Outcome {
-    const body = unit === null ? undefined : this.agent.bodies.get(unit.pid);
-    this.agent.table.refreshRan();
-    const found = this.agent.table.byPid(member);
+  applyPriority({ tree, pid: processPid, priority }: ReniceRequest__Output): Outcome {
+    const guest = tree === null ? undefined : this.agent.guests.get(tree.pid);
+    this.agent.table.refreshChanged();
+    const found = this.agent.table.byPid(processPid);
     if (
-      body === undefined ||
-      body.record.incarnation !== unit?.incarnation ||
-      found?.place !== 'guest' ||
-      bodyOf(this.agent, found) !== body
+      guest === undefined ||
+      guest.record.generation !== tree?.generation ||
+      found?.kind !== 'guest' ||
+      enclosingGuestOf(this.agent, found) !== guest
     )
-      return { refusal: refusal('guest-not-found', { pid: member }) };
-    setPriority(found.hostPid, priority);
+      return { refusal: refusal('guest-not-found', { pid: processPid }) };
+    setPriority(found.outerPid, priority);
     return {};
   }
 }

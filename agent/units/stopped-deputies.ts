@@ -4,72 +4,75 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { execFile } from '../linux/child-process';
 import { readStat } from '../linux/proc/proc';
-import { WITNESS, type ProcessTable } from '../linux/process-table';
-import type { AwayUnits } from './away-units';
+import { SENTINEL_COMM, type ProcessTable } from '../linux/process-table';
+import type { RemoteTrees } from './away-units';
 
-const ACT_LIMIT_MS = 5_000;
+const SIGNAL_TIMEOUT_MS = 5_000;
 
 /** How a deputy was when the scheduler had counted this for it. */
-interface DeputyLook {
-  readonly counted: string | undefined;
+interface DeputySample {
+  readonly schedstat: string | undefined;
   /** How often it had been given a CPU when it was stopped, which tells one stop from the next. */
-  readonly stop: number | undefined;
+  readonly stopId: number | undefined;
   /** Its process group was stopped, a witness there too. */
   readonly withGroup: boolean;
 }
 
 export class StoppedDeputies {
-  private seen: ReadonlyMap<number, DeputyLook> = new Map();
+  private samples: ReadonlyMap<number, DeputySample> = new Map();
 
   constructor(
-    private readonly awayUnits: AwayUnits,
+    private readonly remoteTrees: RemoteTrees,
     private readonly table: ProcessTable,
     private readonly nativeDirectory: string,
   ) {}
 
   /** Periodic. About 3 us a deputy: one that was given no CPU since the last look is as it was. */
-  passOnStops(): void {
-    const seen = new Map<number, DeputyLook>();
-    for (const unit of this.awayUnits.all()) {
-      for (const member of unit.record.members) {
-        const hostPid = unit.hostPid(member);
-        const look = this.lookAt(hostPid);
-        seen.set(hostPid, look);
-        if (look.stop === undefined) continue;
-        if (unit.takeContinued(member, look.stop)) this.continue(hostPid);
-        else unit.stop(member, look.stop, look.withGroup); // said again, in case it was not heard
+  forwardStops(): void {
+    const samples = new Map<number, DeputySample>();
+    for (const tree of this.remoteTrees.all()) {
+      for (const processPid of tree.record.pids) {
+        const outerPid = tree.outerPid(processPid);
+        const sample = this.sampleDeputy(outerPid);
+        samples.set(outerPid, sample);
+        if (sample.stopId === undefined) continue;
+        if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
+        else tree.forwardStop(processPid, sample.stopId, sample.withGroup); // said again, in case it was not heard
       }
     }
-    this.seen = seen;
+    this.samples = samples;
   }
 
   // As from itself, by which a deputy knows that this SIGCONT is not for its body.
-  private continue(hostPid: number): void {
-    const words = ['kill', 0, 0, hostPid, constants.signals.SIGCONT, hostPid].map(String);
-    execFile(join(this.nativeDirectory, 'krg-act'), words, { timeout: ACT_LIMIT_MS }).catch(() => undefined);
+  private continueDeputy(outerPid: number): void {
+    const args = ['kill', 0, 0, outerPid, constants.signals.SIGCONT, outerPid].map(String);
+    execFile(join(this.nativeDirectory, 'krg-act'), args, { timeout: SIGNAL_TIMEOUT_MS }).catch(
+      () => undefined,
+    );
   }
 
-  private lookAt(hostPid: number): DeputyLook {
-    const counted = this.table.countedOf(hostPid);
-    const known = this.seen.get(hostPid);
-    if (known !== undefined && counted !== undefined && known.counted === counted) return known;
-    const stat = readStat(hostPid);
-    const isStopped = stat?.state === 'T' && this.table.countedOf(hostPid) === counted;
+  private sampleDeputy(outerPid: number): DeputySample {
+    const schedstat = this.table.schedstatOf(outerPid);
+    const previous = this.samples.get(outerPid);
+    if (previous !== undefined && schedstat !== undefined && previous.schedstat === schedstat)
+      return previous;
+    const stat = readStat(outerPid);
+    const isStopped = stat?.state === 'T' && this.table.schedstatOf(outerPid) === schedstat;
     return isStopped
-      ? { counted, stop: timesRun(counted), withGroup: this.isGroupStopped(stat.pgrp) }
-      : { counted, stop: undefined, withGroup: false };
+      ? { schedstat, stopId: parseRunCount(schedstat), withGroup: this.isGroupStopped(stat.pgrp) }
+      : { schedstat, stopId: undefined, withGroup: false };
   }
 
   private isGroupStopped(group: number): boolean {
     return this.table
       .all()
       .some(
-        ({ hostPid, stat }) =>
-          stat.comm === WITNESS && stat.pgrp === group && readStat(hostPid)?.state === 'T',
+        ({ outerPid, stat }) =>
+          stat.comm === SENTINEL_COMM && stat.pgrp === group && readStat(outerPid)?.state === 'T',
       );
   }
 }
 
-function timesRun(counted: string | undefined): number {
-  return Number(counted?.trim().split(' ').at(2)) % 2 ** 32;
+function parseRunCount(schedstat: string | undefined): number {
+  return Number(schedstat?.trim().split(' ').at(2)) % 2 ** 32;
 }

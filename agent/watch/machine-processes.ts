@@ -1,70 +1,80 @@
 // The processes of a machine as whoever watches the cluster is told of them.
-import { homeNode, type MoveUnderWay, type Process } from '../../proto';
+import { homeNode, type ActiveMigration, type Process } from '../../proto';
 import type { SmoothedUsage } from '../balancing/smoothed-usage';
 import type { NodeProcess } from '../linux/process-table';
-import type { Listing } from '../processes/listing';
+import type { ProcessListing } from '../processes/listing';
 import type { Coordinator } from '../migration/home/coordinator';
-import type { Agent } from '../tasks/agent';
+import type { RootAgentContext } from '../tasks/agent';
 import type { CapabilityStore } from '../units/capability-store';
 import type { Usage } from '../../scheduler/load/samples';
-import type { NodeProcesses } from './node-watch';
-import { toldTask } from './task-processes';
+import type { ProcessSource } from './node-watch';
+import { toWatchRow } from './task-processes';
 
 // what changes seldom of a process is read anew after so many samples, of one that has not run after more
-const KEPT_SAMPLES = 5;
-const STILL_SAMPLES = 60;
-const IDLE: Usage = { cpus: 0, runnable: 0 };
+const ACTIVE_CACHE_SAMPLES = 5;
+const IDLE_CACHE_SAMPLES = 60;
+const IDLE_USAGE: Usage = { cpus: 0, runnable: 0 };
 
-interface Kept {
+interface CachedRow {
   readonly process: NodeProcess;
   readonly row: Process;
   readonly sample: number;
 }
 
-export class MachineProcesses implements NodeProcesses {
-  private kept = new Map<number, Kept>();
+export class RootAgentProcessSource implements ProcessSource {
+  private cache = new Map<number, CachedRow>();
 
   constructor(
-    private readonly agent: Pick<Agent, 'guest' | 'table' | 'peers' | 'tasks'>,
-    private readonly listing: Listing,
+    private readonly agent: Pick<RootAgentContext, 'guestNamespace' | 'table' | 'peers' | 'tasks'>,
+    private readonly listing: ProcessListing,
     private readonly smoothed: SmoothedUsage,
-    private readonly coordinator: Pick<Coordinator, 'moves'>,
+    private readonly coordinator: Pick<Coordinator, 'listActive'>,
     capabilities: CapabilityStore,
   ) {
-    capabilities.on('changed', ({ hostPid }) => this.kept.delete(hostPid));
+    capabilities.on('changed', ({ outerPid }) => this.cache.delete(outerPid));
   }
 
   get samples(): number {
-    return this.smoothed.samples;
+    return this.smoothed.sampleCount;
   }
 
-  moves(): MoveUnderWay[] {
-    return this.coordinator.moves();
+  activeMigrations(): ActiveMigration[] {
+    return this.coordinator.listActive();
   }
 
-  look(moving: readonly MoveUnderWay[]): { processes: Process[]; idle: number } {
+  scan(migrations: readonly ActiveMigration[]): { processes: Process[]; idle: number } {
     const { table } = this.agent;
-    const movers = new Set(
-      moving
+    const migratingPids = new Set(
+      migrations
         .flatMap(({ pid = 0 }) => table.byPid(pid) ?? [])
-        .flatMap((root) => table.unitOf(root).map(({ hostPid }) => hostPid)),
+        .flatMap((root) => table.treeOf(root).map(({ outerPid }) => outerPid)),
     );
-    const before = this.kept;
-    this.kept = new Map();
+    const previousCache = this.cache;
+    this.cache = new Map();
     // the agent, and who waits for the namespace of the guests
-    const own = [process.pid, table.byHostPid(this.agent.guest.initPid)?.parentHostPid];
-    const visible = this.listing.visible().filter(({ hostPid }) => !own.includes(hostPid));
-    const processes = visible.flatMap((one) => {
-      const usage = one.stat.state === 'Z' ? undefined : this.smoothed.of(one.hostPid);
-      if (usage === undefined && !movers.has(one.hostPid) && !this.isAway(one) && !this.isTask(one))
+    const infrastructurePids = [
+      process.pid,
+      table.byOuterPid(this.agent.guestNamespace.initPid)?.parentOuterPid,
+    ];
+    const visible = this.listing
+      .visibleProcesses()
+      .filter(({ outerPid }) => !infrastructurePids.includes(outerPid));
+    const processes = visible.flatMap((candidate) => {
+      const usage = candidate.stat.state === 'Z' ? undefined : this.smoothed.get(candidate.outerPid);
+      if (
+        usage === undefined &&
+        !migratingPids.has(candidate.outerPid) &&
+        !this.isForeignGuest(candidate) &&
+        !this.isTask(candidate)
+      )
         return [];
-      return [this.rowOf(one, before.get(one.hostPid), usage ?? IDLE)];
+      return [this.rowOf(candidate, previousCache.get(candidate.outerPid), usage ?? IDLE_USAGE)];
     });
     return { processes, idle: visible.length - processes.length };
   }
 
-  private isAway({ place, pid }: NodeProcess): boolean {
-    return place === 'guest' && homeNode(pid) !== this.agent.peers.self.id;
+  private isForeignGuest({ kind, pid }: NodeProcess): boolean {
+    return kind === 'guest' && homeNode(pid) !== this.agent.peers.self.id;
   }
 
   // What computes is not the krgrun that stands for it.
@@ -72,28 +82,31 @@ export class MachineProcesses implements NodeProcesses {
     return this.agent.tasks.nodeOf(pid) !== undefined;
   }
 
-  private rowOf(process: NodeProcess, before: Kept | undefined, { cpus, runnable }: Usage): Process {
-    const isKnown =
-      before?.process.stat.startTicks === process.stat.startTicks &&
-      before.process.stat.comm === process.stat.comm &&
-      before.process.place === process.place &&
-      this.samples - before.sample < (before.process === process ? STILL_SAMPLES : KEPT_SAMPLES);
-    const kept = isKnown ? before : { process, row: this.listing.row(process), sample: this.samples };
-    this.kept.set(process.hostPid, kept);
+  private rowOf(process: NodeProcess, previous: CachedRow | undefined, { cpus, runnable }: Usage): Process {
+    const isCacheValid =
+      previous?.process.stat.startTicks === process.stat.startTicks &&
+      previous.process.stat.comm === process.stat.comm &&
+      previous.process.kind === process.kind &&
+      this.samples - previous.sample <
+        (previous.process === process ? IDLE_CACHE_SAMPLES : ACTIVE_CACHE_SAMPLES);
+    const cached = isCacheValid
+      ? previous
+      : { process, row: this.listing.toRow(process), sample: this.samples };
+    this.cache.set(process.outerPid, cached);
     const { state, rssBytes } = process.stat;
-    const letters = kept.row.state ?? '';
+    const letters = cached.row.state ?? '';
     return {
-      ...kept.row,
+      ...cached.row,
       state: /^F/.test(letters) ? letters : `${state}${letters.slice(1)}`,
       rssBytes,
       load: cpus,
-      wants: runnable,
-      ...this.taskShown(process),
+      demand: runnable,
+      ...this.taskRow(process),
     };
   }
 
-  private taskShown({ pid }: NodeProcess): Process | undefined {
-    const task = this.agent.tasks.shownAs(pid);
-    return task === undefined ? undefined : toldTask(task);
+  private taskRow({ pid }: NodeProcess): Process | undefined {
+    const task = this.agent.tasks.rowOf(pid);
+    return task === undefined ? undefined : toWatchRow(task);
   }
 }

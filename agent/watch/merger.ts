@@ -1,112 +1,125 @@
 // The parts of all nodes as one: who runs where, when two nodes tell of the same process or, for a moment, none
 // does. Pure.
-import { homeOf, type LoggedMove, type MoveUnderWay, type NodeStatus, type Process } from '../../proto';
-import { News, type Told } from './news';
+import {
+  homeOf,
+  type LoggedMigration,
+  type ActiveMigration,
+  type NodeStatus,
+  type Process,
+} from '../../proto';
+import { VersionedStore, type ClusterUpdate } from './news';
 
-const MOST_PROCESSES = 10_000; // of one machine
-const MOST_MOVES = 1000;
+const MAX_PROCESSES_PER_NODE = 10_000; // of one machine
+const MAX_MIGRATIONS_PER_NODE = 1000;
 /** Until the node that a program has gone to has measured it. */
-const ARRIVING_MS = 4000;
+const ARRIVAL_GRACE_MS = 4000;
 
-interface Part {
+interface NodeState {
   readonly processes: Map<number, Process>;
-  moves: readonly MoveUnderWay[];
+  migrations: readonly ActiveMigration[];
 }
 
-export class Merger {
-  readonly news = new News((before, now) => before !== now); // each node has judged its own
-  private readonly parts = new Map<number, Part>();
+export class UpdateMerger {
+  readonly store = new VersionedStore((before, now) => before !== now); // each node has judged its own
+  private readonly nodeStates = new Map<number, NodeState>();
   private readonly arriving = new Map<number, { readonly process: Process; readonly untilMs: number }>();
 
   /** Keeps these nodes alone, and how they are. What a silent one said last stands. */
   setNodes(nodes: readonly NodeStatus[], nowMs: number): void {
     const ids = new Set(nodes.map(({ id = 0 }) => id));
-    for (const node of nodes) this.news.setNode(node, nowMs);
-    this.news.keepNodes(ids);
-    for (const [id, { processes }] of this.parts) {
+    for (const node of nodes) this.store.setNode(node, nowMs);
+    this.store.retainNodes(ids);
+    for (const [id, { processes }] of this.nodeStates) {
       if (ids.has(id)) continue;
-      this.parts.delete(id);
-      for (const pid of processes.keys()) this.settle(pid, nowMs);
+      this.nodeStates.delete(id);
+      for (const pid of processes.keys()) this.reconcile(pid, nowMs);
     }
-    for (const [pid, { untilMs }] of this.arriving) if (untilMs <= nowMs) this.arrived(pid, nowMs);
-    this.setMoves();
+    for (const [pid, { untilMs }] of this.arriving) if (untilMs <= nowMs) this.expireArrival(pid, nowMs);
+    this.publishMigrations();
   }
 
   /** Takes in what a node tells of itself, and keeps so many processes of it at most. */
-  take(node: number, change: Told, nowMs: number, mostProcesses = MOST_PROCESSES): void {
-    const part = this.parts.get(node) ?? { processes: new Map<number, Process>(), moves: [] };
-    this.parts.set(node, part);
-    const changed = takeProcesses(part.processes, change, mostProcesses);
+  applyUpdate(
+    node: number,
+    update: ClusterUpdate,
+    nowMs: number,
+    maxProcesses = MAX_PROCESSES_PER_NODE,
+  ): void {
+    const nodeState = this.nodeStates.get(node) ?? { processes: new Map<number, Process>(), migrations: [] };
+    this.nodeStates.set(node, nodeState);
+    const changed = applyProcessChanges(nodeState.processes, update, maxProcesses);
     // one that begins to tell anew says again what it has said
-    const entries = change.whole
-      ? change.entries.filter((entry) => !this.news.hasEntry(entry))
-      : change.entries;
-    if (!change.whole)
-      for (const pid of entries.flatMap(({ move }) => this.moved(node, move ?? undefined, nowMs)))
+    const entries = update.isSnapshot
+      ? update.entries.filter((entry) => !this.store.hasEntry(entry))
+      : update.entries;
+    if (!update.isSnapshot)
+      for (const pid of entries.flatMap(({ migration }) =>
+        this.applyMigration(node, migration ?? undefined, nowMs),
+      ))
         changed.add(pid);
-    for (const pid of changed) this.settle(pid, nowMs);
-    for (const count of change.idle) this.news.setIdle({ ...count, node });
-    this.news.addEntries(entries, change.whole);
-    if (change.movesChanged) part.moves = change.moves.slice(0, MOST_MOVES);
-    this.setMoves();
+    for (const pid of changed) this.reconcile(pid, nowMs);
+    for (const count of update.idle) this.store.setIdle({ ...count, node });
+    this.store.addEntries(entries, update.isSnapshot);
+    if (update.migrationsChanged) nodeState.migrations = update.migrations.slice(0, MAX_MIGRATIONS_PER_NODE);
+    this.publishMigrations();
   }
 
-  private setMoves(): void {
-    this.news.setMoves([...this.parts.values()].flatMap(({ moves }) => moves));
+  private publishMigrations(): void {
+    this.store.setMigrations([...this.nodeStates.values()].flatMap(({ migrations }) => migrations));
   }
 
   // Its home says first that a program has moved, with all that it has started. Returns their PIDs.
-  private moved(home: number, move: LoggedMove | undefined, nowMs: number): number[] {
-    if (move?.pid === undefined || homeOf(move.pid) !== home) return [];
-    const there = this.news.toldProcesses().filter(([, { node }]) => node === move.source);
-    const movers = new Set([move.pid]);
-    for (let size = 0; size < movers.size;) {
-      size = movers.size;
-      for (const [pid, { ppid }] of there) if (movers.has(ppid ?? 0)) movers.add(pid);
+  private applyMigration(home: number, migration: LoggedMigration | undefined, nowMs: number): number[] {
+    if (migration?.pid === undefined || homeOf(migration.pid) !== home) return [];
+    const onSource = this.store.listedProcesses().filter(([, { node }]) => node === migration.source);
+    const migratedPids = new Set([migration.pid]);
+    for (let size = 0; size < migratedPids.size;) {
+      size = migratedPids.size;
+      for (const [pid, { ppid }] of onSource) if (migratedPids.has(ppid ?? 0)) migratedPids.add(pid);
     }
-    const gone = there.filter(([pid]) => movers.has(pid));
-    for (const [pid, process] of gone) {
-      const moved = { ...process, node: move.target, nmigs: movesOf(process) + 1 };
-      this.arriving.set(pid, { process: moved, untilMs: nowMs + ARRIVING_MS });
+    const departed = onSource.filter(([pid]) => migratedPids.has(pid));
+    for (const [pid, process] of departed) {
+      const relocated = { ...process, node: migration.target, nmigs: migrationCountOf(process) + 1 };
+      this.arriving.set(pid, { process: relocated, untilMs: nowMs + ARRIVAL_GRACE_MS });
     }
-    return gone.map(([pid]) => pid);
+    return departed.map(([pid]) => pid);
   }
 
-  private arrived(pid: number, nowMs: number): void {
+  private expireArrival(pid: number, nowMs: number): void {
     this.arriving.delete(pid);
-    this.settle(pid, nowMs);
+    this.reconcile(pid, nowMs);
   }
 
   // Of several nodes that tell of a process the one it has moved to last is right.
-  private settle(pid: number, nowMs: number): void {
-    const told = [...this.parts.values()].flatMap(({ processes }) => processes.get(pid) ?? []);
-    const latest = told.reduce<Process | undefined>(
-      (one, other) => (movesOf(other) >= movesOf(one) ? other : one),
+  private reconcile(pid: number, nowMs: number): void {
+    const reports = [...this.nodeStates.values()].flatMap(({ processes }) => processes.get(pid) ?? []);
+    const latest = reports.reduce<Process | undefined>(
+      (best, candidate) => (migrationCountOf(candidate) >= migrationCountOf(best) ? candidate : best),
       undefined,
     );
     const arriving = this.arriving.get(pid)?.process;
-    const isMeasured = movesOf(latest) >= movesOf(arriving) && Number(latest?.wants) > 0;
+    const isMeasured = migrationCountOf(latest) >= migrationCountOf(arriving) && Number(latest?.demand) > 0;
     if (isMeasured) this.arriving.delete(pid);
     const process = isMeasured ? latest : (arriving ?? latest);
-    if (process === undefined) this.news.endProcess(pid);
-    else this.news.setProcess(process, nowMs);
+    if (process === undefined) this.store.removeProcess(pid);
+    else this.store.setProcess(process, nowMs);
   }
 }
 
-const movesOf = (process: Process | undefined): number => process?.nmigs ?? 0;
+const migrationCountOf = (process: Process | undefined): number => process?.nmigs ?? 0;
 
 // Returns the PIDs of which something is different.
-function takeProcesses(
-  told: Map<number, Process>,
-  { whole, processes, gone }: Told,
-  most: number,
+function applyProcessChanges(
+  rows: Map<number, Process>,
+  { isSnapshot, processes, removedPids }: ClusterUpdate,
+  maxProcesses: number,
 ): Set<number> {
-  const changed = new Set(whole ? told.keys() : gone);
-  for (const pid of changed) told.delete(pid);
+  const changed = new Set(isSnapshot ? rows.keys() : removedPids);
+  for (const pid of changed) rows.delete(pid);
   for (const process of processes) {
     const { pid = 0 } = process;
-    if (told.size >= most && !told.has(pid)) continue;
-    told.set(pid, process);
+    if (rows.size >= maxProcesses && !rows.has(pid)) continue;
+    rows.set(pid, process);
     changed.add(pid);
   }
   return changed;

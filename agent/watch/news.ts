@@ -1,28 +1,28 @@
 // What is known of the cluster, with the version in which each part of it changed: who listens is told what is
 // newer than what he has heard, however long ago that was. Pure.
-import type { ClusterChange, IdleCount, LogEntry, MoveUnderWay, NodeStatus, Process } from '../../proto';
-import { isNodeNews } from './worth-telling';
+import type { ClusterChange, IdleCount, LogEntry, ActiveMigration, NodeStatus, Process } from '../../proto';
+import { isNodeChangeSignificant } from './worth-telling';
 
-const MOST_GONE = 4096; // who has heard nothing since more than that have gone is told everything anew
-export const MOST_ENTRIES = 200;
+const MAX_TOMBSTONES = 4096; // who has heard nothing since more than that have gone is told everything anew
+export const MAX_LOG_ENTRIES = 200;
 
 /** `sinceMs`: for how long the one before has stood. */
-type IsNews<Row> = (before: Row, now: Row, sinceMs: number) => boolean;
+type IsSignificant<Row> = (previous: Row, current: Row, ageMs: number) => boolean;
 
-interface Kept<Row> {
+interface VersionedRow<Row> {
   readonly row: Row;
   readonly version: number;
   readonly atMs: number;
 }
 
 /** Rows by their number. */
-class Rows<Row> {
-  private readonly rows = new Map<number, Kept<Row>>();
-  private readonly gone = new Map<number, number>();
+class VersionedTable<Row> {
+  private readonly rows = new Map<number, VersionedRow<Row>>();
+  private readonly tombstones = new Map<number, number>();
   /** Who has heard no more than this cannot be told who has gone since. */
-  forgotten = 0;
+  prunedVersion = 0;
 
-  constructor(private readonly isNews: IsNews<Row>) {}
+  constructor(private readonly isSignificant: IsSignificant<Row>) {}
 
   all(): [key: number, row: Row][] {
     return [...this.rows].map(([key, { row }]) => [key, row]);
@@ -34,90 +34,92 @@ class Rows<Row> {
 
   /** Whether that is news. */
   set(key: number, row: Row, version: number, nowMs: number): boolean {
-    const before = this.rows.get(key);
-    if (before !== undefined && !this.isNews(before.row, row, nowMs - before.atMs)) return false;
+    const previous = this.rows.get(key);
+    if (previous !== undefined && !this.isSignificant(previous.row, row, nowMs - previous.atMs)) return false;
     this.rows.set(key, { row, version, atMs: nowMs });
-    this.gone.delete(key);
+    this.tombstones.delete(key);
     return true;
   }
 
   delete(key: number, version: number): boolean {
     if (!this.rows.delete(key)) return false;
-    this.gone.set(key, version);
-    const [oldest] = this.gone;
-    if (this.gone.size > MOST_GONE && oldest !== undefined) {
-      this.gone.delete(oldest[0]);
-      this.forgotten = oldest[1];
+    this.tombstones.set(key, version);
+    const [oldest] = this.tombstones;
+    if (this.tombstones.size > MAX_TOMBSTONES && oldest !== undefined) {
+      this.tombstones.delete(oldest[0]);
+      this.prunedVersion = oldest[1];
     }
     return true;
   }
 
-  since(version: number): Row[] {
-    return [...this.rows.values()].filter((kept) => kept.version > version).map(({ row }) => row);
+  changesSince(version: number): Row[] {
+    return [...this.rows.values()].filter((versioned) => versioned.version > version).map(({ row }) => row);
   }
 
-  goneSince(version: number): number[] {
-    return [...this.gone].filter(([, at]) => at > version).map(([key]) => key);
+  deletedSince(version: number): number[] {
+    return [...this.tombstones].filter(([, deletedVersion]) => deletedVersion > version).map(([key]) => key);
   }
 }
 
 /** A change with all its parts. */
-export type Told = Required<Omit<ClusterChange, 'viewer'>>;
+export type ClusterUpdate = Required<Omit<ClusterChange, 'viewer'>>;
 
-export class News {
-  private readonly nodes = new Rows<NodeStatus>(isNodeNews);
-  private readonly processes: Rows<Process>;
-  private readonly idle = new Rows<IdleCount>((before, now) => before.processes !== now.processes);
+export class VersionedStore {
+  private readonly nodes = new VersionedTable<NodeStatus>(isNodeChangeSignificant);
+  private readonly processes: VersionedTable<Process>;
+  private readonly idle = new VersionedTable<IdleCount>(
+    (previous, current) => previous.processes !== current.processes,
+  );
   private readonly entries: { readonly entry: LogEntry; readonly version: number }[] = [];
-  private moves: readonly MoveUnderWay[] = [];
-  private movesVersion = 0;
+  private migrations: readonly ActiveMigration[] = [];
+  private migrationsVersion = 0;
   /** Grows with everything that is news. */
   version = 0;
 
-  constructor(isProcessNews: IsNews<Process>) {
-    this.processes = new Rows(isProcessNews);
+  constructor(isProcessChangeSignificant: IsSignificant<Process>) {
+    this.processes = new VersionedTable(isProcessChangeSignificant);
   }
 
-  private count(isNews: boolean): void {
-    if (isNews) this.version += 1;
+  private bumpVersionIf(isSignificant: boolean): void {
+    if (isSignificant) this.version += 1;
   }
 
   /** `nowMs`, here and below, is monotonic. */
   setNode(node: NodeStatus, nowMs: number): void {
-    this.count(this.nodes.set(node.id ?? 0, node, this.version + 1, nowMs));
+    this.bumpVersionIf(this.nodes.set(node.id ?? 0, node, this.version + 1, nowMs));
   }
 
   /** Keeps these nodes alone. */
-  keepNodes(ids: ReadonlySet<number>): void {
+  retainNodes(ids: ReadonlySet<number>): void {
     for (const id of [...this.nodes.keys()])
-      if (!ids.has(id)) this.count(this.nodes.delete(id, this.version + 1));
+      if (!ids.has(id)) this.bumpVersionIf(this.nodes.delete(id, this.version + 1));
     for (const id of [...this.idle.keys()]) if (!ids.has(id)) this.idle.delete(id, this.version);
   }
 
-  setIdle(count: IdleCount): void {
-    this.count(this.idle.set(count.node ?? 0, count, this.version + 1, 0));
+  setIdle(idleCount: IdleCount): void {
+    this.bumpVersionIf(this.idle.set(idleCount.node ?? 0, idleCount, this.version + 1, 0));
   }
 
   /** Those that are told one by one, by PID. */
-  toldProcesses(): [pid: number, process: Process][] {
+  listedProcesses(): [pid: number, process: Process][] {
     return this.processes.all();
   }
 
   setProcess(process: Process, nowMs: number): void {
-    this.count(this.processes.set(process.pid ?? 0, process, this.version + 1, nowMs));
+    this.bumpVersionIf(this.processes.set(process.pid ?? 0, process, this.version + 1, nowMs));
   }
 
-  endProcess(pid: number): void {
-    this.count(this.processes.delete(pid, this.version + 1));
+  removeProcess(pid: number): void {
+    this.bumpVersionIf(this.processes.delete(pid, this.version + 1));
   }
 
   /** `isPast`: they were written before others that are known. */
-  addEntries(entries: readonly LogEntry[], isPast = false): void {
+  addEntries(entries: readonly LogEntry[], isBackfill = false): void {
     if (entries.length === 0) return;
     this.version += 1;
-    this.entries.push(...entries.slice(-MOST_ENTRIES).map((entry) => ({ entry, version: this.version })));
-    if (isPast) this.entries.sort((one, other) => byTime(one.entry, other.entry));
-    this.entries.splice(0, this.entries.length - MOST_ENTRIES);
+    this.entries.push(...entries.slice(-MAX_LOG_ENTRIES).map((entry) => ({ entry, version: this.version })));
+    if (isBackfill) this.entries.sort((left, right) => byTime(left.entry, right.entry));
+    this.entries.splice(0, this.entries.length - MAX_LOG_ENTRIES);
   }
 
   hasEntry({ node, timeMs, text }: LogEntry): boolean {
@@ -127,37 +129,37 @@ export class News {
   }
 
   /** All that are under way. */
-  setMoves(moves: readonly MoveUnderWay[]): void {
+  setMigrations(migrations: readonly ActiveMigration[]): void {
     const isSame =
-      moves.length === this.moves.length &&
-      moves.every(({ pid, source, target }, at) => {
-        const before = this.moves[at];
-        return before?.pid === pid && before?.source === source && before?.target === target;
+      migrations.length === this.migrations.length &&
+      migrations.every(({ pid, source, target }, index) => {
+        const previous = this.migrations[index];
+        return previous?.pid === pid && previous?.source === source && previous?.target === target;
       });
     if (isSame) return;
     this.version += 1;
-    this.moves = moves;
-    this.movesVersion = this.version;
+    this.migrations = migrations;
+    this.migrationsVersion = this.version;
   }
 
   /** What has changed since a version, or everything, if `whole`. */
-  since(heard: number): Told {
-    const whole = heard < Math.max(1, this.nodes.forgotten, this.processes.forgotten);
-    const version = whole ? 0 : heard;
-    const entries = this.entries.filter((kept) => kept.version > version).map(({ entry }) => entry);
+  changesSince(sentVersion: number): ClusterUpdate {
+    const isFullSnapshot = sentVersion < Math.max(1, this.nodes.prunedVersion, this.processes.prunedVersion);
+    const version = isFullSnapshot ? 0 : sentVersion;
+    const entries = this.entries.filter((versioned) => versioned.version > version).map(({ entry }) => entry);
     return {
-      whole,
+      isSnapshot: isFullSnapshot,
       timeMs: Date.now(),
-      nodes: this.nodes.since(version),
-      nodesGone: whole ? [] : this.nodes.goneSince(version),
-      processes: this.processes.since(version),
-      gone: whole ? [] : this.processes.goneSince(version),
-      idle: this.idle.since(version),
+      nodes: this.nodes.changesSince(version),
+      removedNodes: isFullSnapshot ? [] : this.nodes.deletedSince(version),
+      processes: this.processes.changesSince(version),
+      removedPids: isFullSnapshot ? [] : this.processes.deletedSince(version),
+      idle: this.idle.changesSince(version),
       entries,
-      moves: [...this.moves],
-      movesChanged: whole || this.movesVersion > version,
+      migrations: [...this.migrations],
+      migrationsChanged: isFullSnapshot || this.migrationsVersion > version,
     };
   }
 }
 
-const byTime = (one: LogEntry, other: LogEntry): number => Number(one.timeMs) - Number(other.timeMs);
+const byTime = (left: LogEntry, right: LogEntry): number => Number(left.timeMs) - Number(right.timeMs);

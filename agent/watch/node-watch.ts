@@ -1,87 +1,90 @@
 // What this node tells whoever watches the cluster: its processes that compute or are away from home, its moves
 // and its journal. Nobody looks at anything while nobody listens.
-import type { MoveUnderWay, Process } from '../../proto';
+import type { ActiveMigration, Process } from '../../proto';
 import { every } from '../daemon/ticker';
-import type { ClusterAgent } from '../membership/cluster-agent';
-import { hungUp, Listeners, sayTo, type Say, type WatchStream } from './listeners';
-import { MOST_ENTRIES, News } from './news';
-import { isProcessNews } from './worth-telling';
+import type { ClusterContext } from '../membership/cluster-agent';
+import { whenDisconnected, Subscribers, streamSender, type SendUpdate, type WatchStream } from './listeners';
+import { MAX_LOG_ENTRIES, VersionedStore } from './news';
+import { isProcessChangeSignificant } from './worth-telling';
 
-const LOOK_MS = 250; // a move is seen to begin within this
-const PROCESSES_MS = 900; // more often nobody's figures are worth a look, however often the scheduler samples
+const POLL_INTERVAL_MS = 250; // a move is seen to begin within this
+const MIN_PROCESS_SCAN_INTERVAL_MS = 900; // more often nobody's figures are worth a look, however often the scheduler samples
 
 /** What runs on a node. */
-export interface NodeProcesses {
+export interface ProcessSource {
   /** How often it was measured. */
   readonly samples: number;
   /** Those that are told one by one, and how many others there are. */
-  look(moving: readonly MoveUnderWay[]): { readonly processes: readonly Process[]; readonly idle: number };
+  scan(migrations: readonly ActiveMigration[]): {
+    readonly processes: readonly Process[];
+    readonly idle: number;
+  };
   /** Of units of this home. */
-  moves(): MoveUnderWay[];
+  activeMigrations(): ActiveMigration[];
 }
 
 export class NodeWatch {
-  private readonly news = new News(isProcessNews);
-  private readonly listeners = new Listeners(this.news, 0);
+  private readonly store = new VersionedStore(isProcessChangeSignificant);
+  private readonly subscribers = new Subscribers(this.store, 0);
   private samples = -1;
-  private lookedMs = -Infinity;
-  private written = 0;
+  private lastScanMs = -Infinity;
+  private journalPosition = 0;
 
   constructor(
-    private readonly agent: Pick<ClusterAgent, 'peers' | 'journal'>,
-    private readonly node: NodeProcesses,
+    private readonly agent: Pick<ClusterContext, 'peers' | 'journal'>,
+    private readonly source: ProcessSource,
   ) {}
 
   /** Looks for what is new while somebody listens; returns what ends that. */
-  start(log: ClusterAgent['log']): () => void {
+  start(log: ClusterContext['log']): () => void {
     return every(
-      LOOK_MS,
+      POLL_INTERVAL_MS,
       log,
-      () => this.look(),
-      () => this.listeners.any,
+      () => this.poll(),
+      () => this.subscribers.hasSubscribers,
     );
   }
 
   /** Serves another agent. */
   serve(stream: WatchStream): void {
-    void hungUp(stream).then(this.listen(sayTo(stream)));
+    void whenDisconnected(stream).then(this.subscribe(streamSender(stream)));
   }
 
   /** As `Listeners.add`. */
-  listen(say: Say): () => void {
-    if (!this.listeners.any) this.lookAnew();
-    return this.listeners.add(say);
+  subscribe(send: SendUpdate): () => void {
+    if (!this.subscribers.hasSubscribers) this.refresh();
+    return this.subscribers.add(send);
   }
 
-  private look(): void {
-    if (!this.listeners.any) return;
-    this.lookAnew();
-    this.listeners.tell();
+  private poll(): void {
+    if (!this.subscribers.hasSubscribers) return;
+    this.refresh();
+    this.subscribers.notifyAll();
   }
 
-  private lookAnew(): void {
-    const { news, node } = this;
-    const moves = node.moves();
-    news.setMoves(moves);
+  private refresh(): void {
+    const { store, source } = this;
+    const migrations = source.activeMigrations();
+    store.setMigrations(migrations);
     this.readJournal();
     const nowMs = performance.now();
-    if (node.samples === this.samples || nowMs - this.lookedMs < PROCESSES_MS) return;
-    this.lookedMs = nowMs;
-    this.samples = node.samples;
-    const { processes, idle } = node.look(moves);
-    const gone = new Set(news.toldProcesses().map(([pid]) => pid));
+    if (source.samples === this.samples || nowMs - this.lastScanMs < MIN_PROCESS_SCAN_INTERVAL_MS) return;
+    this.lastScanMs = nowMs;
+    this.samples = source.samples;
+    const { processes, idle } = source.scan(migrations);
+    const vanishedPids = new Set(store.listedProcesses().map(([pid]) => pid));
     for (const process of processes) {
-      news.setProcess(process, nowMs);
-      gone.delete(process.pid ?? 0);
+      store.setProcess(process, nowMs);
+      vanishedPids.delete(process.pid ?? 0);
     }
-    for (const pid of gone) news.endProcess(pid);
-    news.setIdle({ node: this.agent.peers.self.id, processes: idle });
+    for (const pid of vanishedPids) store.removeProcess(pid);
+    store.setIdle({ node: this.agent.peers.self.id, processes: idle });
   }
 
   private readJournal(): void {
     const { journal } = this.agent;
-    const count = Math.min(journal.written - this.written, MOST_ENTRIES);
-    this.written = journal.written;
-    if (count > 0) this.news.addEntries(journal.last(count));
+    const count = Math.min(journal.totalWritten - this.journalPosition, MAX_LOG_ENTRIES);
+    this.journalPosition = journal.totalWritten;
+    if (count > 0) this.store.addEntries(journal.last(count));
   }
 }

@@ -4,57 +4,67 @@ import type { NodeStatus, Process } from '../../proto';
 /** How much another a figure must be: so much, and this part of itself. */
 type Tolerance = readonly [least: number, part: number];
 
-const CPUS: Tolerance = [0.1, 0.05];
-const BYTES: Tolerance = [1 << 20, 0.1];
-const NEVER: Tolerance = [Infinity, 0];
-const SILENCE: Tolerance = [5000, 0]; // of one that is heard it stays below that
+const CPU_TOLERANCE: Tolerance = [0.1, 0.05];
+const MEMORY_TOLERANCE: Tolerance = [1 << 20, 0.1];
+const IGNORED: Tolerance = [Infinity, 0];
+const GOSSIP_AGE_TOLERANCE: Tolerance = [5000, 0]; // of one that is heard it stays below that
 
-const OF_PROCESSES: Partial<Record<keyof Process, Tolerance>> = {
-  load: CPUS,
-  wants: CPUS,
-  rssBytes: BYTES,
-  cpuMs: NEVER,
-  ageMs: NEVER,
+const PROCESS_TOLERANCES: Partial<Record<keyof Process, Tolerance>> = {
+  load: CPU_TOLERANCE,
+  demand: CPU_TOLERANCE,
+  rssBytes: MEMORY_TOLERANCE,
+  cpuMs: IGNORED,
+  ageMs: IGNORED,
   progress: [0.01, 0],
 };
 
-const OF_NODES: Partial<Record<keyof NodeStatus, Tolerance>> = {
-  load: CPUS,
-  usedCpus: CPUS,
-  guestLoad: CPUS,
-  memFreeBytes: BYTES,
-  memUnusedBytes: BYTES,
-  ageMs: SILENCE,
+const NODE_TOLERANCES: Partial<Record<keyof NodeStatus, Tolerance>> = {
+  load: CPU_TOLERANCE,
+  usedCpus: CPU_TOLERANCE,
+  guestLoad: CPU_TOLERANCE,
+  memFreeBytes: MEMORY_TOLERANCE,
+  memUnusedBytes: MEMORY_TOLERANCE,
+  ageMs: GOSSIP_AGE_TOLERANCE,
 };
 
-const SETTLED_MS = 5000; // then smaller differences are told as well
-const SETTLED_PART = 0.4;
+const SETTLE_TIME_MS = 5000; // then smaller differences are told as well
+const SETTLED_TOLERANCE_SCALE = 0.4;
 
-const LASTING = /[FTXZm]/g; // whether it runs or sleeps changes all the time
+const STABLE_STATE_LETTERS = /[FTXZm]/g; // whether it runs or sleeps changes all the time
 
 /** `sinceMs`: for how long the one before has stood. */
-export function isProcessNews(before: Process, now: Process, sinceMs: number): boolean {
-  const lasting = ({ state = '' }: Process): Process => ({ state: (state.match(LASTING) ?? []).join('') });
-  return differs({ ...before, ...lasting(before) }, { ...now, ...lasting(now) }, OF_PROCESSES, sinceMs);
+export function isProcessChangeSignificant(previous: Process, current: Process, ageMs: number): boolean {
+  const stableState = ({ state = '' }: Process): Process => ({
+    state: (state.match(STABLE_STATE_LETTERS) ?? []).join(''),
+  });
+  return exceedsTolerance(
+    { ...previous, ...stableState(previous) },
+    { ...current, ...stableState(current) },
+    PROCESS_TOLERANCES,
+    ageMs,
+  );
 }
 
 /** The same of a node. */
-export function isNodeNews(before: NodeStatus, now: NodeStatus, sinceMs: number): boolean {
-  return differs(before, now, OF_NODES, sinceMs);
+export function isNodeChangeSignificant(previous: NodeStatus, current: NodeStatus, ageMs: number): boolean {
+  return exceedsTolerance(previous, current, NODE_TOLERANCES, ageMs);
 }
 
-function differs<Row extends object>(
-  before: Row,
-  now: Row,
+function exceedsTolerance<Row extends object>(
+  previous: Row,
+  current: Row,
   tolerances: Partial<Record<keyof Row, Tolerance>>,
-  sinceMs: number,
+  ageMs: number,
 ): boolean {
-  const scale = sinceMs > SETTLED_MS ? SETTLED_PART : 1;
-  return (Object.keys(now) as (keyof Row)[]).some((name) => {
-    const [least, part] = tolerances[name] ?? [];
-    if (least === undefined || part === undefined)
-      return String(before[name] ?? '') !== String(now[name] ?? '');
-    const old = Number(before[name] ?? 0);
-    return Math.abs(Number(now[name] ?? 0) - old) > scale * (least + part * Math.abs(old));
+  const scale = ageMs > SETTLE_TIME_MS ? SETTLED_TOLERANCE_SCALE : 1;
+  return (Object.keys(current) as (keyof Row)[]).some((name) => {
+    const [absolute, relative] = tolerances[name] ?? [];
+    if (absolute === undefined || relative === undefined)
+      return String(previous[name] ?? '') !== String(current[name] ?? '');
+    const previousValue = Number(previous[name] ?? 0);
+    return (
+      Math.abs(Number(current[name] ?? 0) - previousValue) >
+      scale * (absolute + relative * Math.abs(previousValue))
+    );
   });
 }

@@ -1,32 +1,32 @@
 // What the agents' talk about loads and life costs, with three nodes: while all idle, and while one is busy
 // and news are in a hurry.
-import { shown, spreadOf, table, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
 import { BenchLab } from './lab';
-import { agentCost, type AgentCost } from './agent-cost';
-import { conditions, publish } from '../report/results';
+import { measureAgentCost, type AgentCost } from './agent-cost';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
 // the load that others are told rises at once, and they are in a hurry as soon as they hear of it
 const SETTLE_MS = 5000;
 const SECONDS = 10;
-const TIMES = 3;
-const MOST_BYTES = 3000; // a second, each way: the agents' share of a link of a cluster of three
+const SAMPLE_COUNT = 3;
+const MAX_BYTES_PER_S = 3000; // a second, each way: the agents' share of a link of a cluster of three
 
-interface Talk {
+interface GossipCost {
   readonly cpuPercent: Spread;
   readonly sentPerS: Spread;
   readonly receivedPerS: Spread;
 }
 
-async function listen(lab: BenchLab): Promise<Talk> {
+async function measureGossipCost(lab: BenchLab): Promise<GossipCost> {
   await new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
   const costs: AgentCost[] = [];
-  for (let time = 0; time < TIMES; time++) costs.push(await agentCost(lab, SECONDS));
-  const of = (figure: (cost: AgentCost) => number): Spread => spreadOf(costs.map(figure));
+  for (let time = 0; time < SAMPLE_COUNT; time++) costs.push(await measureAgentCost(lab, SECONDS));
+  const spreadBy = (metric: (cost: AgentCost) => number): Spread => spreadOf(costs.map(metric));
   return {
-    cpuPercent: of((cost) => cost.cpuPercent),
-    sentPerS: of((cost) => cost.sentPerS),
-    receivedPerS: of((cost) => cost.receivedPerS),
+    cpuPercent: spreadBy((cost) => cost.cpuPercent),
+    sentPerS: spreadBy((cost) => cost.sentPerS),
+    receivedPerS: spreadBy((cost) => cost.receivedPerS),
   };
 }
 
@@ -34,22 +34,27 @@ async function listen(lab: BenchLab): Promise<Talk> {
  * Bytes are those of n1's interface; n2 is the busy one, so that the agent of n1 has its CPU to itself in
  * both.
  */
-export async function benchChatter(): Promise<void> {
-  const where = conditions();
+export async function benchGossip(): Promise<void> {
+  const runConditions = describeConditions();
   await BenchLab.with(['--balance', 'off', '--nodes', '3'], async (lab) => {
-    const idle = await listen(lab);
+    const idle = await measureGossipCost(lab);
     const loop = lab.spawn('n2', ['sh', '-c', 'while :; do :; done & read -r _; kill $!']);
-    const busy = await listen(lab);
+    const busy = await measureGossipCost(lab);
     loop.stdin?.end('\n');
     const lines = (
       [
         ['idle', idle],
         ['one node is busy', busy],
       ] as const
-    ).map(([name, talk]) => [name, shown(talk.cpuPercent), shown(talk.sentPerS), shown(talk.receivedPerS)]);
-    const text = table(
+    ).map(([name, cost]) => [
+      name,
+      formatSpread(cost.cpuPercent),
+      formatSpread(cost.sentPerS),
+      formatSpread(cost.receivedPerS),
+    ]);
+    const text = formatTable(
       [
-        `chatter of three nodes, ${TIMES} times ${SECONDS} s`,
+        `chatter of three nodes, ${SAMPLE_COUNT} times ${SECONDS} s`,
         'agent, % of a CPU',
         'sent, bytes/s',
         'received, bytes/s',
@@ -60,11 +65,11 @@ export async function benchChatter(): Promise<void> {
       {
         what: 'bytes a node sends to two others, news in a hurry',
         unit: 'bytes/s',
-        target: { kind: 'at most', value: MOST_BYTES },
+        target: { kind: 'at most', value: MAX_BYTES_PER_S },
         value: busy.sentPerS,
       },
       { what: 'the same while the cluster idles', unit: 'bytes/s', value: idle.sentPerS },
     ];
-    publish('chatter', [where, text].join('\n\n'), rows);
+    publish('chatter', [runConditions, text].join('\n\n'), rows);
   });
 }

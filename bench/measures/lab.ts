@@ -7,15 +7,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
-const TREE = join(__dirname, '../../..');
-const KRGLAB = join(TREE, 'bin', 'krglab');
-const LIMIT_MS = 600_000;
-const LAB_PATIENCE_MS = 20_000;
-const LOOK_MS = 20;
+const REPO_ROOT = join(__dirname, '../../..');
+const KRGLAB = join(REPO_ROOT, 'bin', 'krglab');
+const TIMEOUT_MS = 600_000;
+const POLL_TIMEOUT_MS = 20_000;
+const POLL_INTERVAL_MS = 20;
 
 /** A file of bench/victims. All nodes have krg's own files, also those with a disk of their own. */
-export function victimPath(name: string): string {
-  return join(TREE, 'bench', 'victims', name);
+export function fixturePath(name: string): string {
+  return join(REPO_ROOT, 'bench', 'victims', name);
 }
 
 export class BenchLab {
@@ -24,7 +24,7 @@ export class BenchLab {
   readonly directory = mkdtempSync(join(tmpdir(), 'krg-bench-'));
 
   async krglab(args: readonly string[]): Promise<string> {
-    return (await run(KRGLAB, ['--name', this.name, ...args], { timeout: LIMIT_MS, maxBuffer: 16 << 20 }))
+    return (await run(KRGLAB, ['--name', this.name, ...args], { timeout: TIMEOUT_MS, maxBuffer: 16 << 20 }))
       .stdout;
   }
 
@@ -55,7 +55,7 @@ export class BenchLab {
       '-Werror',
       '-o',
       program,
-      victimPath(`${name}.c`),
+      fixturePath(`${name}.c`),
     ]);
     return program;
   }
@@ -89,14 +89,14 @@ export class BenchLab {
 }
 
 /** Asks again until there is an answer; rejects after `limitMs`. */
-export async function until<T>(
-  ask: () => Promise<T | undefined> | T | undefined,
-  limitMs = LAB_PATIENCE_MS,
+export async function pollUntil<T>(
+  poll: () => Promise<T | undefined> | T | undefined,
+  timeoutMs = POLL_TIMEOUT_MS,
 ): Promise<T> {
-  for (const endMs = performance.now() + limitMs; ;) {
-    const answer = await ask();
-    if (answer !== undefined) return answer;
-    if (performance.now() > endMs) throw new Error(`nothing within ${limitMs / 1000} s`);
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  for (const endMs = performance.now() + timeoutMs; ;) {
+    const value = await poll();
+    if (value !== undefined) return value;
+    if (performance.now() > endMs) throw new Error(`nothing within ${timeoutMs / 1000} s`);
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
 }

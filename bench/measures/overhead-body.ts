@@ -3,11 +3,11 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { spreadOf, type Spread } from '../report/figures';
-import { until, type BenchLab } from './lab';
+import { pollUntil, type BenchLab } from './lab';
 
 const CALIBRATION_ROUNDS = 100_000_000;
-const PIECE_MS = 1500; // long against a tick of the scheduler
-const PIECES = 7;
+const BATCH_MS = 1500; // long against a tick of the scheduler
+const BATCH_COUNT = 7;
 
 class Worker {
   private constructor(
@@ -26,10 +26,10 @@ until [ -s ${file}.pid ]; do sleep 0.01; done; cat ${file}.pid`,
   }
 
   /** Has it done a piece; milliseconds. */
-  async work(): Promise<number> {
+  async runBatch(): Promise<number> {
     const before = this.times().length;
     writeFileSync(this.file, '');
-    return until(() => this.times()[before]);
+    return pollUntil(() => this.times()[before]);
   }
 
   private times(): number[] {
@@ -44,19 +44,21 @@ until [ -s ${file}.pid ]; do sleep 0.01; done; cat ${file}.pid`,
 }
 
 /** Milliseconds of the same piece, native and moved, and the ratio of each pair. */
-export async function bodySpeed(lab: BenchLab): Promise<{ native: Spread; moved: Spread; ratio: Spread }> {
+export async function measureGuestSpeed(
+  lab: BenchLab,
+): Promise<{ local: Spread; migrated: Spread; ratio: Spread }> {
   lab.compile('work');
-  const trial = await (await Worker.start(lab, 'n2', 'trial', CALIBRATION_ROUNDS)).work();
-  const rounds = Math.round((CALIBRATION_ROUNDS * PIECE_MS) / trial);
-  const native = await Worker.start(lab, 'n2', 'native', rounds);
-  const moved = await Worker.start(lab, 'n1', 'moved', rounds);
-  await lab.exec('n1', ['migrate', String(moved.pid), 'n2']);
-  const pairs: { native: number; moved: number }[] = [];
-  for (let piece = 0; piece < PIECES; piece++)
-    pairs.push({ native: await native.work(), moved: await moved.work() });
+  const trial = await (await Worker.start(lab, 'n2', 'trial', CALIBRATION_ROUNDS)).runBatch();
+  const rounds = Math.round((CALIBRATION_ROUNDS * BATCH_MS) / trial);
+  const local = await Worker.start(lab, 'n2', 'native', rounds);
+  const migrated = await Worker.start(lab, 'n1', 'moved', rounds);
+  await lab.exec('n1', ['migrate', String(migrated.pid), 'n2']);
+  const pairs: { local: number; migrated: number }[] = [];
+  for (let batch = 0; batch < BATCH_COUNT; batch++)
+    pairs.push({ local: await local.runBatch(), migrated: await migrated.runBatch() });
   return {
-    native: spreadOf(pairs.map((pair) => pair.native)),
-    moved: spreadOf(pairs.map((pair) => pair.moved)),
-    ratio: spreadOf(pairs.map((pair) => pair.native / pair.moved)),
+    local: spreadOf(pairs.map((pair) => pair.local)),
+    migrated: spreadOf(pairs.map((pair) => pair.migrated)),
+    ratio: spreadOf(pairs.map((pair) => pair.local / pair.migrated)),
   };
 }

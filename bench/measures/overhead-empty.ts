@@ -3,38 +3,38 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { timed } from './start-times';
-import { until, type BenchLab } from './lab';
-import { criuOf, plainScript } from '../peers/plain-criu';
+import { timeCommand } from './start-times';
+import { pollUntil, type BenchLab } from './lab';
+import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
 
 const COUNT = 50;
 const SETTLE_MS = 1000; // they have said their PIDs before they are what they will be
 
 /** Seconds. */
-export type Emptyings = Readonly<Record<'expel' | 'migrate' | 'plain', number>>;
+export type DrainTimes = Readonly<Record<'expel' | 'migrate' | 'plain', number>>;
 
-async function sleepers(lab: BenchLab, command: string): Promise<number[]> {
+async function startSleepers(lab: BenchLab, command: string): Promise<number[]> {
   const file = join(lab.directory, 'sleepers');
   await lab.shell(
     'n1',
     `: > ${file}; for i in $(seq ${COUNT}); do setsid -f sh -c 'echo $$ >> ${file}; exec ${command}' </dev/null >/dev/null 2>&1; done`,
   );
-  return until(() => {
+  return pollUntil(() => {
     const pids = readFileSync(file, 'latin1').trim().split('\n').map(Number);
     return pids.length === COUNT ? pids : undefined;
   });
 }
 
 // Rejects unless all run on `node` afterwards.
-async function emptied(
+async function timeDrain(
   lab: BenchLab,
   node: string,
   command: string,
   script: (pids: readonly number[]) => string,
 ): Promise<number> {
-  const pids = await sleepers(lab, command);
+  const pids = await startSleepers(lab, command);
   await sleep(SETTLE_MS);
-  const [ms = NaN] = await timed(lab, lab.compile('spawn'), ['bash', '-c', script(pids)]);
+  const [ms = NaN] = await timeCommand(lab, lab.compile('spawn'), ['bash', '-c', script(pids)]);
   const nodes = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'node', '-p', pids.join(',')]);
   const arrived = nodes.split('\n').filter((line) => line.trim() === node).length;
   if (arrived !== COUNT) throw new Error(`only ${arrived} of ${COUNT} arrived`);
@@ -46,17 +46,17 @@ async function emptied(
 }
 
 /** With the command, with `migrate` one after another, and the peer. */
-export async function emptyings(lab: BenchLab): Promise<Emptyings> {
-  const criu = await criuOf(lab, 'n1');
-  const movable = 'krgrun sleep 10000'; // so that they may leave by themselves
+export async function measureDrainTimes(lab: BenchLab): Promise<DrainTimes> {
+  const criu = await criuCommandOf(lab, 'n1');
+  const migratableCommand = 'krgrun sleep 10000'; // so that they may leave by themselves
   return {
-    expel: await emptied(lab, 'n2', movable, () => 'krgadm nodes expel'),
-    migrate: await emptied(
+    expel: await timeDrain(lab, 'n2', migratableCommand, () => 'krgadm nodes expel'),
+    migrate: await timeDrain(
       lab,
       'n2',
-      movable,
+      migratableCommand,
       (pids) => `for pid in ${pids.join(' ')}; do migrate $pid n2; done`,
     ),
-    plain: await emptied(lab, 'n1', 'sleep 10000', (pids) => plainScript(criu, pids)),
+    plain: await timeDrain(lab, 'n1', 'sleep 10000', (pids) => dumpAndRestoreScript(criu, pids)),
   };
 }

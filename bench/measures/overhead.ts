@@ -1,25 +1,25 @@
 // What krg costs besides the gap: running elsewhere, and emptying a node.
-import { shown, spreadOf, table, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
 import { BenchLab } from './lab';
-import { repeat } from './moves';
-import { bodySpeed } from './overhead-body';
-import { emptyings, type Emptyings } from './overhead-empty';
-import { conditions, publish } from '../report/results';
+import { repeatUntil } from './moves';
+import { measureGuestSpeed } from './overhead-body';
+import { measureDrainTimes, type DrainTimes } from './overhead-empty';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
-interface Part {
+interface ReportSection {
   readonly text: string;
   readonly rows: readonly Row[];
 }
 
-async function running(lab: BenchLab): Promise<Part> {
-  const { native, moved, ratio } = await bodySpeed(lab);
-  const text = table(
+async function measureRemoteSpeed(lab: BenchLab): Promise<ReportSection> {
+  const { local, migrated, ratio } = await measureGuestSpeed(lab);
+  const text = formatTable(
     ['the same CPU-bound work on n2, ms', ''],
     [
-      ['started there', shown(native)],
-      ['moved there', shown(moved)],
-      ['speed against native', shown(ratio)],
+      ['started there', formatSpread(local)],
+      ['moved there', formatSpread(migrated)],
+      ['speed against native', formatSpread(ratio)],
     ],
   );
   return {
@@ -35,9 +35,9 @@ async function running(lab: BenchLab): Promise<Part> {
   };
 }
 
-async function emptying(lab: BenchLab, endMs: number): Promise<Part> {
-  const rounds = await repeat(endMs, () => emptyings(lab));
-  const seconds = (how: keyof Emptyings): Spread => spreadOf(rounds.map((round) => round[how]));
+async function measureDrain(lab: BenchLab, endMs: number): Promise<ReportSection> {
+  const rounds = await repeatUntil(endMs, () => measureDrainTimes(lab));
+  const seconds = (method: keyof DrainTimes): Spread => spreadOf(rounds.map((round) => round[method]));
   const row: Row = {
     what: '50 small processes off a node',
     unit: 's',
@@ -46,12 +46,12 @@ async function emptying(lab: BenchLab, endMs: number): Promise<Part> {
     peers: [{ name: 'plain CRIU, one after another', value: seconds('plain') }],
   };
   return {
-    text: table(
+    text: formatTable(
       ['50 small processes off a node', 's'],
       [
-        ['krgadm nodes expel', shown(seconds('expel'))],
-        ['migrate, one after another', shown(seconds('migrate'))],
-        ['plain CRIU on one host, one after another', shown(seconds('plain'))],
+        ['krgadm nodes expel', formatSpread(seconds('expel'))],
+        ['migrate, one after another', formatSpread(seconds('migrate'))],
+        ['plain CRIU on one host, one after another', formatSpread(seconds('plain'))],
       ],
     ),
     rows: [row],
@@ -60,13 +60,13 @@ async function emptying(lab: BenchLab, endMs: number): Promise<Part> {
 
 /** One lab for both. */
 export async function benchOverhead(budgetMs: number): Promise<void> {
-  const where = conditions();
+  const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;
   await BenchLab.with(['--balance', 'off'], async (lab) => {
-    const parts = [await running(lab), await emptying(lab, endMs)];
+    const parts = [await measureRemoteSpeed(lab), await measureDrain(lab, endMs)];
     publish(
       'overhead',
-      [where, ...parts.map(({ text }) => text)].join('\n\n'),
+      [runConditions, ...parts.map(({ text }) => text)].join('\n\n'),
       parts.flatMap(({ rows }) => rows),
     );
   });

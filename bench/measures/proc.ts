@@ -1,15 +1,15 @@
 // What it costs to look at the whole cluster: krgps -ef beside a plain ps -ef over as many processes of one
 // machine, in turns; top and pstree, too.
 import { spawn, type ChildProcess } from 'node:child_process';
-import { shown, spreadOf, table } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/figures';
 import { BenchLab } from './lab';
-import { conditions, publish } from '../report/results';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
-const AT_MOST = 2;
+const MAX_RATIO = 2;
 const SIZES = [300, 3000] as const;
 const NODES = ['n1', 'n2'] as const;
-const LEAST_ROUNDS = 7;
+const MIN_ROUNDS = 7;
 
 /**
  * Commands compared, krg's and the plain one. The third way is ps over the view that lives, for which it is
@@ -22,28 +22,28 @@ const PAIRS = [
   ['krgpstree -p', 'pstree -p'],
   ['krgtop -b -n1', 'top -b -n1'],
 ] as const;
-const LIVE =
+const LIVE_PROC_COMMAND =
   'unshare -m sh -c "mount --bind /proc /run/krg/proc/.krg/real; mount --rbind /run/krg/proc /proc; exec ps -ef"';
 
 // A line is run, and how long it took is the answer, in microseconds.
-const SERVE =
+const TIMING_SCRIPT =
   'while read -r line; do a=$EPOCHREALTIME; eval "$line" >/dev/null; b=$EPOCHREALTIME; echo $(( ${b/./} - ${a/./} )); done';
 
 /** The row of one size without its figure. */
-export const procAims: readonly Row[] = SIZES.map((size) => ({
+export const procTargetRows: readonly Row[] = SIZES.map((size) => ({
   what: `krgps -ef over plain ps -ef, ${size} processes`,
   unit: '',
-  target: { kind: 'at most', value: AT_MOST },
+  target: { kind: 'at most', value: MAX_RATIO },
 }));
 
 class Stopwatch {
   private text = '';
-  private heard: () => void = () => undefined;
+  private onData: () => void = () => undefined;
 
   constructor(private readonly shell: ChildProcess) {
     shell.stdout?.setEncoding('utf8').on('data', (text: string) => {
       this.text += text;
-      this.heard();
+      this.onData();
     });
   }
 
@@ -53,7 +53,7 @@ class Stopwatch {
     this.shell.stdin?.write(`${line}\n`);
     while (!this.text.endsWith('\n'))
       await new Promise<void>((resolve) => {
-        this.heard = resolve;
+        this.onData = resolve;
       });
     return Number(this.text) / 1000;
   }
@@ -70,12 +70,12 @@ interface Round {
   readonly plain: number;
 }
 
-const sleepers = (count: number): string =>
+const startSleepersScript = (count: number): string =>
   `for i in $(seq ${count}); do setsid -f sleep 100000 </dev/null >/dev/null 2>&1; done`;
 
 // In a PID namespace of their own on the machine, so that the plain tools see them and nobody else.
-function plainMachine(count: number): ChildProcess {
-  const script = `for i in $(seq ${count}); do sleep 100000 >/dev/null & done; ${SERVE}`;
+function startBaselineNamespace(count: number): ChildProcess {
+  const script = `for i in $(seq ${count}); do sleep 100000 >/dev/null & done; ${TIMING_SCRIPT}`;
   return spawn('unshare', ['--pid', '--fork', '--mount-proc', '--kill-child', 'bash', '-c', script], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
@@ -83,16 +83,16 @@ function plainMachine(count: number): ChildProcess {
 
 async function measure(size: number, budgetMs: number): Promise<Map<string, Round[]>> {
   return BenchLab.with(['--balance', 'off'], async (lab) => {
-    for (const node of NODES) await lab.shell(node, sleepers(size / NODES.length));
-    const krg = new Stopwatch(lab.spawn('n1', ['bash', '-c', SERVE]));
-    const plain = new Stopwatch(plainMachine(size));
+    for (const node of NODES) await lab.shell(node, startSleepersScript(size / NODES.length));
+    const krg = new Stopwatch(lab.spawn('n1', ['bash', '-c', TIMING_SCRIPT]));
+    const plain = new Stopwatch(startBaselineNamespace(size));
     const rounds = new Map<string, Round[]>(PAIRS.map(([name]) => [name, []]));
     for (const [name, command] of PAIRS) {
       const endMs = performance.now() + budgetMs / PAIRS.length;
       const found = rounds.get(name) ?? [];
-      const line = name.startsWith('krg') ? name : LIVE;
+      const line = name.startsWith('krg') ? name : LIVE_PROC_COMMAND;
       await krg.run(line); // what is read once only
-      while (found.length < LEAST_ROUNDS || performance.now() < endMs)
+      while (found.length < MIN_ROUNDS || performance.now() < endMs)
         found.push({ krg: await krg.run(line), plain: await plain.run(command) });
     }
     await krg.end();
@@ -103,29 +103,29 @@ async function measure(size: number, budgetMs: number): Promise<Map<string, Roun
 
 /** Medians of runs in turns; the row is the median of their ratios. */
 export async function benchProc(budgetMs: number): Promise<void> {
-  const where = conditions();
+  const runConditions = describeConditions();
   const rows: Row[] = [];
   const tables: string[] = [];
   for (const [index, size] of SIZES.entries()) {
     const rounds = await measure(size, budgetMs / SIZES.length);
     const ratios = (found: readonly Round[]) => spreadOf(found.map(({ krg, plain }) => krg / plain));
-    const aim = procAims[index];
-    if (aim !== undefined) rows.push({ ...aim, value: ratios(rounds.get('krgps -ef') ?? []) });
+    const targetRow = procTargetRows[index];
+    if (targetRow !== undefined) rows.push({ ...targetRow, value: ratios(rounds.get('krgps -ef') ?? []) });
     tables.push(
-      table(
+      formatTable(
         [`${size} processes`, 'ms', 'plain', 'ms', 'ratio'],
         PAIRS.map(([name, plain]) => {
           const found = rounds.get(name) ?? [];
           return [
             name,
-            shown(spreadOf(found.map((round) => round.krg))),
+            formatSpread(spreadOf(found.map((round) => round.krg))),
             plain,
-            shown(spreadOf(found.map((round) => round.plain))),
-            shown(ratios(found), true),
+            formatSpread(spreadOf(found.map((round) => round.plain))),
+            formatSpread(ratios(found), true),
           ];
         }),
       ),
     );
   }
-  publish('proc', [where, ...tables].join('\n\n'), rows);
+  publish('proc', [runConditions, ...tables].join('\n\n'), rows);
 }

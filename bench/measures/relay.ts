@@ -2,9 +2,9 @@
 // TLS socket that does the same, and a `cat` that was not moved.
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { shown, spreadOf, table } from '../report/figures';
-import { BenchLab, until } from './lab';
-import { conditions, publish } from '../report/results';
+import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { BenchLab, pollUntil } from './lab';
+import { describeConditions, publish } from '../report/results';
 import { ROUNDS, type Row } from '../report/rows';
 import { startSsh, type SshPeer } from '../peers/ssh-peer';
 
@@ -19,21 +19,27 @@ const CAT = ['cat'];
 const THROUGH_TLS = [process.execPath, PEER, 'through', ADDRESS, String(PORT)];
 
 type Prepare = (pid: number) => Promise<void>;
-const stay: Prepare = async () => undefined;
+const skipMigration: Prepare = async () => undefined;
 
 // MB/s from the first byte written before the command to the last read behind it.
-async function carry(lab: BenchLab, command: readonly string[], prepare: Prepare): Promise<number> {
-  const own = mkdtempSync(join(lab.directory, 'carry-'));
+async function measureThroughput(
+  lab: BenchLab,
+  command: readonly string[],
+  prepare: Prepare,
+): Promise<number> {
+  const directory = mkdtempSync(join(lab.directory, 'carry-'));
   const read = (name: string): number | undefined =>
-    existsSync(join(own, name)) ? Number(readFileSync(join(own, name), 'utf8')) || undefined : undefined;
-  const feeder = `(until [ -e ${own}/go ]; do sleep 0.02; done; date +%s%N > ${own}/start; exec head -c ${BYTES} /dev/zero)`;
+    existsSync(join(directory, name))
+      ? Number(readFileSync(join(directory, name), 'utf8')) || undefined
+      : undefined;
+  const feeder = `(until [ -e ${directory}/go ]; do sleep 0.02; done; date +%s%N > ${directory}/start; exec head -c ${BYTES} /dev/zero)`;
   const ended = lab.shell(
     'n1',
-    `${feeder} | sh -c 'echo $$ > ${own}/pid; exec "$@"' sh ${command.join(' ')} | (wc -c > ${own}/bytes; date +%s%N > ${own}/end)`,
+    `${feeder} | sh -c 'echo $$ > ${directory}/pid; exec "$@"' sh ${command.join(' ')} | (wc -c > ${directory}/bytes; date +%s%N > ${directory}/end)`,
   );
   ended.catch(() => undefined); // reported below
-  await prepare(await until(() => read('pid')));
-  writeFileSync(join(own, 'go'), '');
+  await prepare(await pollUntil(() => read('pid')));
+  writeFileSync(join(directory, 'go'), '');
   await ended;
   if (read('bytes') !== BYTES)
     throw new Error(`${String(read('bytes'))} bytes of ${BYTES} came through ${command.join(' ')}`);
@@ -41,7 +47,7 @@ async function carry(lab: BenchLab, command: readonly string[], prepare: Prepare
 }
 
 // The median of LINES lines there and back, in milliseconds.
-async function echo(
+async function measureLatency(
   lab: BenchLab,
   kind: 'pipe' | 'tty',
   command: readonly string[],
@@ -49,9 +55,9 @@ async function echo(
 ): Promise<number> {
   const child = lab.spawn('n1', [join(lab.directory, 'echo'), String(LINES), kind, ...command]);
   let text = '';
-  child.stdout?.setEncoding('latin1').on('data', (piece: string) => (text += piece));
+  child.stdout?.setEncoding('latin1').on('data', (chunk: string) => (text += chunk));
   const ended = new Promise((resolve) => child.once('close', resolve));
-  await prepare(await until(() => Number(/^(\d+)\n/.exec(text)?.[1]) || undefined));
+  await prepare(await pollUntil(() => Number(/^(\d+)\n/.exec(text)?.[1]) || undefined));
   child.stdin?.end('\n');
   await ended;
   const times = text
@@ -65,47 +71,58 @@ async function echo(
 }
 
 // What stands between the two programs, and what was seen of it.
-interface Way {
+interface Transport {
   readonly name: string;
   readonly command: readonly string[];
-  readonly onTerminal?: readonly string[];
+  readonly terminalCommand?: readonly string[];
   readonly prepare: Prepare;
-  readonly carried: number[];
-  readonly piped: number[];
-  readonly typed: number[];
+  readonly throughputs: number[];
+  readonly pipeLatencies: number[];
+  readonly terminalLatencies: number[];
 }
 
-function ways(move: Prepare, ssh: SshPeer | undefined): Way[] {
-  const way = (
+function createTransports(migrate: Prepare, ssh: SshPeer | undefined): Transport[] {
+  const transport = (
     name: string,
     command: readonly string[],
-    onTerminal?: readonly string[],
-    prepare = stay,
-  ): Way => ({ name, command, onTerminal, prepare, carried: [], piped: [], typed: [] });
+    terminalCommand?: readonly string[],
+    prepare = skipMigration,
+  ): Transport => ({
+    name,
+    command,
+    terminalCommand,
+    prepare,
+    throughputs: [],
+    pipeLatencies: [],
+    terminalLatencies: [],
+  });
   return [
-    way('cat, moved to n2', CAT, CAT, move),
-    ...(ssh === undefined ? [] : [way('ssh n2 cat', [...ssh.command, ...CAT], [...ssh.onTerminal, ...CAT])]),
-    way('a TLS socket to n2 and back (Node.js)', THROUGH_TLS),
-    way('cat, where it was started', CAT, CAT),
+    transport('cat, moved to n2', CAT, CAT, migrate),
+    ...(ssh === undefined
+      ? []
+      : [transport('ssh n2 cat', [...ssh.command, ...CAT], [...ssh.terminalCommand, ...CAT])]),
+    transport('a TLS socket to n2 and back (Node.js)', THROUGH_TLS),
+    transport('cat, where it was started', CAT, CAT),
   ];
 }
 
-async function once(
+async function runRound(
   lab: BenchLab,
-  { command, onTerminal, prepare, carried, piped, typed }: Way,
+  { command, terminalCommand, prepare, throughputs, pipeLatencies, terminalLatencies }: Transport,
 ): Promise<void> {
-  carried.push(await carry(lab, command, prepare));
-  piped.push(await echo(lab, 'pipe', command, prepare));
-  if (onTerminal !== undefined) typed.push(await echo(lab, 'tty', onTerminal, prepare));
+  throughputs.push(await measureThroughput(lab, command, prepare));
+  pipeLatencies.push(await measureLatency(lab, 'pipe', command, prepare));
+  if (terminalCommand !== undefined)
+    terminalLatencies.push(await measureLatency(lab, 'tty', terminalCommand, prepare));
 }
 
-async function rounds(lab: BenchLab, all: readonly Way[]): Promise<number[]> {
+async function runRounds(lab: BenchLab, all: readonly Transport[]): Promise<number[]> {
   const oneWay: number[] = [];
   for (
     const endMs = performance.now() + BUDGET_MS;
     oneWay.length < ROUNDS && (oneWay.length === 0 || performance.now() < endMs);
   ) {
-    for (const way of all) await once(lab, way);
+    for (const transport of all) await runRound(lab, transport);
     oneWay.push(
       Number(await lab.exec('n1', [process.execPath, PEER, 'send', ADDRESS, String(PORT), String(BYTES)])),
     );
@@ -118,13 +135,19 @@ function row(
   what: string,
   unit: string,
   target: Row['target'],
-  [moved, ...peers]: readonly Way[],
-  figures: (way: Way) => number[],
+  [migrated, ...peers]: readonly Transport[],
+  samplesOf: (transport: Transport) => number[],
 ): Row {
-  const seen = peers
-    .filter((way) => figures(way).length > 0)
-    .map((way) => ({ name: way.name, value: spreadOf(figures(way)) }));
-  return { what, unit, target, value: spreadOf(moved === undefined ? [] : figures(moved)), peers: seen };
+  const baselines = peers
+    .filter((transport) => samplesOf(transport).length > 0)
+    .map((transport) => ({ name: transport.name, value: spreadOf(samplesOf(transport)) }));
+  return {
+    what,
+    unit,
+    target,
+    value: spreadOf(migrated === undefined ? [] : samplesOf(migrated)),
+    peers: baselines,
+  };
 }
 
 async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
@@ -132,20 +155,23 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
   const server = lab.spawn('n2', [process.execPath, PEER, 'serve', String(PORT)]);
   await new Promise((resolve) => server.stdout?.once('data', resolve));
   const ssh = await startSsh(lab, 'n2', ADDRESS, SSH_PORT);
-  const all = ways(async (pid) => void (await lab.exec('n1', ['migrate', String(pid), 'n2'])), ssh);
-  const oneWay = await rounds(lab, all);
+  const all = createTransports(
+    async (pid) => void (await lab.exec('n1', ['migrate', String(pid), 'n2'])),
+    ssh,
+  );
+  const oneWay = await runRounds(lab, all);
   server.kill();
   ssh?.close();
-  const text = table(
+  const text = formatTable(
     ['through', 'MB/s of 256 MiB', 'line through pipes, ms', 'line through a terminal, ms'],
     [
-      ...all.map((way) => [
-        way.name,
-        shown(spreadOf(way.carried), true),
-        shown(spreadOf(way.piped)),
-        shown(spreadOf(way.typed)),
+      ...all.map((transport) => [
+        transport.name,
+        formatSpread(spreadOf(transport.throughputs), true),
+        formatSpread(spreadOf(transport.pipeLatencies)),
+        formatSpread(spreadOf(transport.terminalLatencies)),
       ]),
-      ['a TLS socket to n2, one way', shown(spreadOf(oneWay), true), '-', '-'],
+      ['a TLS socket to n2, one way', formatSpread(spreadOf(oneWay), true), '-', '-'],
     ],
   );
   return {
@@ -156,27 +182,33 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
         'MB/s',
         { kind: 'at least', value: 400 },
         all,
-        (way) => way.carried,
+        (transport) => transport.throughputs,
       ),
       row(
         'a line through a moved cat on a terminal',
         'ms',
         { kind: 'at most', value: 1 },
         all,
-        (way) => way.typed,
+        (transport) => transport.terminalLatencies,
       ),
-      row('a line through a moved cat on pipes', 'ms', undefined, all, (way) => way.piped),
+      row(
+        'a line through a moved cat on pipes',
+        'ms',
+        undefined,
+        all,
+        (transport) => transport.pipeLatencies,
+      ),
     ],
   };
 }
 
 /** Seven rounds of each while the time lasts, in turns. */
 export async function benchRelay(): Promise<void> {
-  const where = conditions();
+  const runConditions = describeConditions();
   const { text, rows: compared } = await BenchLab.with(['--balance', 'off'], measure);
   publish(
     'relay',
-    `${where}\n\nA program on n1 writes, another on n1 reads; between them is one of these. Median (least-greatest) of the rounds; for lines of the medians of ${LINES}.\n\n${text}`,
+    `${runConditions}\n\nA program on n1 writes, another on n1 reads; between them is one of these. Median (least-greatest) of the rounds; for lines of the medians of ${LINES}.\n\n${text}`,
     compared,
   );
 }

@@ -3,9 +3,9 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FRAME } from '../../agent/native/frames';
-import { output, Room, runAs } from '../../test/helpers/room';
-import { short, spreadOf, table } from '../report/figures';
-import { conditions, publish } from '../report/results';
+import { collectOutput, Sandbox, runAs } from '../../test/helpers/room';
+import { formatNumber, spreadOf, formatTable } from '../report/figures';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
 const UID = 1234;
@@ -14,44 +14,44 @@ const SOURCE =
   '#include <stdio.h>\n#include <stdlib.h>\n#include <string.h>\nint f(void) { return puts("f"); }\n';
 const compile = 'for f in src/*.c; do gcc -c $f -o ${f%c}o; done';
 const python = (code: string): string => `/usr/bin/python3 -c '${code}'`;
-const small = (mode: string, act: string): string =>
-  python(`for i in range(100):\n with open("s%d" % i, "${mode}") as f: f.${act}`);
+const smallFilesScript = (mode: string, operation: string): string =>
+  python(`for i in range(100):\n with open("s%d" % i, "${mode}") as f: f.${operation}`);
 const sqlite = `import sqlite3
 db = sqlite3.connect("b.db", isolation_level=None)
 db.execute("create table t (a, b)")
 for i in range(100): db.execute("insert into t values (?, ?)", (i, "x" * 100))`;
 
 /** In this order: what one has read the next finds. */
-const works: ReadonlyArray<{ what: string; script: string; most?: number }> = [
+const workloads: ReadonlyArray<{ what: string; script: string; maxRoundTrips?: number }> = [
   { what: 'python that does nothing, first time', script: python('pass') },
   { what: 'python with ssl, json and asyncio', script: python('import ssl, json, asyncio') },
-  { what: 'the same again', script: python('import ssl, json, asyncio'), most: 18 },
+  { what: 'the same again', script: python('import ssl, json, asyncio'), maxRoundTrips: 18 },
   { what: `gcc, ${FILES} small files, first time`, script: compile },
-  { what: 'gcc again', script: compile, most: 841 },
-  { what: '100 small files written', script: small('w', 'write("x" * 500)') },
-  { what: '100 small files read', script: small('r', 'read()') },
+  { what: 'gcc again', script: compile, maxRoundTrips: 841 },
+  { what: '100 small files written', script: smallFilesScript('w', 'write("x" * 500)') },
+  { what: '100 small files read', script: smallFilesScript('r', 'read()') },
   { what: '100 transactions of SQLite', script: python(sqlite) },
 ];
 
-interface Waits {
+interface RoundTrips {
   readonly count: number;
   readonly ms: number;
 }
 
-async function waitsOf(room: Room): Promise<Waits> {
-  const counts = await room.host.ask(FRAME.counts);
+async function readRoundTrips(sandbox: Sandbox): Promise<RoundTrips> {
+  const counts = await sandbox.remote.request(FRAME.stats);
   return { count: Number(counts.readBigUInt64LE(0)), ms: Number(counts.readBigUInt64LE(8)) / 1000 };
 }
 
 async function timed(run: () => Promise<string>): Promise<number> {
   const startMs = performance.now();
-  const said = await run();
-  if (said !== '') throw new Error(said);
+  const printed = await run();
+  if (printed !== '') throw new Error(printed);
   return performance.now() - startMs;
 }
 
-function makeDirectory(place: string, name: string): string {
-  const path = join(place, name);
+function makeDirectory(parent: string, name: string): string {
+  const path = join(parent, name);
   mkdirSync(join(path, 'src'), { recursive: true });
   for (let i = 0; i < FILES; i++) writeFileSync(join(path, 'src', `${i}.c`), SOURCE);
   for (const directory of [path, join(path, 'src')]) chownSync(directory, UID, UID);
@@ -59,31 +59,44 @@ function makeDirectory(place: string, name: string): string {
 }
 
 /** Both ends on this machine, without agents: what a wire adds is its delay for each time somebody waits. */
-export async function benchRoom(): Promise<void> {
-  const where = conditions();
-  const place = mkdtempSync(join(tmpdir(), 'krg-bench-room-'));
-  chmodSync(place, 0o755);
-  const [there, here] = ['room', 'disk'].map((name) => makeDirectory(place, name)) as [string, string];
-  const room = await Room.open({ uid: UID });
+export async function benchHomefs(): Promise<void> {
+  const runConditions = describeConditions();
+  const parent = mkdtempSync(join(tmpdir(), 'krg-bench-room-'));
+  chmodSync(parent, 0o755);
+  const [sandboxDirectory, diskDirectory] = ['room', 'disk'].map((name) => makeDirectory(parent, name)) as [
+    string,
+    string,
+  ];
+  const sandbox = await Sandbox.open({ uid: UID });
   const rows: Row[] = [];
   const lines: string[][] = [];
-  for (const { what, script, most } of works) {
-    const before = await waitsOf(room);
-    const ms = await timed(() => output(room.start(['/bin/sh', '-c', `cd ${there}; ${script}`])));
-    const after = await waitsOf(room);
-    const diskMs = await timed(() => output(runAs(UID, ['/bin/sh', '-c', `cd ${here}; ${script}`])));
+  for (const { what, script, maxRoundTrips } of workloads) {
+    const before = await readRoundTrips(sandbox);
+    const ms = await timed(() =>
+      collectOutput(sandbox.start(['/bin/sh', '-c', `cd ${sandboxDirectory}; ${script}`])),
+    );
+    const after = await readRoundTrips(sandbox);
+    const diskMs = await timed(() =>
+      collectOutput(runAs(UID, ['/bin/sh', '-c', `cd ${diskDirectory}; ${script}`])),
+    );
     const count = after.count - before.count;
-    lines.push([what, String(count), short(after.ms - before.ms), short(ms), short(diskMs)]);
-    if (most !== undefined)
+    lines.push([
+      what,
+      String(count),
+      formatNumber(after.ms - before.ms),
+      formatNumber(ms),
+      formatNumber(diskMs),
+    ]);
+    if (maxRoundTrips !== undefined)
       rows.push({
         what: `times a program in a room waits for its home: ${what}`,
         unit: '',
         value: spreadOf([count]),
-        target: { kind: 'at most', value: most },
+        target: { kind: 'at most', value: maxRoundTrips },
       });
   }
-  await room.close();
-  rmSync(place, { recursive: true });
+  await sandbox.close();
+  rmSync(parent, { recursive: true });
   const head = ['', 'waits for the home', 'ms in all', 'ms in the room', 'ms on the disk'];
-  publish('room', [where, table(head, lines)].join('\n\n'), rows);
+  publish('room', [runConditions, formatTable(head, lines)].join('\n\n'), rows);
 }

@@ -1,11 +1,11 @@
 // What a simulated minute of 10,000 nodes costs, beside one of 1,000.
 import { spreadOf, type Spread } from '../report/figures';
-import { conditions, publish } from '../report/results';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { speedCells } from '../scheduler/speed';
 
 /** The row without its figure. */
-export const simulatorAim: Row = {
+export const simulatorTargetRow: Row = {
   what: 'a minute of 10,000 nodes in the simulator',
   unit: 's of CPU',
   target: { kind: 'at most', value: 120 },
@@ -17,9 +17,9 @@ function cpuSeconds(nodes: number): Spread {
 
 /** One seed of each, in this process. */
 export function benchSimulator(): void {
-  const where = conditions();
+  const runConditions = describeConditions();
   const peers = [{ name: '1,000 nodes', value: cpuSeconds(1_000) }];
-  publish('simulator', `${where}\n\nCPUs are used to 0.7, and one message in a hundred is lost.`, [
-    { ...simulatorAim, value: cpuSeconds(10_000), peers },
+  publish('simulator', `${runConditions}\n\nCPUs are used to 0.7, and one message in a hundred is lost.`, [
+    { ...simulatorTargetRow, value: cpuSeconds(10_000), peers },
   ]);
 }

@@ -5,7 +5,7 @@ const COUNT = 50;
 const ROUNDS = 5; // in turns, so that all see the same machine
 
 /** Milliseconds of each of `count` runs; `spawn` is the compiled program. Rejects when one fails. */
-export async function timed(
+export async function timeCommand(
   lab: BenchLab,
   spawn: string,
   command: readonly string[],
@@ -19,14 +19,14 @@ export async function timed(
 }
 
 /** Milliseconds of fifty runs of each of these. */
-export async function startTimes(
+export async function measureStartTimes(
   lab: BenchLab,
   commands: ReadonlyArray<readonly string[]>,
 ): Promise<number[][]> {
   const spawn = lab.compile('spawn');
-  const seen: number[][] = commands.map(() => []);
+  const samples: number[][] = commands.map(() => []);
   for (let round = 0; round < ROUNDS; round++)
     for (const [index, command] of commands.entries())
-      seen[index]?.push(...(await timed(lab, spawn, command, COUNT / ROUNDS)));
-  return seen;
+      samples[index]?.push(...(await timeCommand(lab, spawn, command, COUNT / ROUNDS)));
+  return samples;
 }

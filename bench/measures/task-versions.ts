@@ -5,60 +5,64 @@ import { join } from 'node:path';
 import { bundleTask, type Bundle } from '../../task/bundle';
 import type { FromRunner } from '../../task/messages';
 import { TaskRunner } from '../../task/runner';
-import { open } from '../../task/sealed';
-import { table } from '../report/figures';
+import { verifyCheckpoint } from '../../task/sealed';
+import { formatTable } from '../report/figures';
 
 const TASK = join(__dirname, '../../../test/victims/tasks/wide.ts');
 const key = Buffer.alloc(32, 1);
 
-interface Stop {
+interface StopResult {
   readonly sealed?: Buffer;
-  readonly why: string;
+  readonly reason: string;
 }
 
 /** Starts or continues the task, stops it at its first checkpoint, and takes that away. */
-async function stop(node: string, bundle: Bundle, sealed?: Buffer): Promise<Stop> {
+async function runToCheckpoint(node: string, bundle: Bundle, sealed?: Buffer): Promise<StopResult> {
   const runner = new TaskRunner({ node, stdio: ['ignore', 'ignore', 'ignore'] });
-  const found: { sealed?: Buffer; why: string } = { why: 'it ended' };
+  const found: { sealed?: Buffer; reason: string } = { reason: 'it ended' };
   runner.on('failed', ({ message }) => {
-    found.why = message;
+    found.reason = message;
   });
   runner.on('checkpoint', (checkpoint: FromRunner['checkpoint']) => {
-    if (!checkpoint.stopped) return;
+    if (!checkpoint.isStopped) return;
     found.sealed = checkpoint.sealed;
     runner.leave();
   });
   const ended = once(runner, 'exit');
-  runner.start({ ...bundle, args: [], key, incarnation: 0, ...(sealed === undefined ? {} : { sealed }) });
-  runner.due('move');
+  runner.start({ ...bundle, args: [], key, generation: 0, ...(sealed === undefined ? {} : { sealed }) });
+  runner.requestCheckpoint('move');
   await ended;
   return found;
 }
 
-function writerOf({ sealed, why }: Stop): string {
-  const opened = sealed === undefined ? undefined : open(sealed, { key });
-  return opened?.ok === true ? opened.value.writer.node : why;
+function writerVersionOf({ sealed, reason }: StopResult): string {
+  const opened = sealed === undefined ? undefined : verifyCheckpoint(sealed, { key });
+  return opened?.ok === true ? opened.value.writer.node : reason;
 }
 
 /** Which version goes on from the checkpoints of which, or why there is only one. */
 export async function versionsTable(): Promise<string> {
-  const others = (process.env['KRG_NODES'] ?? '').split(':').filter((path) => path !== '');
-  if (others.length === 0) return 'Versions of Node.js were not compared: KRG_NODES names no second one.';
-  const nodes = [process.execPath, ...others];
+  const otherBinaries = (process.env['KRG_NODES'] ?? '').split(':').filter((path) => path !== '');
+  if (otherBinaries.length === 0)
+    return 'Versions of Node.js were not compared: KRG_NODES names no second one.';
+  const nodes = [process.execPath, ...otherBinaries];
   const bundle = await bundleTask(TASK);
-  const written = [];
-  for (const node of nodes) written.push(await stop(node, bundle));
+  const checkpoints = [];
+  for (const node of nodes) checkpoints.push(await runToCheckpoint(node, bundle));
   const rows = [];
-  for (const first of written) {
+  for (const first of checkpoints) {
     const cells = [];
     for (const node of nodes)
-      cells.push(first.sealed === undefined ? '-' : await stop(node, bundle, first.sealed));
+      cells.push(first.sealed === undefined ? '-' : await runToCheckpoint(node, bundle, first.sealed));
     rows.push([
-      writerOf(first),
+      writerVersionOf(first),
       ...cells.map((cell) =>
-        typeof cell === 'string' ? cell : cell.sealed === undefined ? cell.why : 'goes on',
+        typeof cell === 'string' ? cell : cell.sealed === undefined ? cell.reason : 'goes on',
       ),
     ]);
   }
-  return table(['written by', ...written.map((first) => `read by ${writerOf(first)}`)], rows);
+  return formatTable(
+    ['written by', ...checkpoints.map((first) => `read by ${writerVersionOf(first)}`)],
+    rows,
+  );
 }

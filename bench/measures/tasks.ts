@@ -1,26 +1,30 @@
 // What tasks cost: asking ctx.due() in a loop, writing and reading states, and whether each Node.js there is
 // reads what the others write.
-import { Shared } from '../../task/shared';
-import { HEAD_BYTES, deriveKey, open, readState, sign } from '../../task/sealed';
+import { SharedControl } from '../../task/shared';
+import { HEADER_BYTES, deriveKey, verifyCheckpoint, readState, signCheckpoint } from '../../task/sealed';
 import { StateFormat } from '../../task/state';
-import { shown, spreadOf, table, type Spread } from '../report/figures';
-import { conditions, publish } from '../report/results';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
-import { hopAims, taskHops } from './task-hops';
+import { taskMigrationTargetRows, measureTaskMigrations } from './task-hops';
 import { versionsTable } from './task-versions';
 
-const ASKED = 50_000_000;
-const LEAST_ROUNDS = 7;
+const CALL_COUNT = 50_000_000;
+const MIN_ROUNDS = 7;
 const MB = 1e6;
 
-const askAim: Row = { what: "asking a task's ctx.due()", unit: 'ns', target: { kind: 'below', value: 20 } };
+const dueTargetRow: Row = {
+  what: "asking a task's ctx.due()",
+  unit: 'ns',
+  target: { kind: 'below', value: 20 },
+};
 
 /** The rows without their figures. */
-export const tasksAims: readonly Row[] = [askAim, ...hopAims];
+export const tasksTargetRows: readonly Row[] = [dueTargetRow, ...taskMigrationTargetRows];
 
 const states: Readonly<Record<string, () => unknown>> = {
   '200,000 small objects': () =>
-    Array.from({ length: 200_000 }, (_, id) => ({ id, name: `n${id}`, live: true })),
+    Array.from({ length: 200_000 }, (_, id) => ({ id, name: `n${id}`, liveConfig: true })),
   'a Map of 200,000': () => new Map(Array.from({ length: 200_000 }, (_, id) => [`n${id}`, id])),
   'a Float64Array of 64 MB': () => new Float64Array(8 * MB).fill(1.5),
   '1,000,000 numbers': () => Array.from({ length: MB }, (_, id) => id + 0.5),
@@ -29,20 +33,20 @@ const states: Readonly<Record<string, () => unknown>> = {
 const cpuMs = (): number => process.cpuUsage().user / 1000;
 
 // Two loops that differ in the question alone, in turns; by CPU time, for nothing in them waits.
-function askedNs(): number {
-  const shared = new Shared();
+function measureDueCallNs(): number {
+  const shared = new SharedControl();
   const context = { due: shared.due };
-  const loop = (ask: boolean): number => {
+  const loop = (callsDue: boolean): number => {
     const start = cpuMs();
     let sum = 0;
-    for (let i = 0; i < ASKED; i++) {
+    for (let i = 0; i < CALL_COUNT; i++) {
       sum = (sum + i) | 0;
-      if (ask && context.due()) throw new Error('nobody wanted anything');
+      if (callsDue && context.due()) throw new Error('nobody wanted anything');
     }
     return sum === 0.5 ? 0 : cpuMs() - start;
   };
   const without = loop(false);
-  return Math.max(0, ((loop(true) - without) * MB) / ASKED);
+  return Math.max(0, ((loop(true) - without) * MB) / CALL_COUNT);
 }
 
 interface Speeds {
@@ -53,21 +57,18 @@ interface Speeds {
 }
 
 /** In MB/s: the state into bytes, their seal, and back with all that is checked before. */
-function speedsOf(state: unknown, budgetMs: number): Speeds {
+function measureSpeeds(state: unknown, budgetMs: number): Speeds {
   const format = new StateFormat();
   const key = deriveKey(Buffer.alloc(32), 'bench');
   const found: Array<readonly [write: number, seal: number, read: number]> = [];
   let bytes = 0;
-  for (
-    const endMs = performance.now() + budgetMs;
-    found.length < LEAST_ROUNDS || performance.now() < endMs;
-  ) {
+  for (const endMs = performance.now() + budgetMs; found.length < MIN_ROUNDS || performance.now() < endMs;) {
     const times = [performance.now()];
-    const image = format.write(state, HEAD_BYTES);
+    const image = format.write(state, HEADER_BYTES);
     times.push(performance.now());
-    sign(image, { key, bundleHash: '', incarnation: 0 });
+    signCheckpoint(image, { key, bundleHash: '', generation: 0 });
     times.push(performance.now());
-    const opened = open(image, { key });
+    const opened = verifyCheckpoint(image, { key });
     if (!opened.ok || !readState(opened.value, format).ok) throw new Error('what was written cannot be read');
     times.push(performance.now());
     bytes = image.length;
@@ -80,17 +81,20 @@ function speedsOf(state: unknown, budgetMs: number): Speeds {
 
 /** Medians; loops and states in this process, versions in runners of their own, moves in a lab. */
 export async function benchTasks(budgetMs: number): Promise<void> {
-  const where = conditions();
-  const asked = spreadOf(Array.from({ length: LEAST_ROUNDS }, askedNs));
+  const runConditions = describeConditions();
+  const dueCallNs = spreadOf(Array.from({ length: MIN_ROUNDS }, measureDueCallNs));
   const rows = Object.entries(states).map(([name, make]) => {
-    const { bytes, writes, seals, reads } = speedsOf(make(), budgetMs / 6 / Object.keys(states).length);
-    return [name, (bytes / MB).toFixed(1), shown(writes), shown(seals), shown(reads)];
+    const { bytes, writes, seals, reads } = measureSpeeds(make(), budgetMs / 6 / Object.keys(states).length);
+    return [name, (bytes / MB).toFixed(1), formatSpread(writes), formatSpread(seals), formatSpread(reads)];
   });
-  const speeds = table(['state', 'MB', 'written, MB/s', 'sealed, MB/s', 'checked and read, MB/s'], rows);
+  const speeds = formatTable(
+    ['state', 'MB', 'written, MB/s', 'sealed, MB/s', 'checked and read, MB/s'],
+    rows,
+  );
   const versions = await versionsTable();
-  const hops = await taskHops((budgetMs * 2) / 3);
-  publish('tasks', [where, hops.text, speeds, versions].join('\n\n'), [
-    { ...askAim, value: asked },
-    ...hops.rows,
+  const migrations = await measureTaskMigrations((budgetMs * 2) / 3);
+  publish('tasks', [runConditions, migrations.text, speeds, versions].join('\n\n'), [
+    { ...dueTargetRow, value: dueCallNs },
+    ...migrations.rows,
   ]);
 }

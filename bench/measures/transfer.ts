@@ -1,22 +1,22 @@
 // The whole transfer: 1 GiB from the request until the source has given its memory up, over what one TLS
 // socket carries in the same round.
-import { shown, spreadOf, table } from '../report/figures';
-import { GapVictim } from './gap-victim';
+import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { DowntimeFixture } from './gap-victim';
 import { BenchLab } from './lab';
-import { Links } from '../peers/links';
-import { hop, repeat, warm } from './moves';
-import { conditions, publish } from '../report/results';
+import { TlsLinks } from '../peers/links';
+import { migrateAlternating, repeatUntil, warmUpMemory } from './moves';
+import { describeConditions, publish } from '../report/results';
 import { ratios, type Row } from '../report/rows';
 
 const SIZE_MIB = Math.min(1024, Number(process.env['KRG_BENCH_MIB'] ?? Infinity));
 const BYTES = SIZE_MIB * 2 ** 20;
-const LEAST = 0.7;
+const MIN_RATIO = 0.7;
 
 /** The row without its figure. */
-export const transferAim: Row = {
+export const transferTargetRow: Row = {
   what: `whole transfer of ${SIZE_MIB} MiB over one TLS socket`,
   unit: '',
-  target: { kind: 'at least', value: LEAST },
+  target: { kind: 'at least', value: MIN_RATIO },
 };
 
 interface Round {
@@ -24,7 +24,7 @@ interface Round {
   readonly node: number;
   readonly openssl: number | undefined;
   /** What the processes of the source still have of it when the move is said to be over. */
-  readonly leftMib: number;
+  readonly remainingMib: number;
 }
 
 // Anonymous memory of all processes of a node.
@@ -37,60 +37,69 @@ async function anonymousMib(lab: BenchLab, node: string): Promise<number> {
   );
 }
 
-async function once(lab: BenchLab, victim: GapVictim, links: Links, round: number): Promise<Round> {
+async function runRound(
+  lab: BenchLab,
+  fixture: DowntimeFixture,
+  links: TlsLinks,
+  round: number,
+): Promise<Round> {
   const source = round % 2 === 0 ? 'n1' : 'n2';
   const [node, openssl, before] = [
     await links.node(BYTES),
     await links.openssl(BYTES),
     await anonymousMib(lab, source),
   ];
-  const { totalMs } = await hop(lab, victim.pid, round);
+  const { totalMs } = await migrateAlternating(lab, fixture.pid, round);
   return {
     krg: BYTES / 1e3 / totalMs,
     node,
     openssl,
-    leftMib: SIZE_MIB - (before - (await anonymousMib(lab, source))),
+    remainingMib: SIZE_MIB - (before - (await anonymousMib(lab, source))),
   };
 }
 
 function report(rounds: readonly Round[]): { body: string; row: Row } {
-  const of = (figure: (round: Round) => number | undefined): number[] =>
-    rounds.map(figure).filter((value) => value !== undefined);
-  const [krg, node, openssl] = [of((one) => one.krg), of((one) => one.node), of((one) => one.openssl)];
+  const valuesOf = (metric: (round: Round) => number | undefined): number[] =>
+    rounds.map(metric).filter((value) => value !== undefined);
+  const [krg, node, openssl] = [
+    valuesOf((round) => round.krg),
+    valuesOf((round) => round.node),
+    valuesOf((round) => round.openssl),
+  ];
   const body = [
-    table(
+    formatTable(
       [`${SIZE_MIB} MiB`, 'MB/s'],
       [
-        ['krg, from the request until the source is free', shown(spreadOf(krg), true)],
-        ['one TLS socket, Node.js', shown(spreadOf(node), true)],
-        ['openssl s_client to s_server, AES-128-GCM', shown(spreadOf(openssl), true)],
+        ['krg, from the request until the source is free', formatSpread(spreadOf(krg), true)],
+        ['one TLS socket, Node.js', formatSpread(spreadOf(node), true)],
+        ['openssl s_client to s_server, AES-128-GCM', formatSpread(spreadOf(openssl), true)],
       ],
     ),
-    `The row is the ratio of each round. Over openssl it is ${shown(spreadOf(ratios(krg, openssl)))}. The source's processes still had ${shown(spreadOf(of((one) => one.leftMib)))} MiB of it when the move was over (growth of its agent included).`,
+    `The row is the ratio of each round. Over openssl it is ${formatSpread(spreadOf(ratios(krg, openssl)))}. The source's processes still had ${formatSpread(spreadOf(valuesOf((round) => round.remainingMib)))} MiB of it when the move was over (growth of its agent included).`,
   ].join('\n\n');
   const peers = [
     { name: 'krg in MB/s', value: spreadOf(krg) },
     { name: 'TLS socket, Node.js', value: spreadOf(node) },
     { name: 'openssl', value: spreadOf(openssl), why: 'is not installed' },
   ];
-  return { body, row: { ...transferAim, value: spreadOf(ratios(krg, node)), peers } };
+  return { body, row: { ...transferTargetRow, value: spreadOf(ratios(krg, node)), peers } };
 }
 
 /** Rounds of one move, one TLS socket and one pair of openssl's programs. */
 export async function benchTransfer(budgetMs: number): Promise<void> {
-  const where = conditions();
+  const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;
   const rounds = await BenchLab.with(['--balance', 'off'], async (lab) => {
     const program = lab.compile('gap');
-    await warm(lab, program, SIZE_MIB);
-    const victim = await GapVictim.start(lab, program, { sizeMib: SIZE_MIB });
-    const links = await Links.open(lab);
+    await warmUpMemory(lab, program, SIZE_MIB);
+    const fixture = await DowntimeFixture.start(lab, program, { sizeMib: SIZE_MIB });
+    const links = await TlsLinks.open(lab);
     try {
-      return await repeat(endMs, (round) => once(lab, victim, links, round));
+      return await repeatUntil(endMs, (round) => runRound(lab, fixture, links, round));
     } finally {
       links.close();
     }
   });
   const { body, row } = report(rounds);
-  publish('transfer', `${where}\n\n${body}`, [row]);
+  publish('transfer', `${runConditions}\n\n${body}`, [row]);
 }

@@ -1,21 +1,21 @@
 // How smooth the page of krgview is with a large cluster: its frames beside those of an empty page, in turns.
 import type { Page } from 'playwright-core';
 import { join } from 'node:path';
-import { obstacle, openBrowser } from '../../test/view/browser';
-import { MadeUpCluster } from '../../test/view/made-up-cluster';
+import { skipReason, openBrowser } from '../../test/view/browser';
+import { FakeCluster } from '../../test/view/made-up-cluster';
 import { ViewServer } from '../../web/server/view-server';
-import { shown, spreadOf, table } from '../report/figures';
-import { conditions, publish } from '../report/results';
+import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
 const NODES = 60;
 /** Beside some 700 that compute. */
 const IDLE = 2_300;
 const ROUND_MS = 2_000;
-const LEAST_ROUNDS = 7;
+const MIN_ROUNDS = 7;
 
 /** The row without its figure. */
-export const viewAim: Row = {
+export const viewTargetRow: Row = {
   what: 'krgview, 60 nodes and 3,000 processes: frames over those of an empty page',
   unit: '',
   target: { kind: 'at least', value: 0.9 },
@@ -23,9 +23,9 @@ export const viewAim: Row = {
 
 /** Medians of rounds in turns; the row is the median of their ratios. */
 export async function benchView(budgetMs: number): Promise<void> {
-  if (obstacle !== undefined) return publish('view', obstacle, [{ ...viewAim, why: obstacle }]);
-  const where = conditions();
-  const agent = new MadeUpCluster({ nodes: NODES, idle: IDLE });
+  if (skipReason !== undefined) return publish('view', skipReason, [{ ...viewTargetRow, why: skipReason }]);
+  const runConditions = describeConditions();
+  const agent = new FakeCluster({ nodes: NODES, idle: IDLE });
   const server = new ViewServer(agent, {
     files: join(__dirname, '../../web/page'),
     proc: '/nonexistent',
@@ -39,18 +39,15 @@ export async function benchView(budgetMs: number): Promise<void> {
     await page.goto(server.invite());
     await page.waitForSelector('.brick');
     const rounds: { readonly krg: number; readonly empty: number }[] = [];
-    for (
-      const endMs = performance.now() + budgetMs;
-      rounds.length < LEAST_ROUNDS || performance.now() < endMs;
-    )
-      rounds.push({ krg: await framesOf(page), empty: await framesOf(empty) });
+    for (const endMs = performance.now() + budgetMs; rounds.length < MIN_ROUNDS || performance.now() < endMs;)
+      rounds.push({ krg: await measureFrameRate(page), empty: await measureFrameRate(empty) });
     const ratios = spreadOf(rounds.map((round) => round.krg / round.empty));
     const rows = [
-      ['krgview', shown(spreadOf(rounds.map(({ krg }) => krg)))],
-      ['an empty page', shown(spreadOf(rounds.map((round) => round.empty)))],
+      ['krgview', formatSpread(spreadOf(rounds.map(({ krg }) => krg)))],
+      ['an empty page', formatSpread(spreadOf(rounds.map((round) => round.empty)))],
     ];
-    publish('view', `${where}\n\n${table(['page', 'frames a second'], rows)}`, [
-      { ...viewAim, value: ratios },
+    publish('view', `${runConditions}\n\n${formatTable(['page', 'frames a second'], rows)}`, [
+      { ...viewTargetRow, value: ratios },
     ]);
   } finally {
     await browser.close();
@@ -60,17 +57,17 @@ export async function benchView(budgetMs: number): Promise<void> {
 }
 
 /** Frames a second; a page that is not in front has none. */
-async function framesOf(page: Page): Promise<number> {
+async function measureFrameRate(page: Page): Promise<number> {
   await page.bringToFront();
   return page.evaluate(
     (spanMs) =>
       new Promise<number>((resolve) => {
-        const beginMs = performance.now();
+        const startMs = performance.now();
         let frames = 0;
         const next = (nowMs: number): void => {
           frames += 1;
-          if (nowMs - beginMs < spanMs) requestAnimationFrame(next);
-          else resolve((1000 * frames) / (nowMs - beginMs));
+          if (nowMs - startMs < spanMs) requestAnimationFrame(next);
+          else resolve((1000 * frames) / (nowMs - startMs));
         };
         requestAnimationFrame(next);
       }),
@@ -78,4 +75,4 @@ async function framesOf(page: Page): Promise<number> {
   );
 }
 
-declare function requestAnimationFrame(act: (nowMs: number) => void): number;
+declare function requestAnimationFrame(callback: (nowMs: number) => void): number;

@@ -1,20 +1,20 @@
 // What it costs the agents that somebody watches the cluster all day, and that nobody does.
 import { connect } from '../../cli/client';
-import { shown, spreadOf, table, type Spread } from '../report/figures';
-import { conditions, publish } from '../report/results';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
-import { BenchLab, until } from './lab';
-import { agentCost } from './agent-cost';
+import { BenchLab, pollUntil } from './lab';
+import { measureAgentCost } from './agent-cost';
 
 const SLEEPING = 3000;
 const BUSY = 20;
 const SECONDS = 30;
-const TIMES = 3;
+const SAMPLE_COUNT = 3;
 const SETTLE_MS = 15_000; // after the last page the agents go on telling for ten seconds
-const START_MS = 300_000;
+const START_TIMEOUT_MS = 300_000;
 
 /** Of the table, where it could not be measured. */
-export const watchAim: Row = {
+export const watchTargetRow: Row = {
   what: `an open page more than none, ${SLEEPING} processes`,
   unit: '% of a CPU',
   target: { kind: 'at most', value: 1 },
@@ -23,7 +23,7 @@ export const watchAim: Row = {
 const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
 // Watches on n1 until it is stopped.
-async function watching<T>(socket: string, body: () => Promise<T>): Promise<T> {
+async function whileWatching<T>(socket: string, body: () => Promise<T>): Promise<T> {
   const agent = connect(socket);
   const stop = new AbortController();
   const done = agent.watch(() => undefined, stop.signal);
@@ -37,44 +37,45 @@ async function watching<T>(socket: string, body: () => Promise<T>): Promise<T> {
 }
 
 async function socketOf(lab: BenchLab, node: string): Promise<string> {
-  const line = (await lab.krglab(['status'])).split('\n').find((one) => one.startsWith(`${node} `)) ?? '';
+  const line = (await lab.krglab(['status'])).split('\n').find((item) => item.startsWith(`${node} `)) ?? '';
   return `/proc/${line.split(/ +/)[3]}/root/run/krg/krgd.sock`;
 }
 
 /** 3,000 processes sleep on n1 and 20 compute; the page is at n1, then at n2, whose agent asks n1. */
 export async function benchWatch(): Promise<void> {
-  const where = conditions();
+  const runConditions = describeConditions();
   await BenchLab.with(['--balance', 'off'], async (lab) => {
     await lab.shell(
       'n1',
       `setsid -f bash -c 'for i in $(seq ${SLEEPING}); do sleep 10000 & done; wait' </dev/null >/dev/null 2>&1`,
     );
-    await until(
+    await pollUntil(
       async () => (await lab.shell('n1', 'pgrep -cx sleep')).trim() === String(SLEEPING) || undefined,
-      START_MS,
+      START_TIMEOUT_MS,
     );
     await lab.shell(
       'n1',
       `for i in $(seq ${BUSY}); do setsid -f nice -n 19 bash -c 'while :; do :; done' </dev/null >/dev/null 2>&1; done`,
     );
     const costs: { none: number[]; here: number[]; there: number[] } = { none: [], here: [], there: [] };
-    const cost = async (): Promise<number> => (await agentCost(lab, SECONDS)).cpuPercent;
+    const cost = async (): Promise<number> => (await measureAgentCost(lab, SECONDS)).cpuPercent;
     const sockets = { here: await socketOf(lab, 'n1'), there: await socketOf(lab, 'n2') };
-    for (let time = 0; time < TIMES; time++) {
+    for (let time = 0; time < SAMPLE_COUNT; time++) {
       await sleep(SETTLE_MS);
       costs.none.push(await cost());
-      for (const place of ['here', 'there'] as const) costs[place].push(await watching(sockets[place], cost));
+      for (const location of ['here', 'there'] as const)
+        costs[location].push(await whileWatching(sockets[location], cost));
     }
-    const more = (place: 'here' | 'there'): Spread =>
-      spreadOf(costs[place].map((percent, time) => percent - (costs.none[time] ?? NaN)));
-    const text = table(
+    const extraCost = (location: 'here' | 'there'): Spread =>
+      spreadOf(costs[location].map((percent, time) => percent - (costs.none[time] ?? NaN)));
+    const text = formatTable(
       [`agent of a node with ${SLEEPING} processes that sleep and ${BUSY} that compute`, '% of a CPU'],
       [
-        ['nobody watches', shown(spreadOf(costs.none))],
-        ['a page is open there', shown(spreadOf(costs.here))],
-        ['a page is open at another node', shown(spreadOf(costs.there))],
+        ['nobody watches', formatSpread(spreadOf(costs.none))],
+        ['a page is open there', formatSpread(spreadOf(costs.here))],
+        ['a page is open at another node', formatSpread(spreadOf(costs.there))],
       ],
     );
-    publish('watch', [where, text].join('\n\n'), [{ ...watchAim, value: more('here') }]);
+    publish('watch', [runConditions, text].join('\n\n'), [{ ...watchTargetRow, value: extraCost('here') }]);
   });
 }

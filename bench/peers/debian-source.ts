@@ -6,14 +6,18 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
-const ONE_LINE = '/etc/apt/sources.list';
-const PARTS = '/etc/apt/sources.list.d';
-const LIMIT_MS = 120_000;
+const SOURCES_LIST = '/etc/apt/sources.list';
+const SOURCES_LIST_DIR = '/etc/apt/sources.list.d';
+const TIMEOUT_MS = 120_000;
 
 // The same places, asked for sources.
-function sourceLists(directory: string): void {
-  const parts = existsSync(PARTS) ? readdirSync(PARTS).map((name) => join(PARTS, name)) : [];
-  const enabled = [ONE_LINE, ...parts].filter((path) => /\.(?:list|sources)$/.test(path) && existsSync(path));
+function writeSourceLists(directory: string): void {
+  const parts = existsSync(SOURCES_LIST_DIR)
+    ? readdirSync(SOURCES_LIST_DIR).map((name) => join(SOURCES_LIST_DIR, name))
+    : [];
+  const enabled = [SOURCES_LIST, ...parts].filter(
+    (path) => /\.(?:list|sources)$/.test(path) && existsSync(path),
+  );
   enabled.forEach((path, index) => {
     const text = readFileSync(path, 'utf8')
       .replace(/^deb(?=\s)/gm, 'deb-src')
@@ -25,11 +29,11 @@ function sourceLists(directory: string): void {
 /**
  * Unpacks the upstream source of `name` into `directory`/source and returns that; rejects with what apt said.
  */
-export async function debianSource(name: string, directory: string): Promise<string> {
+export async function fetchDebianSource(name: string, directory: string): Promise<string> {
   const source = join(directory, 'source');
-  for (const made of ['parts', 'lists/partial', 'cache/archives/partial', 'source'])
-    mkdirSync(join(directory, made), { recursive: true });
-  sourceLists(directory);
+  for (const subdirectory of ['parts', 'lists/partial', 'cache/archives/partial', 'source'])
+    mkdirSync(join(directory, subdirectory), { recursive: true });
+  writeSourceLists(directory);
   const state = [
     ['Dir::Etc::SourceList', '/dev/null'],
     ['Dir::Etc::SourceParts', join(directory, 'parts')],
@@ -38,10 +42,10 @@ export async function debianSource(name: string, directory: string): Promise<str
     ['APT::Sandbox::User', 'root'],
   ];
   const options = state.flatMap(([key, value]) => ['-o', `${key}=${value}`]);
-  await run('apt-get', ['-q', ...options, 'update'], { cwd: directory, timeout: LIMIT_MS });
+  await run('apt-get', ['-q', ...options, 'update'], { cwd: directory, timeout: TIMEOUT_MS });
   await run('apt-get', ['-q', ...options, '--download-only', 'source', name], {
     cwd: directory,
-    timeout: LIMIT_MS,
+    timeout: TIMEOUT_MS,
   });
   const archive = readdirSync(directory).find((file) => /\.orig\.tar\.\w+$/.test(file));
   if (archive === undefined) throw new Error(`apt-get source ${name} brought no upstream archive`);

@@ -2,7 +2,7 @@
 // two programs.
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until, type BenchLab } from '../measures/lab';
+import { pollUntil, type BenchLab } from '../measures/lab';
 
 const ADDRESS = '10.77.0.2';
 const NODE_PORT = 7998;
@@ -11,14 +11,14 @@ const PEER = join(__dirname, 'tls-peer.js');
 const TLS = '/run/krg/tls';
 
 /** The listening ends on n2, and what n1 can send them. */
-export class Links {
+export class TlsLinks {
   private constructor(
     private readonly lab: BenchLab,
     private readonly stopNode: () => void,
     private readonly hasOpenssl: boolean,
   ) {}
 
-  static async open(lab: BenchLab): Promise<Links> {
+  static async open(lab: BenchLab): Promise<TlsLinks> {
     const server = lab.spawn('n2', [process.execPath, PEER, 'serve', String(NODE_PORT)]);
     await new Promise(
       (resolve, reject) =>
@@ -27,7 +27,7 @@ export class Links {
           .stdout?.once('data', resolve),
     );
     const hasOpenssl = (await lab.shell('n2', 'command -v openssl || true')).trim() !== '';
-    return new Links(lab, () => server.kill(), hasOpenssl);
+    return new TlsLinks(lab, () => server.kill(), hasOpenssl);
   }
 
   /** MB/s of one TLS socket of Node.js, until the other end has everything. */
@@ -44,10 +44,10 @@ export class Links {
    */
   async openssl(bytes: number): Promise<number | undefined> {
     if (!this.hasOpenssl) return undefined;
-    const own = mkdtempSync(join(this.lab.directory, 'openssl-'));
+    const directory = mkdtempSync(join(this.lab.directory, 'openssl-'));
     const server = this.lab.shell(
       'n2',
-      `mkfifo ${own}/quiet; openssl s_server -accept ${OPENSSL_PORT} -cert ${TLS}/cert.pem -key ${TLS}/key.pem -tls1_3 -ciphersuites TLS_AES_128_GCM_SHA256 -quiet -naccept 1 <>${own}/quiet 2>${own}/errors | (head -c ${bytes} | wc -c >${own}/bytes; date +%s%N >${own}/end)`,
+      `mkfifo ${directory}/quiet; openssl s_server -accept ${OPENSSL_PORT} -cert ${TLS}/cert.pem -key ${TLS}/key.pem -tls1_3 -ciphersuites TLS_AES_128_GCM_SHA256 -quiet -naccept 1 <>${directory}/quiet 2>${directory}/errors | (head -c ${bytes} | wc -c >${directory}/bytes; date +%s%N >${directory}/end)`,
     );
     server.catch(() => undefined); // the byte count tells
     await this.lab.shell('n2', `until ss -Hltn 'sport = :${OPENSSL_PORT}' | grep -q .; do sleep 0.02; done`);
@@ -55,16 +55,20 @@ export class Links {
       (
         await this.lab.shell(
           'n1',
-          `date +%s%N; { head -c ${bytes} /dev/zero; until [ -s ${own}/end ]; do sleep 0.05; done; } | openssl s_client -connect ${ADDRESS}:${OPENSSL_PORT} -tls1_3 -quiet -no_ign_eof >/dev/null 2>&1 || true`,
+          `date +%s%N; { head -c ${bytes} /dev/zero; until [ -s ${directory}/end ]; do sleep 0.05; done; } | openssl s_client -connect ${ADDRESS}:${OPENSSL_PORT} -tls1_3 -quiet -no_ign_eof >/dev/null 2>&1 || true`,
         )
       ).trim(),
     );
-    const endNs = await until(() =>
-      existsSync(join(own, 'end')) ? Number(readFileSync(join(own, 'end'), 'utf8')) || undefined : undefined,
+    const endNs = await pollUntil(() =>
+      existsSync(join(directory, 'end'))
+        ? Number(readFileSync(join(directory, 'end'), 'utf8')) || undefined
+        : undefined,
     );
     await server;
-    if (Number(readFileSync(join(own, 'bytes'), 'utf8')) !== bytes)
-      throw new Error(`openssl carried ${readFileSync(join(own, 'bytes'), 'utf8').trim()} bytes of ${bytes}`);
+    if (Number(readFileSync(join(directory, 'bytes'), 'utf8')) !== bytes)
+      throw new Error(
+        `openssl carried ${readFileSync(join(directory, 'bytes'), 'utf8').trim()} bytes of ${bytes}`,
+      );
     return bytes / 1e6 / ((endNs - startNs) / 1e9);
   }
 

@@ -5,7 +5,7 @@ import type { BenchLab } from '../measures/lab';
 const IMAGES = '/run/krg-bench-images';
 
 /** The CRIU that the node's agent uses. */
-export async function criuOf(lab: BenchLab, node: string): Promise<string> {
+export async function criuCommandOf(lab: BenchLab, node: string): Promise<string> {
   return /^command = "(.*)"$/m.exec(await lab.exec(node, ['cat', '/run/krg/krg.toml']))?.[1] ?? 'criu';
 }
 
@@ -13,7 +13,7 @@ export async function criuOf(lab: BenchLab, node: string): Promise<string> {
  * A script that takes each of these processes through both, as one would by hand; all CPUs, as two nodes have
  * them.
  */
-export function plainScript(criu: string, pids: readonly number[]): string {
+export function dumpAndRestoreScript(criu: string, pids: readonly number[]): string {
   return [
     'set -e',
     'taskset -cp 0-$(($(getconf _NPROCESSORS_CONF) - 1)) $$ >/dev/null',
@@ -28,7 +28,7 @@ export function plainScript(criu: string, pids: readonly number[]): string {
 }
 
 /** A script that writes all images of a process, which goes on afterwards. */
-function leaveRunning(criu: string, pid: number): string {
+function dumpScript(criu: string, pid: number): string {
   return [
     'set -e',
     `mkdir -p ${IMAGES}`,
@@ -39,11 +39,11 @@ function leaveRunning(criu: string, pid: number): string {
 /** The bytes of those. */
 export async function imageBytes(lab: BenchLab, criu: string, pid: number): Promise<number> {
   return Number(
-    await lab.shell('n1', `${leaveRunning(criu, pid)}\ncat ${IMAGES}/*.img | wc -c\nrm -rf ${IMAGES}`),
+    await lab.shell('n1', `${dumpScript(criu, pid)}\ncat ${IMAGES}/*.img | wc -c\nrm -rf ${IMAGES}`),
   );
 }
 
 /** The peer of a save. */
-export function savingScript(criu: string, pid: number): string {
-  return `${leaveRunning(criu, pid)}\nrm -rf ${IMAGES}`;
+export function plainCheckpointScript(criu: string, pid: number): string {
+  return `${dumpScript(criu, pid)}\nrm -rf ${IMAGES}`;
 }

@@ -3,58 +3,63 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createInterface, type Interface } from 'node:readline';
 import { join } from 'node:path';
-import { GapVictim, victimArguments, type Memory } from '../measures/gap-victim';
+import { DowntimeFixture, fixtureArguments, type MemoryProfile } from '../measures/gap-victim';
 import type { BenchLab } from '../measures/lab';
 
 const SESSION = join(__dirname, '../../../bench/peers/podman-session.sh');
-const LIMIT_S = '600'; // one move of 1 GiB takes it 10 to 60 s
-const NOTED = join(__dirname, '../../podman-root'); // written by scripts/setup-bench
+const TIMEOUT_S = '600'; // one move of 1 GiB takes it 10 to 60 s
+const PODMAN_ROOT_FILE = join(__dirname, '../../podman-root'); // written by scripts/setup-bench
 
 /** The gap in milliseconds, or why there is none. */
-export type PodmanGap = { readonly ms: number; readonly versions: string } | { readonly why: string };
+export type PodmanDowntime = { readonly ms: number; readonly versions: string } | { readonly why: string };
 
-async function line(lines: AsyncIterator<string>): Promise<string> {
+async function readLine(lines: AsyncIterator<string>): Promise<string> {
   const next = await lines.next();
   return next.done === true ? 'cannot: it ended without a word' : next.value;
 }
 
 // Undefined where a line says that it went wrong.
-function failed(said: string): { readonly why: string } | undefined {
-  return said.startsWith('cannot: ') ? { why: said.replace(/^cannot: /, 'not measured: ') } : undefined;
+function parseFailure(reply: string): { readonly why: string } | undefined {
+  return reply.startsWith('cannot: ') ? { why: reply.replace(/^cannot: /, 'not measured: ') } : undefined;
 }
 
-async function inSession(lab: BenchLab, lines: Interface, go: () => void, notes: string): Promise<PodmanGap> {
-  const said = lines[Symbol.asyncIterator]();
-  const ready = await line(said);
-  const cannot = failed(ready);
-  if (cannot !== undefined) return cannot;
-  const victim = await GapVictim.noting(lab, notes);
-  let moved = '';
-  const holes = await victim.during(async () => {
-    go();
-    moved = await line(said);
-    if (failed(moved) !== undefined) throw new Error(moved);
+async function measureInSession(
+  lab: BenchLab,
+  lines: Interface,
+  triggerMigration: () => void,
+  pauseLog: string,
+): Promise<PodmanDowntime> {
+  const replies = lines[Symbol.asyncIterator]();
+  const ready = await readLine(replies);
+  const failure = parseFailure(ready);
+  if (failure !== undefined) return failure;
+  const fixture = await DowntimeFixture.attach(lab, pauseLog);
+  let reply = '';
+  const pauses = await fixture.measurePausesDuring(async () => {
+    triggerMigration();
+    reply = await readLine(replies);
+    if (parseFailure(reply) !== undefined) throw new Error(reply);
   });
-  return { ms: holes.longestMs, versions: ready.replace(/^ready /, '') };
+  return { ms: pauses.longestMs, versions: ready.replace(/^ready /, '') };
 }
 
 /**
  * One checkpoint and restore of that memory; `program` must be static, for it is all that is in the
  * container.
  */
-export async function podmanGap(
+export async function measurePodmanDowntime(
   lab: BenchLab,
   program: string,
   criu: string,
-  memory: Memory,
-): Promise<PodmanGap> {
-  const root = existsSync(NOTED) ? readFileSync(NOTED, 'utf8').trim() : '-';
-  const notes = join(lab.directory, `podman-${memory.sizeMib}`);
-  mkdirSync(notes);
+  memory: MemoryProfile,
+): Promise<PodmanDowntime> {
+  const root = existsSync(PODMAN_ROOT_FILE) ? readFileSync(PODMAN_ROOT_FILE, 'utf8').trim() : '-';
+  const pauseLog = join(lab.directory, `podman-${memory.sizeMib}`);
+  mkdirSync(pauseLog);
   const scratch = `/run/krg-bench-podman-${memory.sizeMib}`;
   const child = lab.spawn('n1', [
     'timeout',
-    LIMIT_S,
+    TIMEOUT_S,
     'unshare',
     '--mount',
     SESSION,
@@ -62,18 +67,18 @@ export async function podmanGap(
     criu,
     scratch,
     program,
-    notes,
-    ...victimArguments(memory),
+    pauseLog,
+    ...fixtureArguments(memory),
   ]);
   const ended = new Promise((resolve) => child.once('close', resolve));
   if (child.stdin === null || child.stdout === null) throw new Error('no streams to podman');
   child.stdin.on('error', () => undefined); // it has said why it went
   try {
-    return await inSession(
+    return await measureInSession(
       lab,
       createInterface(child.stdout),
       () => child.stdin?.write('move\n'),
-      join(notes, 'podman'),
+      join(pauseLog, 'podman'),
     );
   } catch (error) {
     return {

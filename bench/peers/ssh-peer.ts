@@ -3,7 +3,7 @@
 import { execFileSync, type ChildProcess } from 'node:child_process';
 import { accessSync, constants, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until, type BenchLab } from '../measures/lab';
+import { pollUntil, type BenchLab } from '../measures/lab';
 
 const SERVER = '/usr/sbin/sshd';
 
@@ -11,7 +11,7 @@ export interface SshPeer {
   /** The beginning of a command line that runs its end on the other node. */
   readonly command: readonly string[];
   /** The same with a terminal there. */
-  readonly onTerminal: readonly string[];
+  readonly terminalCommand: readonly string[];
   close(): void;
 }
 
@@ -19,12 +19,12 @@ function newKey(path: string): void {
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', 'bench', '-f', path]);
 }
 
-function settings(lab: BenchLab, address: string, port: number): string {
-  const at = (name: string): string => join(lab.directory, name);
+function serverConfig(lab: BenchLab, address: string, port: number): string {
+  const pathOf = (name: string): string => join(lab.directory, name);
   return [
     `ListenAddress ${address}:${port}`,
-    `HostKey ${at('host')}`,
-    `AuthorizedKeysFile ${at('user.pub')}`,
+    `HostKey ${pathOf('host')}`,
+    `AuthorizedKeysFile ${pathOf('user.pub')}`,
     `PidFile none`,
     'StrictModes no',
     'UsePAM no',
@@ -35,7 +35,7 @@ function settings(lab: BenchLab, address: string, port: number): string {
   ].join('\n');
 }
 
-function client(lab: BenchLab, port: number): string[] {
+function clientCommand(lab: BenchLab, port: number): string[] {
   const options = [
     `UserKnownHostsFile=${join(lab.directory, 'known')}`,
     'StrictHostKeyChecking=yes',
@@ -56,8 +56,12 @@ function client(lab: BenchLab, port: number): string[] {
 }
 
 // A server that does not start says so on stderr and ends.
-async function answering(lab: BenchLab, server: ChildProcess, command: readonly string[]): Promise<void> {
-  await until(async () => {
+async function waitUntilReady(
+  lab: BenchLab,
+  server: ChildProcess,
+  command: readonly string[],
+): Promise<void> {
+  await pollUntil(async () => {
     if (server.exitCode !== null) throw new Error(`${SERVER} ended with status ${server.exitCode}`);
     return lab.exec('n1', [...command, 'true']).then(
       () => true,
@@ -85,17 +89,17 @@ export async function startSsh(
     join(lab.directory, 'known'),
     `[${address}]:${port} ${readFileSync(join(lab.directory, 'host.pub'), 'utf8')}`,
   );
-  writeFileSync(join(lab.directory, 'sshd'), `${settings(lab, address, port)}\n`);
+  writeFileSync(join(lab.directory, 'sshd'), `${serverConfig(lab, address, port)}\n`);
   const server = lab.spawn(node, [
     'bash',
     '-c',
     `mkdir -p /run/sshd && exec ${SERVER} -D -e -f ${join(lab.directory, 'sshd')} 2> ${join(lab.directory, 'sshd.log')}`,
   ]);
-  const begin = client(lab, port);
-  await answering(lab, server, [...begin, `root@${address}`]);
+  const commandPrefix = clientCommand(lab, port);
+  await waitUntilReady(lab, server, [...commandPrefix, `root@${address}`]);
   return {
-    command: [...begin, '-T', `root@${address}`],
-    onTerminal: [...begin, '-tt', `root@${address}`],
+    command: [...commandPrefix, '-T', `root@${address}`],
+    terminalCommand: [...commandPrefix, '-tt', `root@${address}`],
     close: () => void server.kill(),
   };
 }

@@ -5,20 +5,20 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 
 const CHUNK = Buffer.alloc(1 << 18);
 
-function files(): { ca: Buffer; cert: Buffer; key: Buffer } {
+function readCredentials(): { ca: Buffer; cert: Buffer; key: Buffer } {
   const read = (name: string): Buffer => readFileSync(`/run/krg/tls/${name}.pem`);
   return { ca: read('ca'), cert: read('cert'), key: read('key') };
 }
 
 async function serve(port: number): Promise<void> {
   const server = createServer(
-    { ...files(), requestCert: true, rejectUnauthorized: true, allowHalfOpen: true },
+    { ...readCredentials(), requestCert: true, rejectUnauthorized: true, allowHalfOpen: true },
     (socket) => {
       socket.setNoDelay(true).on('error', () => socket.destroy());
       socket.once('readable', () => {
         const kind = (socket.read(1) as Buffer | null)?.toString();
         if (kind === 'e') socket.pipe(socket);
-        else swallow(socket);
+        else discardAndCount(socket);
       });
     },
   );
@@ -26,20 +26,20 @@ async function serve(port: number): Promise<void> {
   await once(server, 'close');
 }
 
-function swallow(socket: TLSSocket): void {
+function discardAndCount(socket: TLSSocket): void {
   let bytes = 0;
   socket.on('data', (chunk: Buffer) => (bytes += chunk.length)).on('end', () => socket.end(String(bytes)));
 }
 
 async function open(address: string, port: number, kind: 'e' | 's'): Promise<TLSSocket> {
   // The certificate is signed by the lab's own authority; its name is not the address.
-  const socket = connect({ ...files(), host: address, port, checkServerIdentity: () => undefined });
+  const socket = connect({ ...readCredentials(), host: address, port, checkServerIdentity: () => undefined });
   await once(socket, 'secureConnect');
   socket.setNoDelay(true).write(kind);
   return socket;
 }
 
-async function through(address: string, port: number): Promise<void> {
+async function relayStdio(address: string, port: number): Promise<void> {
   const socket = await open(address, port, 'e');
   process.stdin.pipe(socket).pipe(process.stdout);
   await once(socket, 'end');
@@ -70,7 +70,7 @@ const done =
   mode === 'serve'
     ? serve(numbers[0] ?? 0)
     : mode === 'through'
-      ? through(rest[0] ?? '', numbers[1] ?? 0)
+      ? relayStdio(rest[0] ?? '', numbers[1] ?? 0)
       : send(rest[0] ?? '', numbers[1] ?? 0, numbers[2] ?? 0);
 done.catch((error: unknown) => {
   process.stderr.write(`tls-peer: ${String(error)}\n`);

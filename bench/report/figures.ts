@@ -16,21 +16,21 @@ export function spreadOf(values: readonly number[]): Spread {
 }
 
 /** Three digits that matter: `1234`, `56.7`, `0.089`; `-` for what was not measured. */
-export function short(value: number): string {
+export function formatNumber(value: number): string {
   if (!Number.isFinite(value)) return '-';
   const digits = value === 0 ? 0 : Math.max(0, 2 - Math.floor(Math.log10(Math.abs(value))));
   return value.toFixed(Math.min(digits, 4));
 }
 
 /** `median (min-max)`, with how many where `counted`; one alone has no ends. */
-export function shown(spread: Spread, counted = false): string {
+export function formatSpread(spread: Spread, withCount = false): string {
   if (spread.count === 0) return '-';
-  const ends = spread.count === 1 ? '' : ` (${short(spread.min)}-${short(spread.max)})`;
-  return `${short(spread.median)}${ends}${counted ? ` n=${spread.count}` : ''}`;
+  const range = spread.count === 1 ? '' : ` (${formatNumber(spread.min)}-${formatNumber(spread.max)})`;
+  return `${formatNumber(spread.median)}${range}${withCount ? ` n=${spread.count}` : ''}`;
 }
 
 /** A table in Markdown, padded so that it can be read as it is. */
-export function table(head: readonly string[], rows: ReadonlyArray<readonly string[]>): string {
+export function formatTable(head: readonly string[], rows: ReadonlyArray<readonly string[]>): string {
   const widths = head.map((title, index) =>
     Math.max(title.length, ...rows.map((row) => (row[index] ?? '').length)),
   );

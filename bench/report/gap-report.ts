@@ -1,8 +1,8 @@
 // The gap as rows, text and pictures. Pure.
-import { short, shown, spreadOf, table, type Spread } from './figures';
-import type { Holes } from './holes';
+import { formatNumber, formatSpread, spreadOf, formatTable, type Spread } from './figures';
+import type { PauseSummary } from './holes';
 import { logPlot, type Series } from './log-plot';
-import type { PodmanGap } from '../peers/podman';
+import type { PodmanDowntime } from '../peers/podman';
 import type { Row } from './rows';
 import { stepBars } from './step-bars';
 import { medianOf, type Trace } from './trace';
@@ -15,108 +15,119 @@ const TARGETS_MS: ReadonlyMap<number, number> = new Map([
 ]);
 
 /** What was measured of one size. */
-export interface GapCase {
+export interface DowntimeCase {
   readonly sizeMib: number;
-  readonly krg: ReadonlyArray<Holes & { readonly trace: Trace }>;
-  readonly plain: readonly Holes[];
-  readonly podman: PodmanGap;
+  readonly krg: ReadonlyArray<PauseSummary & { readonly trace: Trace }>;
+  readonly plain: readonly PauseSummary[];
+  readonly podman: PodmanDowntime;
 }
 
-export interface GapReport {
+export interface DowntimeReport {
   readonly rows: Row[];
   readonly body: string;
   readonly plot: string;
   readonly steps: string;
 }
 
-function size(mib: number): string {
+function formatSize(mib: number): string {
   return mib < 1024 ? `${mib} MiB` : `${mib / 1024} GiB`;
 }
 
-function longest(holes: readonly Holes[]): Spread {
-  return spreadOf(holes.map((hole) => hole.longestMs));
+function longest(pauses: readonly PauseSummary[]): Spread {
+  return spreadOf(pauses.map((pause) => pause.longestMs));
 }
 
-function aim(sizeMib: number): Row {
+function targetRow(sizeMib: number): Row {
   const limit = TARGETS_MS.get(sizeMib);
   return {
-    what: `gap, ${size(sizeMib)}`,
+    what: `gap, ${formatSize(sizeMib)}`,
     unit: 'ms',
     ...(limit === undefined ? {} : { target: { kind: 'at most', value: limit } }),
   };
 }
 
 /** The rows without their figures. */
-export const gapAims: readonly Row[] = [...TARGETS_MS.keys()].map(aim);
+export const downtimeTargetRows: readonly Row[] = [...TARGETS_MS.keys()].map(targetRow);
 
-function row(sizeMib: number, one: GapCase | undefined, why: string): Row {
+function row(sizeMib: number, result: DowntimeCase | undefined, why: string): Row {
   const podman =
-    one === undefined
+    result === undefined
       ? []
       : [
           {
             name: 'podman',
-            ...('ms' in one.podman ? { value: spreadOf([one.podman.ms]) } : { why: one.podman.why }),
+            ...('ms' in result.podman ? { value: spreadOf([result.podman.ms]) } : { why: result.podman.why }),
           },
         ];
   return {
-    ...aim(sizeMib),
+    ...targetRow(sizeMib),
     why,
-    ...(one === undefined
+    ...(result === undefined
       ? {}
-      : { value: longest(one.krg), peers: [{ name: 'plain CRIU', value: longest(one.plain) }, ...podman] }),
+      : {
+          value: longest(result.krg),
+          peers: [{ name: 'plain CRIU', value: longest(result.plain) }, ...podman],
+        }),
   };
 }
 
-function figures({ sizeMib, krg, plain }: GapCase): string[] {
-  const of = (holes: readonly Holes[], figure: (hole: Holes) => number): Spread =>
-    spreadOf(holes.map(figure));
-  const clock = (holes: readonly Holes[]): string => short(of(holes, (hole) => hole.monotonicMs).median);
-  const ways = [...new Set(krg.map(({ trace }) => trace.mode))].filter((mode) => mode !== '').join(', ');
-  const turn = (which: number): string =>
-    short(longest(krg.filter((_move, round) => round % 2 === which)).median);
+function tableCells({ sizeMib, krg, plain }: DowntimeCase): string[] {
+  const build = (pauses: readonly PauseSummary[], metric: (pause: PauseSummary) => number): Spread =>
+    spreadOf(pauses.map(metric));
+  const clock = (pauses: readonly PauseSummary[]): string =>
+    formatNumber(build(pauses, (pause) => pause.monotonicMs).median);
+  const modes = [...new Set(krg.map(({ trace }) => trace.mode))].filter((mode) => mode !== '').join(', ');
+  const directionMedian = (parity: number): string =>
+    formatNumber(longest(krg.filter((_migration, round) => round % 2 === parity)).median);
   return [
-    size(sizeMib),
-    ways,
-    shown(longest(krg), true),
-    `${turn(0)} / ${turn(1)}`,
+    formatSize(sizeMib),
+    modes,
+    formatSpread(longest(krg), true),
+    `${directionMedian(0)} / ${directionMedian(1)}`,
     clock(krg),
-    shown(of(krg, (hole) => hole.secondMs)),
-    shown(longest(plain), true),
+    formatSpread(build(krg, (pause) => pause.secondLongestMs)),
+    formatSpread(longest(plain), true),
     clock(plain),
-    shown(of(plain, (hole) => hole.secondMs)),
+    formatSpread(build(plain, (pause) => pause.secondLongestMs)),
   ];
 }
 
-function series(cases: readonly GapCase[]): Series[] {
-  const of = (name: string, color: string, spread: (one: GapCase) => Spread): Series => ({
+function series(cases: readonly DowntimeCase[]): Series[] {
+  const build = (name: string, color: string, spread: (result: DowntimeCase) => Spread): Series => ({
     name,
     color,
     points: cases
-      .map((one) => ({ x: one.sizeMib, spread: spread(one) }))
+      .map((result) => ({ x: result.sizeMib, spread: spread(result) }))
       .filter((point) => point.spread.count > 0)
       .map(({ x, spread: { median, min, max } }) => ({ x, y: median, low: min, high: max })),
   });
   return [
-    of('krg', '#1f77b4', (one) => longest(one.krg)),
-    of('plain CRIU, one host', '#d62728', (one) => longest(one.plain)),
-    of('podman, one host', '#9467bd', (one) => spreadOf('ms' in one.podman ? [one.podman.ms] : [])),
-    of('wanted', '#2ca02c', (one) => spreadOf([TARGETS_MS.get(one.sizeMib) ?? NaN].filter(Number.isFinite))),
+    build('krg', '#1f77b4', (result) => longest(result.krg)),
+    build('plain CRIU, one host', '#d62728', (result) => longest(result.plain)),
+    build('podman, one host', '#9467bd', (result) =>
+      spreadOf('ms' in result.podman ? [result.podman.ms] : []),
+    ),
+    build('wanted', '#2ca02c', (result) =>
+      spreadOf([TARGETS_MS.get(result.sizeMib) ?? NaN].filter(Number.isFinite)),
+    ),
   ].filter(({ points }) => points.length > 0);
 }
 
 /** `left`: sizes without a figure, and why. */
-export function gapReport(cases: readonly GapCase[], left: ReadonlyMap<number, string>): GapReport {
-  const middle = cases.flatMap((one) => {
-    const move = medianOf(one.krg, (holes) => holes.longestMs);
-    return move === undefined ? [] : [{ label: size(one.sizeMib), trace: move.trace }];
+export function downtimeReport(
+  cases: readonly DowntimeCase[],
+  skipped: ReadonlyMap<number, string>,
+): DowntimeReport {
+  const medianTraces = cases.flatMap((result) => {
+    const median = medianOf(result.krg, (pauses) => pauses.longestMs);
+    return median === undefined ? [] : [{ label: formatSize(result.sizeMib), trace: median.trace }];
   });
   const versions = cases
     .map(({ podman }) => ('versions' in podman ? podman.versions : ''))
     .find((text) => text !== '');
   const body = [
     'Longest and second longest hole in milliseconds that the program itself saw, median (least-greatest); n1 to n2 and back in turns, both directions count. Plain: criu dump, then criu restore, in one node. By its own clock: the same gap by CLOCK_MONOTONIC, of which CRIU hides what lies between dump and restore.',
-    table(
+    formatTable(
       [
         'memory',
         'way',
@@ -128,30 +139,30 @@ export function gapReport(cases: readonly GapCase[], left: ReadonlyMap<number, s
         'by its own clock',
         'plain CRIU: second',
       ],
-      cases.map(figures),
+      cases.map(tableCells),
     ),
     ...(versions === undefined
       ? []
       : [
           `podman: ${versions}; container checkpoint --export, container restore --import into a second store, once, in one node.`,
         ]),
-    ...[...left].map(([mib, why]) => `${size(mib)}: ${why}.`),
+    ...[...skipped].map(([mib, why]) => `${formatSize(mib)}: ${why}.`),
     '![gap over memory](gap.svg)',
     'The steps of the move with the median gap, each bar as long as its move took (`migrate --trace`):',
     '![steps of a move](steps.svg)',
-    ...middle.map(({ label, trace }) => `${label}:\n\n\`\`\`\n${trace.text}\n\`\`\``),
+    ...medianTraces.map(({ label, trace }) => `${label}:\n\n\`\`\`\n${trace.text}\n\`\`\``),
   ].join('\n\n');
-  const measured = new Map(cases.map((one) => [one.sizeMib, one]));
-  const sizes = [...new Set([...measured.keys(), ...left.keys()])].sort((one, other) => one - other);
+  const measured = new Map(cases.map((result) => [result.sizeMib, result]));
+  const sizes = [...new Set([...measured.keys(), ...skipped.keys()])].sort((result, other) => result - other);
   return {
     body,
-    rows: sizes.map((mib) => row(mib, measured.get(mib), left.get(mib) ?? '')),
+    rows: sizes.map((mib) => row(mib, measured.get(mib), skipped.get(mib) ?? '')),
     plot: logPlot({
       title: 'Gap of a program while it moves',
       xLabel: 'MiB of random touched memory',
       yLabel: 'longest hole, ms',
       series: series(cases),
     }),
-    steps: stepBars('Where the time of a move goes', middle),
+    steps: stepBars('Where the time of a move goes', medianTraces),
   };
 }

@@ -1,6 +1,6 @@
 // What a victim noted of its own holes, and which of them are what of a move. Pure.
 
-export interface Hole {
+export interface Pause {
   /** Milliseconds since 1970, at its end. */
   readonly endMs: number;
   readonly realMs: number;
@@ -9,38 +9,40 @@ export interface Hole {
 }
 
 /** The holes around one move. */
-export interface Holes {
+export interface PauseSummary {
   /** The gap: the longest of all. */
   readonly longestMs: number;
-  readonly secondMs: number;
+  readonly secondLongestMs: number;
   readonly monotonicMs: number;
   /** The longest of those that began after the gap and before `moved`; 0 when there was none. */
   readonly stallMs: number;
 }
 
 /** bench/victims/gap.c */
-const RING = 4096;
+const RING_SIZE = 4096;
 const HEADER_BYTES = 24;
-const HOLE_BYTES = 24;
+const PAUSE_BYTES = 24;
 
 /** The notes of a victim; nothing but zeros while it has not begun to write them. */
-export function readNotes(notes: Buffer): {
+export function readPauseLogHeader(pauseLog: Buffer): {
   readonly pid: number;
-  readonly beats: number;
-  readonly holes: number;
+  readonly heartbeats: number;
+  readonly pauseCount: number;
 } {
-  if (notes.length < HEADER_BYTES) return { pid: 0, beats: 0, holes: 0 };
-  const [pid = 0, beats = 0, holes = 0] = [0, 8, 16].map((at) => Number(notes.readBigUInt64LE(at)));
-  return { pid, beats, holes };
+  if (pauseLog.length < HEADER_BYTES) return { pid: 0, heartbeats: 0, pauseCount: 0 };
+  const [pid = 0, heartbeats = 0, pauseCount = 0] = [0, 8, 16].map((position) =>
+    Number(pauseLog.readBigUInt64LE(position)),
+  );
+  return { pid, heartbeats, pauseCount };
 }
 
 /** The holes from number `first` on; of more than the ring holds, the last. */
-export function holesFrom(notes: Buffer, first: number): Hole[] {
-  const { holes } = readNotes(notes);
-  const start = Math.max(first, holes - RING);
-  return Array.from({ length: Math.max(0, holes - start) }, (_, index) => {
-    const at = HEADER_BYTES + HOLE_BYTES * ((start + index) % RING);
-    const ms = (offset: number): number => Number(notes.readBigUInt64LE(at + offset)) / 1e6;
+export function readPausesFrom(pauseLog: Buffer, first: number): Pause[] {
+  const { pauseCount } = readPauseLogHeader(pauseLog);
+  const start = Math.max(first, pauseCount - RING_SIZE);
+  return Array.from({ length: Math.max(0, pauseCount - start) }, (_, index) => {
+    const position = HEADER_BYTES + PAUSE_BYTES * ((start + index) % RING_SIZE);
+    const ms = (offset: number): number => Number(pauseLog.readBigUInt64LE(position + offset)) / 1e6;
     return { endMs: ms(0), realMs: ms(8), monotonicMs: ms(16) };
   });
 }
@@ -49,15 +51,16 @@ export function holesFrom(notes: Buffer, first: number): Hole[] {
  * Which is the gap, and which came after it; `movedMs`: since 1970, when all of the move, the memory
  * included, was over.
  */
-export function sorted(holes: readonly Hole[], movedMs: number): Holes {
-  const [gap, second] = [...holes].sort((left, right) => right.realMs - left.realMs);
-  const after = holes.filter(
-    (hole) => gap !== undefined && hole.endMs > gap.endMs && hole.endMs - hole.realMs < movedMs,
+export function summarizePauses(pauses: readonly Pause[], finishedAtMs: number): PauseSummary {
+  const [downtime, second] = [...pauses].sort((left, right) => right.realMs - left.realMs);
+  const after = pauses.filter(
+    (pause) =>
+      downtime !== undefined && pause.endMs > downtime.endMs && pause.endMs - pause.realMs < finishedAtMs,
   );
   return {
-    longestMs: gap?.realMs ?? NaN,
-    secondMs: second?.realMs ?? 0,
-    monotonicMs: gap?.monotonicMs ?? NaN,
-    stallMs: Math.max(0, ...after.map((hole) => hole.realMs)),
+    longestMs: downtime?.realMs ?? NaN,
+    secondLongestMs: second?.realMs ?? 0,
+    monotonicMs: downtime?.monotonicMs ?? NaN,
+    stallMs: Math.max(0, ...after.map((pause) => pause.realMs)),
   };
 }

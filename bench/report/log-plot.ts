@@ -1,5 +1,5 @@
 // A plot with both axes logarithmic, as SVG. Pure.
-import { box, escaped, line, picture, text } from './svg';
+import { box, escapeXml, line, svgDocument, text } from './svg';
 
 export interface Series {
   readonly name: string;
@@ -21,7 +21,7 @@ export interface Plot {
 
 const WIDTH = 640;
 const HEIGHT = 400;
-const LEFT = 70;
+const FIND_LEFTOVERS = 70;
 const RIGHT = 620;
 const TOP = 40;
 const BOTTOM = 345;
@@ -30,34 +30,36 @@ const BOTTOM = 345;
  * Each point is a median with a bar from the least to the greatest; the horizontal lines are powers of ten.
  */
 export function logPlot({ title, xLabel, yLabel, series }: Plot): string {
-  const points = series.flatMap((one) => one.points);
+  const points = series.flatMap((item) => item.points);
   if (points.length === 0)
-    return picture(WIDTH, HEIGHT, [text(WIDTH / 2, HEIGHT / 2, `${title}: nothing was measured`, 'middle')]);
+    return svgDocument(WIDTH, HEIGHT, [
+      text(WIDTH / 2, HEIGHT / 2, `${title}: nothing was measured`, 'middle'),
+    ]);
   const xs = [...new Set(points.map((point) => point.x))].sort((left, right) => left - right);
-  const toX = scale(Math.min(...xs) / 1.5, Math.max(...xs) * 1.5, LEFT, RIGHT);
+  const toX = scale(Math.min(...xs) / 1.5, Math.max(...xs) * 1.5, FIND_LEFTOVERS, RIGHT);
   const [lowest, highest] = [
     decade(Math.min(...points.map((point) => point.low)), Math.floor),
     decade(Math.max(...points.map((point) => point.high)), Math.ceil),
   ];
   const toY = scale(lowest, Math.max(highest, lowest * 10), BOTTOM, TOP);
-  return picture(WIDTH, HEIGHT, [
+  return svgDocument(WIDTH, HEIGHT, [
     text(WIDTH / 2, 22, title, 'middle'),
     text(WIDTH / 2, HEIGHT - 15, xLabel, 'middle'),
-    `<text transform="translate(16 ${(TOP + BOTTOM) / 2}) rotate(-90)" text-anchor="middle">${escaped(yLabel)}</text>`,
+    `<text transform="translate(16 ${(TOP + BOTTOM) / 2}) rotate(-90)" text-anchor="middle">${escapeXml(yLabel)}</text>`,
     ...decades(lowest, highest).flatMap((y) => [
-      line(LEFT, toY(y), RIGHT, toY(y), '#ddd'),
-      text(LEFT - 6, toY(y) + 4, String(y), 'end'),
+      line(FIND_LEFTOVERS, toY(y), RIGHT, toY(y), '#ddd'),
+      text(FIND_LEFTOVERS - 6, toY(y) + 4, String(y), 'end'),
     ]),
     ...xs.flatMap((x) => [
       line(toX(x), BOTTOM, toX(x), BOTTOM + 4, 'black'),
       text(toX(x), BOTTOM + 17, String(x), 'middle'),
     ]),
-    line(LEFT, BOTTOM, RIGHT, BOTTOM, 'black'),
-    line(LEFT, TOP, LEFT, BOTTOM, 'black'),
-    ...series.flatMap((one, index) => [
-      ...drawn(one, toX, toY),
-      box(LEFT + 12, TOP + 6 + 18 * index, 10, 10, one.color),
-      text(LEFT + 28, TOP + 15 + 18 * index, one.name, 'start'),
+    line(FIND_LEFTOVERS, BOTTOM, RIGHT, BOTTOM, 'black'),
+    line(FIND_LEFTOVERS, TOP, FIND_LEFTOVERS, BOTTOM, 'black'),
+    ...series.flatMap((item, index) => [
+      ...drawSeries(item, toX, toY),
+      box(FIND_LEFTOVERS + 12, TOP + 6 + 18 * index, 10, 10, item.color),
+      text(FIND_LEFTOVERS + 28, TOP + 15 + 18 * index, item.name, 'start'),
     ]),
   ]);
 }
@@ -79,7 +81,7 @@ function decades(lowest: number, highest: number): number[] {
   );
 }
 
-function drawn({ color, points }: Series, toX: Scale, toY: Scale): string[] {
+function drawSeries({ color, points }: Series, toX: Scale, toY: Scale): string[] {
   const path = points
     .map((point, index) => `${index === 0 ? 'M' : 'L'}${toX(point.x)} ${toY(point.y)}`)
     .join(' ');

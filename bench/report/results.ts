@@ -7,8 +7,8 @@ import { rowTable, summary, type Row } from './rows';
 import { shortfalls } from './shortfalls';
 
 const RESULTS = join(__dirname, '../../../bench/results');
-const TEXT = join(RESULTS, 'latest.md');
-const DATA = join(RESULTS, 'latest.json');
+const MARKDOWN_PATH = join(RESULTS, 'latest.md');
+const JSON_PATH = join(RESULTS, 'latest.json');
 
 /** What the last run of one figure found. */
 export interface Section {
@@ -24,9 +24,10 @@ export function withSection(
   section: Section,
   order: readonly string[],
 ): Section[] {
-  const place = ({ name }: Section): number => (order.includes(name) ? order.indexOf(name) : order.length);
-  return [...sections.filter((one) => one.name !== section.name), section].sort(
-    (one, other) => place(one) - place(other),
+  const positionOf = ({ name }: Section): number =>
+    order.includes(name) ? order.indexOf(name) : order.length;
+  return [...sections.filter((item) => item.name !== section.name), section].sort(
+    (item, other) => positionOf(item) - positionOf(other),
   );
 }
 
@@ -48,7 +49,7 @@ export function report(sections: readonly Section[]): string {
 }
 
 /** What a figure must be read with: date, machine, kernel and how busy it was when the bench began. */
-export function conditions(): string {
+export function describeConditions(): string {
   const [load = 0] = loadavg();
   return (
     `${new Date().toISOString().slice(0, 16).replace('T', ' ')} UTC, ${availableParallelism()} CPUs (${cpus()[0]?.model ?? 'unknown'}), ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release()}, ` +
@@ -57,8 +58,8 @@ export function conditions(): string {
 }
 
 /** The sections written down so far. */
-export function known(): Section[] {
-  const text = readOr(DATA);
+export function readSections(): Section[] {
+  const text = readFileOrEmpty(JSON_PATH);
   // JSON has no NaN and writes null
   return text === '' ? [] : (JSON.parse(text, (_key, value: unknown) => value ?? NaN) as Section[]);
 }
@@ -67,9 +68,9 @@ export function known(): Section[] {
 export function publish(name: string, body: string, rows: readonly Row[] = []): void {
   process.stdout.write(`${name}\n\n${body.trim()}\n\n${rows.length === 0 ? '' : `${rowTable(rows)}\n`}`);
   mkdirSync(RESULTS, { recursive: true });
-  const sections = withSection(known(), { name, body: body.trim(), rows }, ORDER);
-  writeFileSync(DATA, `${JSON.stringify(sections, null, 1)}\n`);
-  writeFileSync(TEXT, report(sections));
+  const sections = withSection(readSections(), { name, body: body.trim(), rows }, ORDER);
+  writeFileSync(JSON_PATH, `${JSON.stringify(sections, null, 1)}\n`);
+  writeFileSync(MARKDOWN_PATH, report(sections));
 }
 
 /** The order of the figures in the table and on the page. */
@@ -102,7 +103,7 @@ export function publishPicture(name: string, svg: string): void {
   writeFileSync(join(RESULTS, name), svg);
 }
 
-function readOr(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

@@ -1,6 +1,6 @@
 // The rows of the one table: what was measured, what it should be, whether it is, and what stands beside it.
 // Pure.
-import { short, shown, table, type Spread } from './figures';
+import { formatNumber, formatSpread, formatTable, type Spread } from './figures';
 
 /** Fewer rounds than this make no median; the verdict says how many there were. */
 export const ROUNDS = 7;
@@ -11,7 +11,7 @@ export type Target =
   | { readonly kind: 'within'; readonly value: number; readonly off: number };
 
 /** Somebody else who does the same in the same run; `why` says why there is no figure of his. */
-export interface Peer {
+export interface Baseline {
   readonly name: string;
   readonly value?: Spread;
   readonly why?: string;
@@ -25,11 +25,11 @@ export interface Row {
   readonly value?: Spread;
   readonly why?: string;
   readonly target?: Target;
-  readonly peers?: readonly Peer[];
+  readonly peers?: readonly Baseline[];
 }
 
 /** Why a figure is missing, of what went wrong: the last line that was said. */
-export function failure(error: unknown): string {
+export function formatFailure(error: unknown): string {
   const why = error instanceof Error ? error.message : String(error);
   return `${FAILED}${(why.trim().split('\n').at(-1) ?? '').slice(0, 160)}`;
 }
@@ -61,8 +61,8 @@ function meets(value: number, target: Target): boolean {
 export function verdict({ value, target }: Row): string {
   if (value === undefined || value.count === 0 || !Number.isFinite(value.median)) return 'not measured';
   if (target === undefined) return '-';
-  const word = meets(value.median, target) ? 'yes' : 'no';
-  return value.count < ROUNDS ? `${word} (n=${value.count})` : word;
+  const result = meets(value.median, target) ? 'yes' : 'no';
+  return value.count < ROUNDS ? `${result} (n=${value.count})` : result;
 }
 
 /** Whether it was measured, and is not what it should be. */
@@ -70,7 +70,7 @@ export function isMissed(row: Row): boolean {
   return /^no( \(|$)/.test(verdict(row));
 }
 
-function wanted({ target, unit }: Row): string {
+function formatTarget({ target, unit }: Row): string {
   if (target === undefined) return '-';
   const limit =
     target.kind === 'within'
@@ -79,47 +79,47 @@ function wanted({ target, unit }: Row): string {
   return unit === '' ? limit : `${limit} ${unit}`;
 }
 
-function written(value: Spread | undefined, why: string | undefined, unit: string): string {
+function formatValue(value: Spread | undefined, why: string | undefined, unit: string): string {
   if (value === undefined || value.count === 0) return why ?? '-';
-  return `${shown(value, true)}${unit === '' ? '' : ` ${unit}`}`;
+  return `${formatSpread(value, true)}${unit === '' ? '' : ` ${unit}`}`;
 }
 
-function beside({ peers = [], unit }: Row): string {
-  return peers.map(({ name, value, why }) => `${name} ${written(value, why, unit)}`).join('; ');
+function formatBaselines({ peers = [], unit }: Row): string {
+  return peers.map(({ name, value, why }) => `${name} ${formatValue(value, why, unit)}`).join('; ');
 }
 
 /** All rows as one table in Markdown. */
 export function rowTable(rows: readonly Row[]): string {
-  return table(
+  return formatTable(
     ['figure', 'target', 'reached', 'krg: median (least-greatest)', 'beside it, in the same run'],
     rows.map((row) => [
       row.what,
-      wanted(row),
+      formatTarget(row),
       verdict(row),
-      written(row.value, row.why, row.unit),
-      beside(row),
+      formatValue(row.value, row.why, row.unit),
+      formatBaselines(row),
     ]),
   );
 }
 
 /** How many targets are reached, and which are not; a figure that failed counts as a target. */
 export function summary(rows: readonly Row[]): string {
-  const aimed = rows.filter(
+  const withTarget = rows.filter(
     (row) => row.target !== undefined || (row.value === undefined && row.why !== undefined),
   );
-  const list = (title: string, isMeant: (row: Row) => boolean): string => {
-    const found = aimed.filter(isMeant).map((row) => row.what);
+  const list = (title: string, predicate: (row: Row) => boolean): string => {
+    const found = withTarget.filter(predicate).map((row) => row.what);
     return found.length === 0 ? '' : ` ${title}: ${found.join('; ')}.`;
   };
-  return `${aimed.filter((row) => verdict(row).startsWith('yes')).length} of ${aimed.length} targets reached.${list('Missed', isMissed)}${list('Not measured', (row) => verdict(row) === 'not measured')}`;
+  return `${withTarget.filter((row) => verdict(row).startsWith('yes')).length} of ${withTarget.length} targets reached.${list('Missed', isMissed)}${list('Not measured', (row) => verdict(row) === 'not measured')}`;
 }
 
 /** The ratio of two series, round by round, for a row whose figure is one. */
-export function ratios(over: readonly number[], under: readonly number[]): number[] {
-  return over.slice(0, under.length).map((value, index) => value / (under[index] ?? NaN));
+export function ratios(numerators: readonly number[], denominators: readonly number[]): number[] {
+  return numerators.slice(0, denominators.length).map((value, index) => value / (denominators[index] ?? NaN));
 }
 
 /** `+12.3`: what one costs more than the other, with its sign. */
-export function more(value: number): string {
-  return `${value < 0 ? '' : '+'}${short(value)}`;
+export function formatDifference(value: number): string {
+  return `${value < 0 ? '' : '+'}${formatNumber(value)}`;
 }

@@ -1,6 +1,6 @@
 // The steps of moves as bars, one a move, each as long as the others: which part of its time went where. As
 // SVG. Pure.
-import { box, picture, text } from './svg';
+import { box, svgDocument, text } from './svg';
 import type { Trace } from './trace';
 
 export interface Bar {
@@ -36,7 +36,7 @@ const PALETTE = [
   '#fabfd2',
   '#79706e',
 ];
-const WORTH_WORDS = 46; // a part narrower than that has only its colour
+const MIN_LABEL_WIDTH = 46; // a part narrower than that has only its colour
 
 /** Each part is as wide as its share of the move; the memory that follows a running program comes last. */
 export function stepBars(title: string, bars: readonly Bar[]): string {
@@ -50,24 +50,24 @@ export function stepBars(title: string, bars: readonly Bar[]): string {
     ];
     return [box(round(x), y, 10, 10, color(name)), text(round(x + 15), y + 9, name, 'start')];
   });
-  return picture(WIDTH, legendTop + LEGEND_ROW * Math.ceil(names.length / LEGEND_COLUMNS) + 12, [
+  return svgDocument(WIDTH, legendTop + LEGEND_ROW * Math.ceil(names.length / LEGEND_COLUMNS) + 12, [
     text(WIDTH / 2, 22, title, 'middle'),
-    ...bars.flatMap((bar, index) => drawn(bar, TOP + ROW * index, color)),
+    ...bars.flatMap((bar, index) => drawBar(bar, TOP + ROW * index, color)),
     ...legend,
   ]);
 }
 
-function drawn({ label, trace }: Bar, top: number, color: (name: string) => string): string[] {
-  const whole = trace.steps.reduce((sum, step) => sum + step.percent, 0) || 1;
+function drawBar({ label, trace }: Bar, top: number, color: (name: string) => string): string[] {
+  const totalPercent = trace.steps.reduce((sum, step) => sum + step.percent, 0) || 1;
   let x = LEFT;
   const parts = trace.steps
     .filter((step) => step.percent > 0)
     .flatMap((step) => {
-      const width = ((RIGHT - LEFT) * step.percent) / whole;
+      const width = ((RIGHT - LEFT) * step.percent) / totalPercent;
       const from = x;
       x += width;
-      const words =
-        width < WORTH_WORDS
+      const labels =
+        width < MIN_LABEL_WIDTH
           ? []
           : [
               text(
@@ -78,7 +78,7 @@ function drawn({ label, trace }: Bar, top: number, color: (name: string) => stri
                 10,
               ),
             ];
-      return [box(round(from), top, round(width), BAR, color(step.name)), ...words];
+      return [box(round(from), top, round(width), BAR, color(step.name)), ...labels];
     });
   return [
     text(LEFT - 8, top + 13, label, 'end'),

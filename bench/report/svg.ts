@@ -1,8 +1,8 @@
 // The few shapes the plots are drawn with. Pure.
 
 /** Text that means itself in SVG. */
-export function escaped(words: string): string {
-  return words.replace(/&/g, '&amp;').replace(/</g, '&lt;');
+export function escapeXml(content: string): string {
+  return content.replace(/&/g, '&amp;').replace(/</g, '&lt;');
 }
 
 /** A line from one point to another. */
@@ -14,11 +14,11 @@ export function line(x1: number, y1: number, x2: number, y2: number, color: stri
 export function text(
   x: number,
   y: number,
-  words: string,
+  content: string,
   anchor: 'start' | 'middle' | 'end',
   size = 12,
 ): string {
-  return `<text x="${x}" y="${y}" text-anchor="${anchor}"${size === 12 ? '' : ` font-size="${size}"`}>${escaped(words)}</text>`;
+  return `<text x="${x}" y="${y}" text-anchor="${anchor}"${size === 12 ? '' : ` font-size="${size}"`}>${escapeXml(content)}</text>`;
 }
 
 /** A box. */
@@ -27,7 +27,7 @@ export function box(x: number, y: number, width: number, height: number, color: 
 }
 
 /** The whole picture on white. */
-export function picture(width: number, height: number, shapes: readonly string[]): string {
+export function svgDocument(width: number, height: number, shapes: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12">`,
     '<rect width="100%" height="100%" fill="white"/>',

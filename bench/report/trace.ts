@@ -35,6 +35,6 @@ export function readTrace(text: string): Trace {
 }
 
 /** That of several which lies in the middle by its figure; undefined of none. */
-export function medianOf<T>(all: readonly T[], figure: (one: T) => number): T | undefined {
-  return [...all].sort((left, right) => figure(left) - figure(right))[Math.floor((all.length - 1) / 2)];
+export function medianOf<T>(all: readonly T[], metric: (item: T) => number): T | undefined {
+  return [...all].sort((left, right) => metric(left) - metric(right))[Math.floor((all.length - 1) / 2)];
 }

@@ -1,7 +1,7 @@
 // A cell: one simulation of one figure, at one size, with one seed. Types and the names of cells.
 
 /** What a run found: figures by name, and raw samples where percentiles over all runs are wanted. */
-export interface Found {
+export interface Measurements {
   readonly figures: Readonly<Record<string, number>>;
   readonly samples?: Readonly<Record<string, readonly number[]>>;
 }
@@ -15,11 +15,11 @@ export interface Cell {
   readonly seed: number;
   /** About how long it takes, in seconds on an idle machine: the cheap ones go first. */
   readonly costSeconds: number;
-  readonly run: () => Found;
+  readonly run: () => Measurements;
 }
 
 /** A stored result of a cell. */
-export interface Done extends Found {
+export interface CellResult extends Measurements {
   readonly key: string;
   readonly figure: string;
   readonly setting: string;
@@ -43,16 +43,24 @@ export function keyOf({
 }
 
 /** The results of one figure and setting at one size, by seed. */
-export function select(done: readonly Done[], figure: string, setting: string, nodes: number): Done[] {
-  return done
+export function selectResults(
+  results: readonly CellResult[],
+  figure: string,
+  setting: string,
+  nodes: number,
+): CellResult[] {
+  return results
     .filter(
-      (one) =>
-        one.figure === figure && one.setting === setting && one.nodes === nodes && one.failed === undefined,
+      (result) =>
+        result.figure === figure &&
+        result.setting === setting &&
+        result.nodes === nodes &&
+        result.failed === undefined,
     )
     .sort((left, right) => left.seed - right.seed);
 }
 
 /** One figure of several runs, in the order of their seeds. */
-export function column(done: readonly Done[], name: string): number[] {
-  return done.map(({ figures }) => figures[name] ?? NaN);
+export function metricColumn(results: readonly CellResult[], name: string): number[] {
+  return results.map(({ figures }) => figures[name] ?? NaN);
 }

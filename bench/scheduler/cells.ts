@@ -3,40 +3,40 @@
 import { awkCells } from './awk';
 import type { Cell } from './cell';
 import { detectionCells } from './detection';
-import { peaceCells } from './false-deaths';
+import { falseDeathCells } from './false-deaths';
 import { slowdownCells } from './slowdown';
 import { speedCells } from './speed';
-import { spreadCells } from './spread';
+import { disseminationCells } from './spread';
 import { sweepCells } from './sweeps';
-import { tourCells } from './tour';
+import { comparisonCells } from './tour';
 
 export const SIZES = [3, 100, 1_000, 10_000] as const;
 export const SEEDS = 20;
 
 /** The sweeps and the tour are beside the table: fewer seeds do. */
-const SEEDS_BESIDE = 10;
+const SECONDARY_SEEDS = 10;
 
 export function allCells(): Cell[] {
   const seeds = Array.from({ length: SEEDS }, (_, index) => index + 1);
   const cells = [
-    ...spreadCells(SIZES, seeds),
+    ...disseminationCells(SIZES, seeds),
     ...slowdownCells(SIZES, seeds),
     ...awkCells(SIZES, seeds),
     ...detectionCells(SIZES, seeds),
-    ...peaceCells(SIZES, seeds),
+    ...falseDeathCells(SIZES, seeds),
     ...speedCells([10_000], seeds),
-    ...sweepCells(seeds.slice(0, SEEDS_BESIDE)),
-    ...tourCells(seeds.slice(0, SEEDS_BESIDE)),
+    ...sweepCells(seeds.slice(0, SECONDARY_SEEDS)),
+    ...comparisonCells(seeds.slice(0, SECONDARY_SEEDS)),
   ];
-  return cells.sort((left, right) => turn(left) - turn(right));
+  return cells.sort((left, right) => cumulativeCost(left) - cumulativeCost(right));
 }
 
 // What all its seeds up to this one cost; the first is nearly for nothing.
-function turn({ seed, costSeconds }: Cell): number {
+function cumulativeCost({ seed, costSeconds }: Cell): number {
   return costSeconds * (seed === 1 ? 0.05 : seed);
 }
 
 /** The figures there are, by name. */
-export function figureNames(cells: readonly Cell[]): string[] {
+export function experimentNames(cells: readonly Cell[]): string[] {
   return [...new Set(cells.map(({ figure }) => figure))];
 }

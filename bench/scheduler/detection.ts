@@ -3,18 +3,18 @@
 import type { Fault, Result } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
 import { mulberry32 } from '../../test/helpers/random';
-import type { Cell, Found } from './cell';
-import { costFigures } from './slowdown-run';
+import type { Cell, Measurements } from './cell';
+import { costMetrics } from './slowdown-run';
 
 /** Share of messages lost; share of the nodes that stand still for up to so long once in half a minute. */
-export interface Grid {
+export interface FaultProfile {
   readonly name: string;
   readonly loss: number;
   readonly stalledShare: number;
   readonly stallMs: number;
 }
 
-export const GRID: readonly Grid[] = [
+export const FAULT_PROFILES: readonly FaultProfile[] = [
   { name: 'loss-0', loss: 0, stalledShare: 0, stallMs: 0 },
   { name: 'loss-1', loss: 0.01, stalledShare: 0, stallMs: 0 },
   { name: 'loss-5', loss: 0.05, stalledShare: 0, stallMs: 0 },
@@ -25,10 +25,10 @@ export const GRID: readonly Grid[] = [
 ];
 
 const SETTLE_MS = 5_000;
-const STALL_EVERY_MS = 30_000;
-const WAIT_MS = 25_000; // longer than a death takes to be known to all, at any size
+const STALL_INTERVAL_MS = 30_000;
+const DETECTION_WAIT_MS = 25_000; // longer than a death takes to be known to all, at any size
 
-interface Plan {
+interface CrashPlan {
   /** Crashes one after another, each with its own time to be noticed and to come back. */
   readonly crashes: number;
   readonly everyMs: number;
@@ -37,40 +37,42 @@ interface Plan {
 }
 
 // A small cluster can lose one node at a time; of a large one many may go and stay away.
-function planFor(nodes: number): Plan {
+function crashPlanFor(nodes: number): CrashPlan {
   if (nodes <= 3)
     return { crashes: 20, everyMs: 40_000, backAfterMs: 25_000, seconds: (SETTLE_MS + 20 * 40_000) / 1000 };
   if (nodes <= 100)
-    return { crashes: 10, everyMs: 4_000, seconds: (SETTLE_MS + 10 * 4_000 + WAIT_MS) / 1000 };
-  return { crashes: 10, everyMs: 1_500, seconds: (SETTLE_MS + 10 * 1_500 + WAIT_MS) / 1000 };
+    return { crashes: 10, everyMs: 4_000, seconds: (SETTLE_MS + 10 * 4_000 + DETECTION_WAIT_MS) / 1000 };
+  return { crashes: 10, everyMs: 1_500, seconds: (SETTLE_MS + 10 * 1_500 + DETECTION_WAIT_MS) / 1000 };
 }
 
 export function detectionCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
-  const cell = (setting: string, nodes: number, seed: number, run: () => Found): Cell => ({
+  const cell = (setting: string, nodes: number, seed: number, run: () => Measurements): Cell => ({
     figure: 'detection',
     setting,
     nodes,
     seed,
-    costSeconds: nodes * planFor(nodes).seconds * 2e-4,
+    costSeconds: nodes * crashPlanFor(nodes).seconds * 2e-4,
     run,
   });
   return sizes.flatMap((nodes) =>
     seeds.flatMap((seed) => [
-      ...GRID.filter(({ name }) => nodes <= 1_000 || name === 'loss-1' || name === 'loss-1-stall-2').map(
-        (grid) => cell(grid.name, nodes, seed, () => crashRun(nodes, seed, grid, 'crash')),
+      ...FAULT_PROFILES.filter(
+        ({ name }) => nodes <= 1_000 || name === 'loss-1' || name === 'loss-1-stall-2',
+      ).map((profile) => cell(profile.name, nodes, seed, () => runCrashes(nodes, seed, profile, 'crash'))),
+      cell('agent-loss-1', nodes, seed, () =>
+        runCrashes(nodes, seed, FAULT_PROFILES[1] ?? fail(), 'agent-crash'),
       ),
-      cell('agent-loss-1', nodes, seed, () => crashRun(nodes, seed, GRID[1] ?? fail(), 'agent-crash')),
     ]),
   );
 }
 
-function crashRun(
+function runCrashes(
   nodes: number,
   seed: number,
-  { loss, stalledShare, stallMs }: Grid,
+  { loss, stalledShare, stallMs }: FaultProfile,
   kind: 'crash' | 'agent-crash',
-): Found {
-  const plan = planFor(nodes);
+): Measurements {
+  const plan = crashPlanFor(nodes);
   const rng = mulberry32(seed * 7919 + nodes);
   const result = simulate({
     nodes,
@@ -80,32 +82,32 @@ function crashRun(
     policy: 'none',
     faults: [
       ...crashes(nodes, plan, kind, rng),
-      ...stalls(nodes, plan.seconds, stalledShare, stallMs, rng),
+      ...stallFaults(nodes, plan.seconds, stalledShare, stallMs, rng),
     ].sort((left, right) => left.atMs - right.atMs),
   });
-  return { figures: costFigures(result), samples: times(result) };
+  return { figures: costMetrics(result), samples: detectionSamples(result) };
 }
 
-function times({ detections }: Result): Record<string, readonly number[]> {
+function detectionSamples({ detections }: Result): Record<string, readonly number[]> {
   return {
     suspect: detections.map(({ suspectMs }) => suspectMs),
     dead: detections.map(({ deadMs }) => deadMs),
-    allKnow: detections.map(({ allKnowMs }) => allKnowMs),
-    spread: detections.map(({ deadMs, allKnowMs }) => allKnowMs - deadMs),
+    allKnow: detections.map(({ knownToAllMs }) => knownToAllMs),
+    spread: detections.map(({ deadMs, knownToAllMs }) => knownToAllMs - deadMs),
   };
 }
 
 function crashes(
   nodes: number,
-  { crashes: count, everyMs, backAfterMs }: Plan,
+  { crashes: count, everyMs, backAfterMs }: CrashPlan,
   kind: 'crash' | 'agent-crash',
   rng: () => number,
 ): Fault[] {
-  const victims = shuffled(nodes, rng);
+  const crashOrder = shuffledNodeIds(nodes, rng);
   return Array.from({ length: Math.min(count, nodes <= 3 ? count : nodes - 1) }, (_, index) => ({
     atMs: Math.round(SETTLE_MS + index * everyMs + rng() * 1_000),
     kind,
-    node: victims[index % victims.length] ?? 1,
+    node: crashOrder[index % crashOrder.length] ?? 1,
     ...(backAfterMs === undefined ? {} : { backAfterMs }),
   }));
 }
@@ -114,7 +116,7 @@ function crashes(
  * That share of the nodes stands still once in half a minute, for up to `stallMs`; who does is drawn anew
  * each time.
  */
-export function stalls(
+export function stallFaults(
   nodes: number,
   seconds: number,
   share: number,
@@ -122,11 +124,11 @@ export function stalls(
   rng: () => number,
 ): Fault[] {
   const faults: Fault[] = [];
-  for (let fromMs = 0; share > 0 && fromMs < 1000 * seconds; fromMs += STALL_EVERY_MS) {
+  for (let fromMs = 0; share > 0 && fromMs < 1000 * seconds; fromMs += STALL_INTERVAL_MS) {
     const count = Math.floor(share * nodes + rng());
-    for (const node of shuffled(nodes, rng).slice(0, count)) {
+    for (const node of shuffledNodeIds(nodes, rng).slice(0, count)) {
       faults.push({
-        atMs: Math.round(fromMs + rng() * STALL_EVERY_MS),
+        atMs: Math.round(fromMs + rng() * STALL_INTERVAL_MS),
         kind: 'stall',
         node,
         forMs: Math.round(100 + rng() * (stallMs - 100)),
@@ -136,11 +138,11 @@ export function stalls(
   return faults.sort((left, right) => left.atMs - right.atMs);
 }
 
-function shuffled(nodes: number, rng: () => number): number[] {
+function shuffledNodeIds(nodes: number, rng: () => number): number[] {
   const ids = Array.from({ length: nodes }, (_, index) => index + 1);
-  for (let at = ids.length - 1; at > 0; at--) {
-    const other = Math.floor(rng() * (at + 1));
-    [ids[at], ids[other]] = [ids[other] ?? 1, ids[at] ?? 1];
+  for (let index = ids.length - 1; index > 0; index--) {
+    const other = Math.floor(rng() * (index + 1));
+    [ids[index], ids[other]] = [ids[other] ?? 1, ids[index] ?? 1];
   }
   return ids;
 }

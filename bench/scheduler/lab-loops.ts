@@ -6,7 +6,7 @@ import { mulberry32 } from '../../test/helpers/random';
 import { pareto } from '../../test/sim/workloads/lifetimes';
 import type { BenchLab } from '../measures/lab';
 import type { SshPeer } from '../peers/ssh-peer';
-import { TREE } from './store';
+import { REPO_ROOT } from './store';
 
 const LOOPS = 12;
 
@@ -19,8 +19,8 @@ export function loopLengths(): number[] {
 }
 
 /** All work on two CPUs, or the longest alone: no schedule is shorter. */
-export function boundOf(seconds: readonly number[]): number {
-  return Math.max(seconds.reduce((sum, one) => sum + one, 0) / 2, ...seconds);
+export function lowerBoundSeconds(seconds: readonly number[]): number {
+  return Math.max(seconds.reduce((sum, value) => sum + value, 0) / 2, ...seconds);
 }
 
 /**
@@ -29,10 +29,10 @@ export function boundOf(seconds: readonly number[]): number {
  */
 export function bestSplit(seconds: readonly number[]): [number[], number[]] {
   const nodes: [number[], number[]] = [[], []];
-  const sum = (some: readonly number[]): number =>
-    some.reduce((total, one) => total + (seconds[one] ?? 0), 0);
+  const sum = (indexes: readonly number[]): number =>
+    indexes.reduce((total, value) => total + (seconds[value] ?? 0), 0);
   for (const index of seconds
-    .map((_, at) => at)
+    .map((_, position) => position)
     .sort((left, right) => (seconds[right] ?? 0) - (seconds[left] ?? 0)))
     nodes[sum(nodes[0]) <= sum(nodes[1]) ? 0 : 1].push(index);
   return nodes;
@@ -44,85 +44,88 @@ export class Loops {
   /** `roundsASecond`: of the outer loop, on a CPU of a node while both nodes compute. */
   constructor(
     private readonly lab: BenchLab,
-    roundsASecond: number,
+    roundsPerSecond: number,
     lengths: readonly number[],
   ) {
-    this.rounds = lengths.map((seconds) => Math.round(seconds * roundsASecond));
+    this.rounds = lengths.map((seconds) => Math.round(seconds * roundsPerSecond));
   }
 
   /** Rounds a second of one loop on each node at the same time: the mean of the two. */
   static async calibrate(lab: BenchLab): Promise<number> {
     const rounds = 12_000;
-    const both = await Promise.all(['n1', 'n2'].map((node) => timed(() => lab.shell(node, loop(rounds)))));
-    return rounds / (both.reduce((sum, seconds) => sum + seconds, 0) / both.length);
+    const durations = await Promise.all(
+      ['n1', 'n2'].map((node) => measureSeconds(() => lab.shell(node, loopCommand(rounds)))),
+    );
+    return rounds / (durations.reduce((sum, seconds) => sum + seconds, 0) / durations.length);
   }
 
   /** All on n1, may move; krg does the rest. */
-  onOneNode(): Promise<number> {
-    return this.run('n1', ['krgcapset -d +CAN_MIGRATE', ...this.background(this.all())]);
+  runOnOneNode(): Promise<number> {
+    return this.run('n1', ['krgcapset -d +CAN_MIGRATE', ...this.backgroundScript(this.allIndexes())]);
   }
 
   /** All through krgrun, so that each is born where there is room. */
-  throughKrgrun(): Promise<number> {
-    return this.run('n1', this.background(this.all(), 'krgrun --best '));
+  runWithKrgrun(): Promise<number> {
+    return this.run('n1', this.backgroundScript(this.allIndexes(), 'krgrun --best '));
   }
 
   /** Each on a node that is fixed before it begins. */
-  async split(nodes: readonly (readonly number[])[]): Promise<number> {
-    return timed(async () => {
-      await Promise.all(nodes.map((some, at) => this.run(`n${at + 1}`, this.background(some))));
+  async runSplit(nodes: readonly (readonly number[])[]): Promise<number> {
+    return measureSeconds(async () => {
+      await Promise.all(
+        nodes.map((indexes, position) => this.run(`n${position + 1}`, this.backgroundScript(indexes))),
+      );
     });
   }
 
   /** GNU parallel over ssh: `slots` at once on each node, the next one where a slot is free. */
-  byParallel(program: string, ssh: SshPeer, slots: number): Promise<number> {
+  runWithParallel(program: string, ssh: SshPeer, slots: number): Promise<number> {
     const jobs = join(this.lab.directory, 'jobs');
-    writeFileSync(jobs, `${this.rounds.map((rounds) => loop(rounds)).join('\n')}\n`);
+    writeFileSync(jobs, `${this.rounds.map((rounds) => loopCommand(rounds)).join('\n')}\n`);
     const remote = join(this.lab.directory, 'remote');
-    writeFileSync(
-      remote,
-      `#!/bin/sh\nshift\nexec ${ssh.command.map((word) => `'${word}'`).join(' ')} "$@"\n`,
-      { mode: 0o755 },
-    );
+    writeFileSync(remote, `#!/bin/sh\nshift\nexec ${ssh.command.map((arg) => `'${arg}'`).join(' ')} "$@"\n`, {
+      mode: 0o755,
+    });
     return this.run('n1', [
       `HOME=${this.lab.directory} ${program} --will-cite --ssh ${remote} --sshlogin ${slots}/:,${slots}/n2 <${jobs}`,
     ]);
   }
 
-  private all(): number[] {
+  private allIndexes(): number[] {
     return this.rounds.map((_, index) => index);
   }
 
-  private background(some: readonly number[], before = ''): string[] {
-    return [...some.map((index) => `${before}${loop(this.rounds[index] ?? 0)} &`), 'wait'];
+  private backgroundScript(indexes: readonly number[], prefix = ''): string[] {
+    return [...indexes.map((index) => `${prefix}${loopCommand(this.rounds[index] ?? 0)} &`), 'wait'];
   }
 
   // Every loop says that it ended well; one that did not would make the figure worthless.
   private async run(node: string, lines: readonly string[]): Promise<number> {
-    const wanted = lines.filter((text) => text.endsWith('&')).length || LOOPS;
+    const expectedCount = lines.filter((text) => text.endsWith('&')).length || LOOPS;
     let output = '';
-    const seconds = await timed(async () => {
+    const seconds = await measureSeconds(async () => {
       output = await this.lab.shell(node, lines.join('\n'));
     });
-    const ended = output.split('\n').filter((text) => text.startsWith('done')).length;
-    if (ended !== wanted) throw new Error(`${ended} of ${wanted} loops ended well`);
+    const finishedCount = output.split('\n').filter((text) => text.startsWith('done')).length;
+    if (finishedCount !== expectedCount)
+      throw new Error(`${finishedCount} of ${expectedCount} loops ended well`);
     return seconds;
   }
 }
 
 /** Where scripts/setup-bench found GNU parallel; undefined when there is none. */
-export function parallelProgram(): string | undefined {
-  const noted = join(TREE, 'dist', 'parallel-root');
-  if (!existsSync(noted)) return undefined;
-  const root = readFileSync(noted, 'utf8').trim();
+export function findGnuParallel(): string | undefined {
+  const rootFile = join(REPO_ROOT, 'dist', 'parallel-root');
+  if (!existsSync(rootFile)) return undefined;
+  const root = readFileSync(rootFile, 'utf8').trim();
   return root === '-' ? 'parallel' : join(root, 'usr/bin/parallel');
 }
 
-function loop(rounds: number): string {
+function loopCommand(rounds: number): string {
   return `awk 'BEGIN {for(i=0; i<${rounds}; i++) for(j=0; j<10000; j++); print "done", i}'`;
 }
 
-async function timed(work: () => Promise<unknown>): Promise<number> {
+async function measureSeconds(work: () => Promise<unknown>): Promise<number> {
   const startMs = performance.now();
   await work();
   return (performance.now() - startMs) / 1000;

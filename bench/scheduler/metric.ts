@@ -1,6 +1,6 @@
 // A line of the table: a figure that has a target at each size, how it is got from the cells, and the
 // verdict. Pure.
-import type { Done } from './cell';
+import type { CellResult } from './cell';
 import type { Estimate } from './statistics';
 
 export interface Target {
@@ -15,43 +15,44 @@ export interface Metric {
   readonly targets: Readonly<Record<number, number>>;
   readonly kind: Target['kind'];
   /** Undefined where nothing was run. */
-  readonly measure: (done: readonly Done[], nodes: number) => Estimate | undefined;
+  readonly measure: (results: readonly CellResult[], nodes: number) => Estimate | undefined;
 }
 
 /** `open`: the interval holds the target, so that more runs could turn the verdict. */
 export type Verdict = 'yes' | 'no' | 'not measured' | '-';
 
-export function verdict({ targets, kind }: Metric, nodes: number, found: Estimate | undefined): Verdict {
+export function verdict({ targets, kind }: Metric, nodes: number, measured: Estimate | undefined): Verdict {
   const target = targets[nodes];
-  if (found === undefined || found.count === 0 || Number.isNaN(found.mean))
+  if (measured === undefined || measured.count === 0 || Number.isNaN(measured.mean))
     return target === undefined ? '-' : 'not measured';
   if (target === undefined) return '-';
-  return (kind === 'at most' ? found.mean <= target : found.mean >= target) ? 'yes' : 'no';
+  return (kind === 'at most' ? measured.mean <= target : measured.mean >= target) ? 'yes' : 'no';
 }
 
 /** Whether the interval holds the target, so that more runs could turn the verdict. */
-export function isOpen({ targets }: Metric, nodes: number, found: Estimate | undefined): boolean {
+export function isInconclusive({ targets }: Metric, nodes: number, measured: Estimate | undefined): boolean {
   const target = targets[nodes];
-  return target !== undefined && found !== undefined && found.low < target && target < found.high;
+  return target !== undefined && measured !== undefined && measured.low < target && target < measured.high;
 }
 
 /** `1.032 [1.028, 1.036] (at most 1.03) no?, 20 runs`. */
-export function shownCell(metric: Metric, nodes: number, found: Estimate | undefined): string {
+export function formatCell(metric: Metric, nodes: number, measured: Estimate | undefined): string {
   const target = metric.targets[nodes];
-  const aim = target === undefined ? '' : ` (${metric.kind === 'at most' ? '≤' : '≥'} ${target})`;
-  if (found === undefined || found.count === 0 || Number.isNaN(found.mean))
-    return target === undefined ? '' : `not measured${aim}`;
+  const targetText = target === undefined ? '' : ` (${metric.kind === 'at most' ? '≤' : '≥'} ${target})`;
+  if (measured === undefined || measured.count === 0 || Number.isNaN(measured.mean))
+    return target === undefined ? '' : `not measured${targetText}`;
   const interval =
-    Number.isFinite(found.low) && found.low !== found.high
-      ? ` [${number(found.low)}, ${number(found.high)}]`
+    Number.isFinite(measured.low) && measured.low !== measured.high
+      ? ` [${formatNumber(measured.low)}, ${formatNumber(measured.high)}]`
       : '';
-  const word = verdict(metric, nodes, found);
-  const judged = word === '-' ? '' : ` **${word}${isOpen(metric, nodes, found) ? '?' : ''}**`;
-  return `${number(found.mean)}${interval}${aim}${judged}, n=${found.count}`;
+  const outcome = verdict(metric, nodes, measured);
+  const verdictText =
+    outcome === '-' ? '' : ` **${outcome}${isInconclusive(metric, nodes, measured) ? '?' : ''}**`;
+  return `${formatNumber(measured.mean)}${interval}${targetText}${verdictText}, n=${measured.count}`;
 }
 
 /** Four digits that matter, without an exponent. */
-export function number(value: number): string {
+export function formatNumber(value: number): string {
   if (value === Infinity) return '∞';
   if (!Number.isFinite(value)) return '-';
   const size = Math.abs(value);

@@ -1,21 +1,21 @@
 // Runs one cell in a process of its own and prints what it found as JSON: `node one-cell.js KEY`. So cells do
 // not share memory, and one that fails takes nobody along.
 import { allCells } from './cells';
-import { keyOf, type Done } from './cell';
+import { keyOf, type CellResult } from './cell';
 
-function main(key: string): Done {
-  const cell = allCells().find((one) => keyOf(one) === key);
+function main(key: string): CellResult {
+  const cell = allCells().find((candidate) => keyOf(candidate) === key);
   if (cell === undefined) throw new Error(`there is no cell called ${key}`);
   const { figure, setting, nodes, seed } = cell;
   const startMs = performance.now();
-  const found = cell.run();
+  const measurements = cell.run();
   return {
     key,
     figure,
     setting,
     nodes,
     seed,
-    ...found,
+    ...measurements,
     wallSeconds: (performance.now() - startMs) / 1000,
     rssMb: process.resourceUsage().maxRSS / 1024,
   };

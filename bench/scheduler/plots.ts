@@ -1,21 +1,26 @@
 // The plots of docs/scheduling.md, from the results of cells. Pure.
-import { meanOfBoard, youngerOnBoard } from '../../test/sim/theory/closed-forms';
-import { column, select, type Done } from './cell';
-import { COLORS, linesPlot, type Line } from './lines-plot';
-import { meanFigure } from './measures';
+import { meanAgeOfTable, youngerInTable } from '../../test/sim/theory/closed-forms';
+import { metricColumn, selectResults, type CellResult } from './cell';
+import { COLORS, renderLinePlot, type Line } from './lines-plot';
+import { meanOfMetric } from './measures';
 import { POLICIES, RHOS, settingOf } from './slowdown';
 import { estimate, percentile } from './statistics';
-import { GOSSIP_EVERY_MS, NODES } from './sweeps';
+import { GOSSIP_INTERVALS_MS, NODES } from './sweeps';
 
-const NAMES = { none: 'none', mosix: 'mosix', balance: 'balance, not placed', placed: 'balance' } as const;
+const POLICY_LABELS = {
+  none: 'none',
+  mosix: 'mosix',
+  balance: 'balance, not placed',
+  placed: 'balance',
+} as const;
 
-export function slowdownPlot(done: readonly Done[], nodes: number): string {
+export function slowdownPlot(results: readonly CellResult[], nodes: number): string {
   const lines: Line[] = POLICIES.map((policy, index) => ({
-    name: NAMES[policy],
+    name: POLICY_LABELS[policy],
     color: COLORS[index] ?? 'black',
     points: RHOS.map((rho) => {
       const { mean, low, high } = estimate(
-        column(select(done, 'slowdown', settingOf(policy, rho), nodes), 'mean'),
+        metricColumn(selectResults(results, 'slowdown', settingOf(policy, rho), nodes), 'mean'),
       );
       return { x: rho, y: mean, low, high };
     }),
@@ -26,10 +31,10 @@ export function slowdownPlot(done: readonly Done[], nodes: number): string {
     dashed: true,
     points: RHOS.map((rho) => ({
       x: rho,
-      y: meanFigure(done, 'slowdown', settingOf('placed', rho), nodes, 'oracleMean'),
+      y: meanOfMetric(results, 'slowdown', settingOf('placed', rho), nodes, 'oracleMean'),
     })),
   };
-  return linesPlot({
+  return renderLinePlot({
     title: `Mean slowdown, ${nodes.toLocaleString('en-US')} nodes`,
     xLabel: 'load (rho)',
     yLabel: 'time taken over time alone',
@@ -39,23 +44,23 @@ export function slowdownPlot(done: readonly Done[], nodes: number): string {
 }
 
 /** How unequal the nodes are over time after four loops a node were started on the first. */
-export function awkPlot(done: readonly Done[], nodes: number): string {
+export function awkPlot(results: readonly CellResult[], nodes: number): string {
   const lines = (['mosix', 'balance', 'placed'] as const).flatMap((setting, index): Line[] => {
-    const [run] = select(done, 'awk', setting, nodes);
+    const [run] = selectResults(results, 'awk', setting, nodes);
     const spread = run?.samples?.['spread'] ?? [];
     const stepSeconds = (run?.figures['makespan'] ?? NaN) / spread.length;
     return spread.length === 0 || !Number.isFinite(stepSeconds)
       ? []
       : [
           {
-            name: NAMES[setting],
+            name: POLICY_LABELS[setting],
             color: COLORS[index + 1] ?? 'black',
             dots: false,
-            points: spread.map((y, at) => ({ x: at * stepSeconds, y })),
+            points: spread.map((y, position) => ({ x: position * stepSeconds, y })),
           },
         ];
   });
-  return linesPlot({
+  return renderLinePlot({
     title: `${4 * nodes} awk loops started on one of ${nodes} nodes`,
     xLabel: 'seconds',
     yLabel: 'processes on the fullest node less the emptiest',
@@ -64,9 +69,9 @@ export function awkPlot(done: readonly Done[], nodes: number): string {
   });
 }
 
-export function agePlot(done: readonly Done[], sizes: readonly number[]): string {
+export function agePlot(results: readonly CellResult[], sizes: readonly number[]): string {
   const lines = sizes.map((nodes, index): Line => {
-    const ages = select(done, 'slowdown', settingOf('placed', 0.7), nodes).flatMap(
+    const ages = selectResults(results, 'slowdown', settingOf('placed', 0.7), nodes).flatMap(
       ({ samples }) => samples?.['ages'] ?? [],
     );
     return {
@@ -76,7 +81,7 @@ export function agePlot(done: readonly Done[], sizes: readonly number[]): string
       points: ages.length === 0 ? [] : quantiles(ages),
     };
   });
-  return linesPlot({
+  return renderLinePlot({
     title: 'Age of load information at decisions, rho 0.7',
     xLabel: 'age, s',
     yLabel: 'share of decisions by news no older',
@@ -89,13 +94,15 @@ function quantiles(values: readonly number[]): { x: number; y: number }[] {
   return Array.from({ length: 101 }, (_, index) => ({ x: percentile(values, index / 100), y: index / 100 }));
 }
 
-export function detectionPlot(done: readonly Done[], sizes: readonly number[]): string {
-  const line = (name: string, of: string, part: number, index: number): Line => ({
+export function detectionPlot(results: readonly CellResult[], sizes: readonly number[]): string {
+  const line = (name: string, sampleName: string, fraction: number, index: number): Line => ({
     name,
     color: COLORS[index] ?? 'black',
     points: sizes.flatMap((nodes) => {
-      const all = select(done, 'detection', 'loss-1', nodes).flatMap(({ samples }) => samples?.[of] ?? []);
-      return all.length === 0 ? [] : [{ x: nodes, y: percentile(all, part) / 1000 }];
+      const values = selectResults(results, 'detection', 'loss-1', nodes).flatMap(
+        ({ samples }) => samples?.[sampleName] ?? [],
+      );
+      return values.length === 0 ? [] : [{ x: nodes, y: percentile(values, fraction) / 1000 }];
     }),
   });
   const targets = (name: string, values: readonly number[], index: number): Line => ({
@@ -103,9 +110,9 @@ export function detectionPlot(done: readonly Done[], sizes: readonly number[]): 
     color: COLORS[index] ?? 'black',
     dashed: true,
     dots: false,
-    points: sizes.map((x, at) => ({ x, y: values[at] ?? NaN })),
+    points: sizes.map((x, position) => ({ x, y: values[position] ?? NaN })),
   });
-  return linesPlot({
+  return renderLinePlot({
     title: 'A lost host, 1 % of messages lost',
     xLabel: 'nodes',
     yLabel: 'seconds after the loss',
@@ -122,17 +129,19 @@ export function detectionPlot(done: readonly Done[], sizes: readonly number[]): 
   });
 }
 
-export function herdPlot(done: readonly Done[]): string {
+export function herdPlot(results: readonly CellResult[]): string {
   const line = (name: string, placed: string, index: number): Line => ({
     name,
     color: COLORS[index] ?? 'black',
-    points: GOSSIP_EVERY_MS.map((ms) => {
-      const { mean, low, high } = estimate(column(select(done, 'herd', `${placed}-${ms}`, NODES), 'mean'));
+    points: GOSSIP_INTERVALS_MS.map((ms) => {
+      const { mean, low, high } = estimate(
+        metricColumn(selectResults(results, 'herd', `${placed}-${ms}`, NODES), 'mean'),
+      );
       return { x: ms, y: mean, low, high };
     }),
   });
-  const none = meanFigure(done, 'herd', 'none', NODES, 'mean');
-  return linesPlot({
+  const none = meanOfMetric(results, 'herd', 'none', NODES, 'mean');
+  return renderLinePlot({
     title: `Freshness of news, ${NODES} nodes, rho 0.8`,
     xLabel: 'gossip every, ms',
     yLabel: 'mean slowdown',
@@ -146,7 +155,7 @@ export function herdPlot(done: readonly Done[]): string {
         color: '#000000',
         dashed: true,
         dots: false,
-        points: Number.isNaN(none) ? [] : GOSSIP_EVERY_MS.map((x) => ({ x, y: none })),
+        points: Number.isNaN(none) ? [] : GOSSIP_INTERVALS_MS.map((x) => ({ x, y: none })),
       },
     ],
   });
@@ -157,12 +166,15 @@ export function herdPlot(done: readonly Done[]): string {
  */
 export function theoryPlot(): string {
   const lines = [8, 32, 64].map((window, index): Line => ({
-    name: `windows of ${window}, mean ${meanOfBoard(256, window).toFixed(1)}`,
+    name: `windows of ${window}, mean ${meanAgeOfTable(256, window).toFixed(1)}`,
     color: COLORS[index] ?? 'black',
     dots: false,
-    points: Array.from({ length: 81 }, (_, at) => ({ x: at / 2, y: youngerOnBoard(256, window, at / 2) })),
+    points: Array.from({ length: 81 }, (_, position) => ({
+      x: position / 2,
+      y: youngerInTable(256, window, position / 2),
+    })),
   }));
-  return linesPlot({
+  return renderLinePlot({
     title: 'Entries of a board of 256 nodes younger than an age (closed form)',
     xLabel: 'age, rounds',
     yLabel: 'entries',

@@ -2,21 +2,29 @@
 // measured.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { conditions } from '../report/results';
+import { describeConditions } from '../report/results';
 import { rowTable, type Row } from '../report/rows';
 import { SIZES } from './cells';
-import { column, type Done } from './cell';
-import { number, shownCell } from './metric';
+import { metricColumn, type CellResult } from './cell';
+import { formatNumber, formatCell } from './metric';
 import { agePlot, awkPlot, detectionPlot, herdPlot, slowdownPlot, theoryPlot } from './plots';
 import { ruleOfThree } from './statistics';
-import { RESULTS } from './store';
-import { awkTable, detectionTable, policyTable, sweepTable, targetTable, tourTable, verdicts } from './table';
+import { RESULTS_DIR } from './store';
+import {
+  awkTable,
+  detectionTable,
+  policyTable,
+  sweepTable,
+  targetTable,
+  tourTable,
+  countVerdicts,
+} from './table';
 import { METRICS } from './targets';
 
-const LAB = join(RESULTS, 'scheduler-lab.json');
-const PAGE = join(RESULTS, 'scheduler.md');
-const DATA = join(RESULTS, 'scheduler.json');
-const ON_THE_REAL_THING = '## On the real thing';
+const LAB_PATH = join(RESULTS_DIR, 'scheduler-lab.json');
+const REPORT_PATH = join(RESULTS_DIR, 'scheduler.md');
+const DATA_PATH = join(RESULTS_DIR, 'scheduler.json');
+const LAB_HEADING = '## On the real thing';
 
 /** What the lab found last; it is measured apart from the simulations. */
 export interface LabSection {
@@ -30,61 +38,61 @@ export interface LabSection {
  * simulations stay as they are.
  */
 export function publishLab(section: LabSection): void {
-  mkdirSync(RESULTS, { recursive: true });
-  writeFileSync(LAB, `${JSON.stringify(section, null, 1)}\n`);
-  if (!existsSync(PAGE) || !existsSync(DATA)) return; // all is written when the first simulations are
-  writeFileSync(PAGE, withLab(readFileSync(PAGE, 'utf8'), section));
+  mkdirSync(RESULTS_DIR, { recursive: true });
+  writeFileSync(LAB_PATH, `${JSON.stringify(section, null, 1)}\n`);
+  if (!existsSync(REPORT_PATH) || !existsSync(DATA_PATH)) return; // all is written when the first simulations are
+  writeFileSync(REPORT_PATH, replaceLabSection(readFileSync(REPORT_PATH, 'utf8'), section));
   writeFileSync(
-    DATA,
-    `${JSON.stringify({ ...(JSON.parse(readFileSync(DATA, 'utf8')) as object), lab: section }, null, 1)}\n`,
+    DATA_PATH,
+    `${JSON.stringify({ ...(JSON.parse(readFileSync(DATA_PATH, 'utf8')) as object), lab: section }, null, 1)}\n`,
   );
 }
 
 /** The page with another last section. */
-export function withLab(page: string, section: LabSection): string {
-  return `${[...page.split(`\n${ON_THE_REAL_THING}`).slice(0, 1), ...labLines(section)].join('\n').trim()}\n`;
+export function replaceLabSection(page: string, section: LabSection): string {
+  return `${[...page.split(`\n${LAB_HEADING}`).slice(0, 1), ...labLines(section)].join('\n').trim()}\n`;
 }
 
 function labLines(lab: LabSection | undefined): [string, string] {
   return [
-    ON_THE_REAL_THING,
+    LAB_HEADING,
     lab === undefined
       ? '\nNot measured yet: `npm run bench:scheduler -- lab`.'
       : `\n${lab.conditions}\n\n${lab.text}\n\n${rowTable(lab.rows)}`,
   ];
 }
 
-function labSection(): LabSection | undefined {
+function readLabSection(): LabSection | undefined {
   try {
-    return JSON.parse(readFileSync(LAB, 'utf8')) as LabSection;
+    return JSON.parse(readFileSync(LAB_PATH, 'utf8')) as LabSection;
   } catch {
     return undefined; // npm run bench:scheduler -- lab has not been run in this tree
   }
 }
 
 /** Everything that is known, as one page; returns it. */
-export function publishAll(done: readonly Done[], code: string, left: number): string {
-  mkdirSync(RESULTS, { recursive: true });
+export function publishAll(results: readonly CellResult[], code: string, remaining: number): string {
+  mkdirSync(RESULTS_DIR, { recursive: true });
   const plots = {
-    'scheduler-slowdown-100.svg': slowdownPlot(done, 100),
-    'scheduler-slowdown-1000.svg': slowdownPlot(done, 1_000),
-    'scheduler-awk.svg': awkPlot(done, 100),
-    'scheduler-age.svg': agePlot(done, SIZES),
-    'scheduler-detection.svg': detectionPlot(done, SIZES),
-    'scheduler-freshness.svg': herdPlot(done),
+    'scheduler-slowdown-100.svg': slowdownPlot(results, 100),
+    'scheduler-slowdown-1000.svg': slowdownPlot(results, 1_000),
+    'scheduler-awk.svg': awkPlot(results, 100),
+    'scheduler-age.svg': agePlot(results, SIZES),
+    'scheduler-detection.svg': detectionPlot(results, SIZES),
+    'scheduler-freshness.svg': herdPlot(results),
     'scheduler-theory.svg': theoryPlot(),
   };
-  for (const [name, svg] of Object.entries(plots)) writeFileSync(join(RESULTS, name), svg);
-  const page = sections(done, code, left).join('\n\n');
-  writeFileSync(PAGE, `${page.trim()}\n`);
+  for (const [name, svg] of Object.entries(plots)) writeFileSync(join(RESULTS_DIR, name), svg);
+  const page = sections(results, code, remaining).join('\n\n');
+  writeFileSync(REPORT_PATH, `${page.trim()}\n`);
   writeFileSync(
-    DATA,
-    `${JSON.stringify({ code, conditions: conditions(), verdicts: verdicts(done, SIZES), table: tableData(done), lab: labSection() }, null, 1)}\n`,
+    DATA_PATH,
+    `${JSON.stringify({ code, conditions: describeConditions(), verdicts: countVerdicts(results, SIZES), table: tableData(results), lab: readLabSection() }, null, 1)}\n`,
   );
   return page;
 }
 
-function tableData(done: readonly Done[]): unknown[] {
+function tableData(results: readonly CellResult[]): unknown[] {
   return METRICS.map((metric) => ({
     name: metric.name,
     unit: metric.unit,
@@ -92,62 +100,62 @@ function tableData(done: readonly Done[]): unknown[] {
     bySize: SIZES.map((nodes) => ({
       nodes,
       target: metric.targets[nodes],
-      ...metric.measure(done, nodes),
-      shown: shownCell(metric, nodes, metric.measure(done, nodes)),
+      ...metric.measure(results, nodes),
+      shown: formatCell(metric, nodes, metric.measure(results, nodes)),
     })),
   }));
 }
 
-function sections(done: readonly Done[], code: string, left: number): string[] {
-  const { yes, no, unmeasured, missed } = verdicts(done, SIZES);
+function sections(results: readonly CellResult[], code: string, remaining: number): string[] {
+  const { yes, no, unmeasured, missed } = countVerdicts(results, SIZES);
   return [
     '# Figures of the scheduler\n\nWritten by `npm run bench:scheduler`; docs/scheduling.md says what they mean. Simulations do not depend on how busy the machine is; wall times and the lab do.',
-    `${conditions()}. Simulated code ${code}. ${done.length} runs stored${left === 0 ? '' : `, ${left} more were not run for want of time: run it again and it goes on`}.`,
+    `${describeConditions()}. Simulated code ${code}. ${results.length} runs stored${remaining === 0 ? '' : `, ${remaining} more were not run for want of time: run it again and it goes on`}.`,
     `${yes} of ${yes + no + unmeasured} targets reached${unmeasured === 0 ? '' : `, ${unmeasured} not measured`}.${missed.length === 0 ? '' : ` Missed: ${missed.join('; ')}.`}`,
     '## Targets\n\nMean over seeds [95 % confidence interval] (target) verdict, n: how many runs, or samples of percentiles. A `?`: the interval holds the target. 1 % of messages lost; a move stops a process for 0.5 s (awk: 60 ms, what krg takes).',
-    targetTable(done, SIZES),
-    safety(done),
-    speed(done),
+    targetTable(results, SIZES),
+    safetySummary(results),
+    speedSummary(results),
     '## Policies\n\nMean slowdown (99th percentile) {moves a process} by policy, births and loss as above.',
-    policyTable(done, SIZES),
+    policyTable(results, SIZES),
     '## Awk',
-    awkTable(done, SIZES),
+    awkTable(results, SIZES),
     '## Detection',
-    detectionTable(done, SIZES),
+    detectionTable(results, SIZES),
     '## Freshness of news',
-    sweepTable(done, 'herd'),
-    sweepTable(done, 'sampling'),
+    sweepTable(results, 'herd'),
+    sweepTable(results, 'sampling'),
     '## Cost of a move',
-    sweepTable(done, 'freeze'),
+    sweepTable(results, 'freeze'),
     '## Each rule taken out',
-    sweepTable(done, 'rules'),
+    sweepTable(results, 'rules'),
     '## Workloads\n\nOn 100 nodes; {moves a process}. The oracle runs bursts without their sleep, so for them the ratio says little by itself.',
-    tourTable(done),
-    labLines(labSection()).join('\n'),
+    tourTable(results),
+    labLines(readLabSection()).join('\n'),
   ];
 }
 
 // Every cell is run with the engine's checkers on: a violation ends the cell.
-function safety(done: readonly Done[]): string {
-  const events = column(done, 'events')
+function safetySummary(results: readonly CellResult[]): string {
+  const events = metricColumn(results, 'events')
     .filter(Number.isFinite)
     .reduce((sum, value) => sum + value, 0);
-  const failed = done.filter((one) => one.failed !== undefined);
+  const failed = results.filter((result) => result.failed !== undefined);
   const list = failed
     .slice(0, 10)
     .map(({ key, failed: why }) => `\n- ${key}: ${why ?? ''}`)
     .join('');
   return (
-    `Checkers were on in all runs (at most one running copy, none lost without its node, epochs, reservations, bounds, ages): ${failed.length} violations or failures in ${number(events)} events` +
+    `Checkers were on in all runs (at most one running copy, none lost without its node, epochs, reservations, bounds, ages): ${failed.length} violations or failures in ${formatNumber(events)} events` +
     `${failed.length === 0 ? ` (at 95 % confidence fewer than ${ruleOfThree(events).toExponential(1)} an event)` : ''}; 10^9 were wanted.${list}`
   );
 }
 
-function speed(done: readonly Done[]): string {
-  const runs = done.filter(({ figure, failed }) => figure === 'speed' && failed === undefined);
+function speedSummary(results: readonly CellResult[]): string {
+  const runs = results.filter(({ figure, failed }) => figure === 'speed' && failed === undefined);
   if (runs.length === 0) return 'The simulation of 10,000 nodes for 60 s has not been run.';
   return (
-    `10,000 nodes for 60 s took ${runs.map(({ figures }) => number(figures['wall'] ?? NaN)).join(', ')} s of wall time (target 120) and ${runs.map(({ figures }) => number(figures['cpu'] ?? NaN)).join(', ')} s of CPU time, ` +
-    `${number(Math.max(...runs.map(({ rssMb }) => rssMb)))} MB at most, ${number(runs[0]?.figures['heapPerNodeKb'] ?? NaN)} KiB of heap a node, simulator included.`
+    `10,000 nodes for 60 s took ${runs.map(({ figures }) => formatNumber(figures['wall'] ?? NaN)).join(', ')} s of wall time (target 120) and ${runs.map(({ figures }) => formatNumber(figures['cpu'] ?? NaN)).join(', ')} s of CPU time, ` +
+    `${formatNumber(Math.max(...runs.map(({ rssMb }) => rssMb)))} MB at most, ${formatNumber(runs[0]?.figures['heapPerNodeKb'] ?? NaN)} KiB of heap a node, simulator included.`
   );
 }

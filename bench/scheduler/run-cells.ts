@@ -1,8 +1,8 @@
 // Runs cells until they or the time are over, several at once, each in a process of its own.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { keyOf, type Cell, type Done } from './cell';
-import { revived, type Store } from './store';
+import { keyOf, type Cell, type CellResult } from './cell';
+import { jsonReviver, type ResultStore } from './store';
 
 export interface Budget {
   readonly seconds: number;
@@ -12,49 +12,51 @@ export interface Budget {
 
 export interface Outcome {
   readonly ran: number;
-  readonly failed: readonly Done[];
+  readonly failed: readonly CellResult[];
   /** Cells for which there was no time. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
 /** A cell of which another seed took longer than what is left is not begun. One that was begun is ended. */
 export async function runCells(
   cells: readonly Cell[],
-  store: Store,
+  store: ResultStore,
   { seconds, workers }: Budget,
-  say: (line: string) => void,
+  log: (line: string) => void,
 ): Promise<Outcome> {
   const endMs = performance.now() + 1000 * seconds;
   const waiting = cells.filter((cell) => !store.has(cell));
-  const failed: Done[] = [];
-  const seen = new Map(store.all().map((one) => [kind(one), one.wallSeconds]));
+  const failed: CellResult[] = [];
+  const wallSecondsByGroup = new Map(store.all().map((stored) => [groupKey(stored), stored.wallSeconds]));
   let ran = 0;
   const work = async (): Promise<void> => {
     for (;;) {
-      const at = waiting.findIndex((cell) => performance.now() + 1000 * (seen.get(kind(cell)) ?? 0) < endMs);
-      const [cell] = at === -1 ? [] : waiting.splice(at, 1);
+      const index = waiting.findIndex(
+        (cell) => performance.now() + 1000 * (wallSecondsByGroup.get(groupKey(cell)) ?? 0) < endMs,
+      );
+      const [cell] = index === -1 ? [] : waiting.splice(index, 1);
       if (cell === undefined) return;
-      const done = await inItsOwnProcess(cell);
-      seen.set(kind(cell), done.wallSeconds);
-      store.add(done);
+      const result = await runInSubprocess(cell);
+      wallSecondsByGroup.set(groupKey(cell), result.wallSeconds);
+      store.add(result);
       ran += 1;
-      if (done.failed !== undefined) failed.push(done);
-      say(`${done.key} ${done.failed ?? `${done.wallSeconds.toFixed(1)} s`} (${waiting.length} to go)`);
+      if (result.failed !== undefined) failed.push(result);
+      log(`${result.key} ${result.failed ?? `${result.wallSeconds.toFixed(1)} s`} (${waiting.length} to go)`);
     }
   };
   await Promise.all(Array.from({ length: workers }, work));
-  return { ran, failed, left: waiting.length };
+  return { ran, failed, remaining: waiting.length };
 }
 
-function kind({ figure, setting, nodes }: Pick<Cell, 'figure' | 'setting' | 'nodes'>): string {
+function groupKey({ figure, setting, nodes }: Pick<Cell, 'figure' | 'setting' | 'nodes'>): string {
   return keyOf({ figure, setting, nodes, seed: 0 });
 }
 
 const HEAP_MB = 6_144;
-const NURSERY_MB = 64; // most of what nodes say is forgotten at once (scripts/sim)
+const SEMI_SPACE_MB = 64; // most of what nodes say is forgotten at once (scripts/sim)
 
 /** What a cell finds, or why it failed. */
-export async function inItsOwnProcess(cell: Cell): Promise<Done> {
+export async function runInSubprocess(cell: Cell): Promise<CellResult> {
   const { figure, setting, nodes, seed } = cell;
   const key = keyOf(cell);
   const startMs = performance.now();
@@ -62,7 +64,7 @@ export async function inItsOwnProcess(cell: Cell): Promise<Done> {
     process.execPath,
     [
       `--max-old-space-size=${HEAP_MB}`,
-      `--max-semi-space-size=${NURSERY_MB}`,
+      `--max-semi-space-size=${SEMI_SPACE_MB}`,
       join(__dirname, 'one-cell.js'),
       key,
     ],
@@ -72,8 +74,8 @@ export async function inItsOwnProcess(cell: Cell): Promise<Done> {
   child.stdout.on('data', (data: Buffer) => out.push(data.toString()));
   child.stderr.on('data', (data: Buffer) => err.push(data.toString()));
   const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
-  if (code === 0) return JSON.parse(out.join(''), revived) as Done;
-  const why = err
+  if (code === 0) return JSON.parse(out.join(''), jsonReviver) as CellResult;
+  const reason = err
     .join('')
     .split('\n')
     .map((line) => line.trim())
@@ -90,6 +92,6 @@ export async function inItsOwnProcess(cell: Cell): Promise<Done> {
     figures: {},
     wallSeconds: (performance.now() - startMs) / 1000,
     rssMb: NaN,
-    failed: why || `it ended with ${code ?? 'a signal'}`,
+    failed: reason || `it ended with ${code ?? 'a signal'}`,
   };
 }

@@ -1,13 +1,13 @@
 // One run of a steady workload under one policy, beside the oracle on the very same births, as figures.
 import type { PolicyConfig, PolicyName } from '../../scheduler/config/config';
-import type { Ended, Fault, MigrationModel, MoveRecord, Result } from '../../test/sim/engine/api';
+import type { ExitRecord, Fault, MigrationModel, MigrationRecord, Result } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
 import { oracle } from '../../test/sim/workloads/oracle';
 import { placed, type Arrival, type NodeShape, type Workload } from '../../test/sim/workloads/workload';
-import type { Found } from './cell';
+import type { Measurements } from './cell';
 import { meanOf, percentile } from './statistics';
 
-export interface SteadyRun {
+export interface SteadyRunOptions {
   readonly nodes: readonly NodeShape[];
   readonly seed: number;
   readonly workload: Workload;
@@ -35,8 +35,8 @@ export interface SteadyRun {
 const THRASH_MS = 10_000;
 const PING_PONG_MS = 30_000;
 
-export function steadyRun(run: SteadyRun): Found {
-  const births: Arrival[] = [];
+export function runSteadyWorkload(run: SteadyRunOptions): Measurements {
+  const arrivals: Arrival[] = [];
   const result = simulate({
     nodes: run.nodes,
     seed: run.seed,
@@ -44,32 +44,34 @@ export function steadyRun(run: SteadyRun): Found {
     untilDone: true,
     policy: run.policy,
     policyConfig: run.policyConfig,
-    workload: noted(run.placed ? placed(run.workload) : run.workload, births),
+    workload: recordArrivals(run.placed ? placed(run.workload) : run.workload, arrivals),
     network: { loss: run.loss ?? 0.01 },
     gossipEveryMs: run.gossipEveryMs,
     sampleEveryMs: run.sampleEveryMs,
     migration: run.migration,
     faults: run.faults,
   });
-  const counts = (bornMs: number): boolean =>
-    bornMs >= 1000 * run.warmUpSeconds && bornMs < 1000 * run.countSeconds;
-  const best = oracle(run.nodes, births)
-    .finishes.filter(({ bornMs }) => counts(bornMs))
+  const isInWindow = (startedMs: number): boolean =>
+    startedMs >= 1000 * run.warmUpSeconds && startedMs < 1000 * run.countSeconds;
+  const oracleSlowdowns = oracle(run.nodes, arrivals)
+    .completions.filter(({ startedMs }) => isInWindow(startedMs))
     .map(({ slowdown }) => slowdown);
-  const ended = result.ended.filter(({ bornMs }) => counts(bornMs));
-  const slowdowns = ended.map(({ bornMs, endedMs, cpuSeconds }) => (endedMs - bornMs) / (1000 * cpuSeconds));
+  const ended = result.ended.filter(({ startedMs }) => isInWindow(startedMs));
+  const slowdowns = ended.map(
+    ({ startedMs, endedMs, cpuSeconds }) => (endedMs - startedMs) / (1000 * cpuSeconds),
+  );
   return {
     figures: {
       mean: meanOf(slowdowns),
       p99: percentile(slowdowns, 0.99),
-      oracleMean: meanOf(best),
-      oracleP99: percentile(best, 0.99),
+      oracleMean: meanOf(oracleSlowdowns),
+      oracleP99: percentile(oracleSlowdowns, 0.99),
       counted: ended.length,
-      missing: best.length - ended.length,
-      ...moveFigures(result.moves, ended),
-      ...costFigures(result),
+      missing: oracleSlowdowns.length - ended.length,
+      ...migrationMetrics(result.migrations, ended),
+      ...costMetrics(result),
     },
-    samples: { ages: ageQuantiles(result.infoAgesMs) },
+    samples: { ages: ageQuantiles(result.reportAgesMs) },
   };
 }
 
@@ -84,43 +86,46 @@ function ageQuantiles(agesMs: readonly number[]): number[] {
       );
 }
 
-function noted(workload: Workload, births: Arrival[]): Workload {
+function recordArrivals(workload: Workload, arrivals: Arrival[]): Workload {
   return function* (nodes, rng) {
     for (const arrival of workload(nodes, rng)) {
-      births.push(arrival);
+      arrivals.push(arrival);
       yield arrival;
     }
   };
 }
 
-function moveFigures(moves: readonly MoveRecord[], ended: readonly Ended[]): Record<string, number> {
+function migrationMetrics(
+  moves: readonly MigrationRecord[],
+  ended: readonly ExitRecord[],
+): Record<string, number> {
   const moved = moves.filter(({ outcome }) => outcome === 'moved');
-  const share = (some: readonly MoveRecord[]): number =>
-    moved.length === 0 ? 0 : some.length / moved.length;
+  const share = (subset: readonly MigrationRecord[]): number =>
+    moved.length === 0 ? 0 : subset.length / moved.length;
   return {
-    movesMean: meanOf(ended.map((one) => one.moves)),
-    movesMax: Math.max(0, ...ended.map((one) => one.moves)),
+    movesMean: meanOf(ended.map((record) => record.migrations)),
+    movesMax: Math.max(0, ...ended.map((record) => record.migrations)),
     moved: moved.length,
-    thrash: share(moved.filter(({ stayedMs }) => stayedMs < THRASH_MS)),
-    pingPong: share(moved.filter(({ back, stayedMs }) => back && stayedMs < PING_PONG_MS)),
+    thrash: share(moved.filter(({ residencyMs }) => residencyMs < THRASH_MS)),
+    pingPong: share(moved.filter(({ isReturn, residencyMs }) => isReturn && residencyMs < PING_PONG_MS)),
     frozenShare:
-      ended.reduce((sum, one) => sum + one.frozenMs, 0) /
+      ended.reduce((sum, record) => sum + record.downtimeMs, 0) /
       ended.reduce((sum, { cpuSeconds }) => sum + 1000 * cpuSeconds, 0),
   };
 }
 
 /** What it took: messages, questions, and how old the news was that decisions were made by. */
-export function costFigures({
+export function costMetrics({
   counters,
-  infoAgesMs,
+  reportAgesMs,
   nodes,
   seconds,
   unfinished,
   wallMs,
 }: Result): Record<string, number> {
   return {
-    ageP50: percentile(infoAgesMs, 0.5) / 1000,
-    ageP99: percentile(infoAgesMs, 0.99) / 1000,
+    ageP50: percentile(reportAgesMs, 0.5) / 1000,
+    ageP99: percentile(reportAgesMs, 0.99) / 1000,
     bytes: counters.bytes / nodes / seconds,
     denied: counters.reserves === 0 ? NaN : counters.denied / counters.reserves,
     reserves: counters.reserves / nodes / seconds,
@@ -129,10 +134,10 @@ export function costFigures({
     falseDeaths: counters.falseDeaths,
     falseSuspicions: counters.falseSuspicions,
     nodeHours: (nodes * seconds) / 3600,
-    failedMoves: counters.failedMoves,
+    failedMoves: counters.failedMigrations,
     lost: counters.lost,
-    board: counters.mostBoard,
-    streams: counters.mostStreams,
+    board: counters.maxTableSize,
+    streams: counters.maxStreams,
     unfinished,
     wallPerVirtual: wallMs / 1000 / seconds,
   };

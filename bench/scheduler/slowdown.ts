@@ -4,7 +4,7 @@ import { HBD } from '../../test/sim/workloads/lifetimes';
 import { hbd } from '../../test/sim/workloads/catalogue';
 import { nodeShapes } from '../../test/sim/workloads/workload';
 import type { Cell } from './cell';
-import { steadyRun } from './slowdown-run';
+import { runSteadyWorkload } from './slowdown-run';
 
 export const RHOS = [0.5, 0.7, 0.9] as const;
 
@@ -13,13 +13,13 @@ export const RHOS = [0.5, 0.7, 0.9] as const;
  * move, births stay where they are.
  */
 export const POLICIES = ['none', 'mosix', 'balance', 'placed'] as const;
-export type PolicyOfFigure = (typeof POLICIES)[number];
+export type BenchPolicy = (typeof POLICIES)[number];
 
 /**
  * A process stands still for half a second in a move, as in the derivation of the targets; krg's own moves
  * take a tenth of that.
  */
-export const FREEZE_MS = 500;
+export const DOWNTIME_MS = 500;
 
 /** Twenty mean lives: until then the cluster still fills up. */
 const WARM_UP_SECONDS = Math.ceil(20 * HBD.mean);
@@ -40,17 +40,19 @@ function tailSeconds(nodes: number): number {
   return nodes <= 100 ? 600 : nodes <= 1_000 ? 200 : 60;
 }
 
-export function settingOf(policy: PolicyOfFigure, rho: number): string {
+export function settingOf(policy: BenchPolicy, rho: number): string {
   return `${policy}-${rho}`;
 }
 
 export function slowdownCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   return sizes.flatMap((nodes) =>
-    RHOS.flatMap((rho) => POLICIES.flatMap((policy) => seeds.map((seed) => cell(nodes, rho, policy, seed)))),
+    RHOS.flatMap((rho) =>
+      POLICIES.flatMap((policy) => seeds.map((seed) => slowdownCell(nodes, rho, policy, seed))),
+    ),
   );
 }
 
-function cell(nodes: number, rho: number, policy: PolicyOfFigure, seed: number): Cell {
+function slowdownCell(nodes: number, rho: number, policy: BenchPolicy, seed: number): Cell {
   const warmUpSeconds = nodes > 1_000 ? 60 : WARM_UP_SECONDS;
   const countSeconds = warmUpSeconds + countedSeconds(nodes);
   const tail = tailSeconds(nodes);
@@ -61,7 +63,7 @@ function cell(nodes: number, rho: number, policy: PolicyOfFigure, seed: number):
     seed,
     costSeconds: nodes * (countSeconds + tail) * 2e-4,
     run: () =>
-      steadyRun({
+      runSteadyWorkload({
         nodes: nodeShapes(nodes),
         seed,
         workload: hbd({ rho, seconds: countSeconds + tail / 2 }),
@@ -70,7 +72,7 @@ function cell(nodes: number, rho: number, policy: PolicyOfFigure, seed: number):
         warmUpSeconds,
         countSeconds,
         seconds: countSeconds + tail,
-        migration: { freezeMs: FREEZE_MS },
+        migration: { freezeMs: DOWNTIME_MS },
       }),
   };
 }

@@ -4,7 +4,7 @@ import { hbd } from '../../test/sim/workloads/catalogue';
 import { nodeShapes, placed } from '../../test/sim/workloads/workload';
 import { simulate } from '../../test/sim/engine/simulate';
 import type { Cell } from './cell';
-import { costFigures } from './slowdown-run';
+import { costMetrics } from './slowdown-run';
 
 const SECONDS = 60;
 
@@ -18,7 +18,7 @@ export function speedCells(sizes: readonly number[], seeds: readonly number[]): 
       costSeconds: nodes * SECONDS * 2e-4,
       run: () => {
         const workload = placed(hbd({ rho: 0.7, seconds: SECONDS }));
-        const before = process.memoryUsage().heapUsed;
+        const heapBefore = process.memoryUsage().heapUsed;
         const cpu = process.cpuUsage();
         const result = simulate({
           nodes: nodeShapes(nodes),
@@ -32,8 +32,8 @@ export function speedCells(sizes: readonly number[], seeds: readonly number[]): 
           figures: {
             wall: result.wallMs / 1000,
             cpu: (user + system) / 1e6,
-            heapPerNodeKb: (process.memoryUsage().heapUsed - before) / 1024 / nodes,
-            ...costFigures(result),
+            heapPerNodeKb: (process.memoryUsage().heapUsed - heapBefore) / 1024 / nodes,
+            ...costMetrics(result),
           },
         };
       },

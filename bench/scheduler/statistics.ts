@@ -21,24 +21,26 @@ const T975 = [
 
 /** Of figures of independent runs; those that are no number are left out. */
 export function estimate(values: readonly number[]): Estimate {
-  const known = values.filter(Number.isFinite);
-  const count = known.length;
-  const mean = known.reduce((sum, value) => sum + value, 0) / count;
+  const finite = values.filter(Number.isFinite);
+  const count = finite.length;
+  const mean = finite.reduce((sum, value) => sum + value, 0) / count;
   if (count < 2) return { mean, low: NaN, high: NaN, count };
-  const variance = known.reduce((sum, value) => sum + (value - mean) ** 2, 0) / (count - 1);
-  const half = (T975[count - 2] ?? 1.96 + 2.4 / (count - 1)) * Math.sqrt(variance / count);
-  return { mean, low: mean - half, high: mean + half, count };
+  const variance = finite.reduce((sum, value) => sum + (value - mean) ** 2, 0) / (count - 1);
+  const halfWidth = (T975[count - 2] ?? 1.96 + 2.4 / (count - 1)) * Math.sqrt(variance / count);
+  return { mean, low: mean - halfWidth, high: mean + halfWidth, count };
 }
 
 /** The ratio of two series run by run: both had the same births, so what they have in common cancels. */
-export function pairedRatio(over: readonly number[], under: readonly number[]): Estimate {
-  return estimate(over.slice(0, under.length).map((value, index) => value / (under[index] ?? NaN)));
+export function pairedRatio(numerators: readonly number[], denominators: readonly number[]): Estimate {
+  return estimate(
+    numerators.slice(0, denominators.length).map((value, index) => value / (denominators[index] ?? NaN)),
+  );
 }
 
 /** The value below which that part of them lies (nearest rank); NaN of nothing. */
-export function percentile(values: readonly number[] | Float64Array, part: number): number {
+export function percentile(values: readonly number[] | Float64Array, fraction: number): number {
   const sorted = Float64Array.from(values).sort();
-  return sorted[Math.min(sorted.length - 1, Math.max(0, Math.ceil(part * sorted.length) - 1))] ?? NaN;
+  return sorted[Math.min(sorted.length - 1, Math.max(0, Math.ceil(fraction * sorted.length) - 1))] ?? NaN;
 }
 
 export function meanOf(values: readonly number[]): number {

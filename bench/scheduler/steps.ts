@@ -1,9 +1,9 @@
 // What one step of the pure state machines costs, in microseconds of CPU: `node dist/bench/scheduler/steps.js
 // [seconds]`.
-import { table } from '../report/figures';
+import { formatTable } from '../report/figures';
 import { mulberry32 } from '../../test/helpers/random';
-import { mergeBoard, selectEntries } from '../../scheduler/gossip/board';
-import { type Board, type BoardEntry } from '../../scheduler/gossip/news';
+import { mergeLoadTable, selectEntries } from '../../scheduler/gossip/board';
+import { type LoadTable, type LoadEntry } from '../../scheduler/gossip/news';
 import { DEFAULT_GOSSIP } from '../../scheduler/config/config';
 import { DEFAULT_MEMBERSHIP } from '../../scheduler/swim/config';
 import type { MembershipEvent, MemberUpdate } from '../../scheduler/swim/contract';
@@ -17,37 +17,37 @@ const STATES = 1_000;
 const BATCH = 1_000;
 
 const rng = mulberry32(7);
-const any = (below: number): number => Math.floor(rng() * below);
+const randomBelow = (bound: number): number => Math.floor(rng() * bound);
 
 /**
  * Microseconds of this process's CPU time for one call. The table of figures is about one core, not about the
  * wall.
  */
-function microseconds(seconds: number, call: (turn: number) => void): number {
-  for (let turn = 0; turn < BATCH; turn += 1) call(turn);
+function measureCpuMicroseconds(seconds: number, call: (iteration: number) => void): number {
+  for (let iteration = 0; iteration < BATCH; iteration += 1) call(iteration);
   const before = process.cpuUsage();
-  let turns = 0;
-  let spent = 0;
-  while (spent < seconds * 1e6) {
-    for (let turn = 0; turn < BATCH; turn += 1) call(turn);
-    turns += BATCH;
+  let iterations = 0;
+  let spentUs = 0;
+  while (spentUs < seconds * 1e6) {
+    for (let iteration = 0; iteration < BATCH; iteration += 1) call(iteration);
+    iterations += BATCH;
     const { user, system } = process.cpuUsage(before);
-    spent = user + system;
+    spentUs = user + system;
   }
-  return spent / turns;
+  return spentUs / iterations;
 }
 
-const alive = (nodeId: number): MemberUpdate => ({
+const aliveUpdate = (nodeId: number): MemberUpdate => ({
   nodeId,
   status: 'alive',
-  incarnation: 0,
+  generation: 0,
   bootEpoch: 1,
   bootId: `boot-${nodeId}`,
   by: nodeId,
 });
 
-function members(): MembershipState[] {
-  const updates = Array.from({ length: NODES }, (_, index) => alive(index + 1));
+function createStates(): MembershipState[] {
+  const updates = Array.from({ length: NODES }, (_, index) => aliveUpdate(index + 1));
   const base = createMemberBase(updates);
   const states = updates
     .slice(0, STATES)
@@ -60,32 +60,32 @@ function members(): MembershipState[] {
 /**
  * A round of probes: each node's tick when it is due, the ping answered by one node, the ack taken in by it.
  */
-function probeRound(states: MembershipState[]): (turn: number) => void {
+function probeRound(states: MembershipState[]): (iteration: number) => void {
   const step = (index: number, event: MembershipEvent, now: number): ReturnType<typeof membershipStep> => {
     const result = membershipStep(states[index] as MembershipState, event, now, rng);
     states[index] = result.state;
     return result;
   };
-  return (turn) => {
-    const index = turn % STATES;
+  return (iteration) => {
+    const index = iteration % STATES;
     const now = (states[index] as MembershipState).dueMs;
     for (const effect of step(index, { kind: 'tick' }, now).effects) {
       if (effect.kind !== 'send' || effect.message.kind === 'sync') continue;
-      const other = (index + 1 + any(STATES - 1)) % STATES;
-      const answer = membershipStep(
+      const other = (index + 1 + randomBelow(STATES - 1)) % STATES;
+      const reply = membershipStep(
         states[other] as MembershipState,
         { kind: 'message', from: index + 1, message: effect.message },
         (states[other] as MembershipState).dueMs - 1,
         rng,
       );
-      states[other] = answer.state;
-      for (const { message } of answer.effects.filter((sent) => sent.kind === 'send'))
+      states[other] = reply.state;
+      for (const { message } of reply.effects.filter((sent) => sent.kind === 'send'))
         step(index, { kind: 'message', from: other + 1, message }, now);
     }
   };
 }
 
-const report = (nodeId: number, seq: number, sampledAtMs: number): BoardEntry => ({
+const report = (nodeId: number, seq: number, sampledAtMs: number): LoadEntry => ({
   nodeId,
   name: `n${nodeId}`,
   bootEpoch: 1,
@@ -99,26 +99,26 @@ const report = (nodeId: number, seq: number, sampledAtMs: number): BoardEntry =>
   freeMemoryBytes: 2 ** 33,
   totalMemoryBytes: 2 ** 34,
   degraded: false,
-  person: false,
+  interactive: false,
   admission: 'open',
   sampledAtMs,
 });
 
 /** One message of the board gossip: selected by one node and merged by another. */
-function gossip(): (turn: number) => void {
-  const boards = Array.from({ length: STATES }, (): Board => new Map());
-  const own = Array.from({ length: STATES }, (_, index) => report(index + 1, 1, 0));
+function gossip(): (iteration: number) => void {
+  const tables = Array.from({ length: STATES }, (): LoadTable => new Map());
+  const ownEntries = Array.from({ length: STATES }, (_, index) => report(index + 1, 1, 0));
   let now = 0;
   let sent = 0;
   return () => {
     now += 100 / STATES; // five exchanges a second and node, two messages each
     sent += 1;
-    const from = any(STATES);
-    const to = any(STATES);
-    if (rng() < 0.1) own[from] = report(from + 1, sent, now);
-    boards[to] = mergeBoard(
-      boards[to] as Board,
-      selectEntries(boards[from] as Board, own[from], now, DEFAULT_GOSSIP),
+    const from = randomBelow(STATES);
+    const to = randomBelow(STATES);
+    if (rng() < 0.1) ownEntries[from] = report(from + 1, sent, now);
+    tables[to] = mergeLoadTable(
+      tables[to] as LoadTable,
+      selectEntries(tables[from] as LoadTable, ownEntries[from], now, DEFAULT_GOSSIP),
       to + 1,
       now,
       DEFAULT_GOSSIP,
@@ -132,19 +132,20 @@ function main(argument: string | undefined): number {
     process.stderr.write(`steps: ${String(argument)} is no number of seconds; give one above 0, such as 3\n`);
     return 2;
   }
-  const idle = members();
-  const rows: [string, (turn: number) => void][] = [
+  const idle = createStates();
+  const rows: [string, (iteration: number) => void][] = [
     [
       'tick with nothing due',
-      (turn) => void membershipStep(idle[turn % STATES] as MembershipState, { kind: 'tick' }, 0, rng),
+      (iteration) =>
+        void membershipStep(idle[iteration % STATES] as MembershipState, { kind: 'tick' }, 0, rng),
     ],
-    [`probe: tick, ping, ack (3 steps), ${NODES} members`, probeRound(members())],
-    [`board: select ${DEFAULT_GOSSIP.windowSize}, merge into ${DEFAULT_GOSSIP.boardSize}`, gossip()],
+    [`probe: tick, ping, ack (3 steps), ${NODES} members`, probeRound(createStates())],
+    [`board: select ${DEFAULT_GOSSIP.windowSize}, merge into ${DEFAULT_GOSSIP.tableSize}`, gossip()],
   ];
   process.stdout.write(
-    table(
+    formatTable(
       ['what', 'us of CPU'],
-      rows.map(([what, call]) => [what, microseconds(seconds, call).toFixed(2)]),
+      rows.map(([label, call]) => [label, measureCpuMicroseconds(seconds, call).toFixed(2)]),
     ),
   );
   return 0;

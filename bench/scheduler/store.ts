@@ -3,43 +3,43 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { keyOf, type Cell, type Done } from './cell';
+import { keyOf, type Cell, type CellResult } from './cell';
 
-export const TREE = join(__dirname, '..', '..', '..');
-export const RESULTS = join(TREE, 'bench', 'results');
-const DATA = join(RESULTS, 'scheduler-cells.json');
+export const REPO_ROOT = join(__dirname, '..', '..', '..');
+export const RESULTS_DIR = join(REPO_ROOT, 'bench', 'results');
+const CELLS_PATH = join(RESULTS_DIR, 'scheduler-cells.json');
 
 /**
  * Simulates one cell: figures of one state of all that it reaches are not those of another. What only shows
  * them is not of it.
  */
-const SIMULATION = 'bench/scheduler/one-cell.ts';
-const IMPORTED = /^(?:import|export|}).* from '(\.[^']+)';/gm;
+const SIMULATION_ENTRY = 'bench/scheduler/one-cell.ts';
+const IMPORT_PATTERN = /^(?:import|export|}).* from '(\.[^']+)';/gm;
 
-interface Stored {
+interface StoreFile {
   readonly code: string;
-  readonly done: readonly Done[];
+  readonly done: readonly CellResult[];
 }
 
 /** Sixteen digits of what is simulated. */
 export function codeHash(): string {
   const hash = createHash('sha256');
-  for (const path of sourcesFrom(join(TREE, SIMULATION)).sort())
-    hash.update(path.slice(TREE.length)).update(readFileSync(path));
+  for (const path of transitiveSources(join(REPO_ROOT, SIMULATION_ENTRY)).sort())
+    hash.update(path.slice(REPO_ROOT.length)).update(readFileSync(path));
   return hash.digest('hex').slice(0, 16);
 }
 
 // A file and all it imports of this tree, directly or not.
-function sourcesFrom(start: string): string[] {
-  const found = new Set([start]);
-  for (const path of found) {
-    for (const [, name = ''] of readFileSync(path, 'utf8').matchAll(IMPORTED))
-      found.add(sourceFile(resolve(dirname(path), name)));
+function transitiveSources(start: string): string[] {
+  const paths = new Set([start]);
+  for (const path of paths) {
+    for (const [, name = ''] of readFileSync(path, 'utf8').matchAll(IMPORT_PATTERN))
+      paths.add(resolveSourceFile(resolve(dirname(path), name)));
   }
-  return [...found];
+  return [...paths];
 }
 
-function sourceFile(path: string): string {
+function resolveSourceFile(path: string): string {
   return (
     [`${path}.ts`, join(path, 'index.ts'), path].find(
       (name) => existsSync(name) && statSync(name).isFile(),
@@ -47,52 +47,52 @@ function sourceFile(path: string): string {
   );
 }
 
-export class Store {
+export class ResultStore {
   /** Results of other code: they would be mixed with those of this one. */
-  readonly others: readonly Done[];
-  private readonly done = new Map<string, Done>();
+  readonly staleResults: readonly CellResult[];
+  private readonly done = new Map<string, CellResult>();
 
   constructor(private readonly code: string) {
-    const { code: before, done } = read();
-    this.others = before === code ? [] : done;
-    if (before === code) for (const one of done) this.done.set(one.key, one);
+    const { code: storedCode, done } = readStoreFile();
+    this.staleResults = storedCode === code ? [] : done;
+    if (storedCode === code) for (const result of done) this.done.set(result.key, result);
   }
 
   has(cell: Cell): boolean {
     return this.done.has(keyOf(cell));
   }
 
-  all(): Done[] {
+  all(): CellResult[] {
     return [...this.done.values()];
   }
 
-  add(...some: readonly Done[]): void {
-    for (const one of some) this.done.set(one.key, one);
-    mkdirSync(RESULTS, { recursive: true });
-    writeFileSync(`${DATA}.new`, written({ code: this.code, done: this.all() }));
-    renameSync(`${DATA}.new`, DATA);
+  add(...added: readonly CellResult[]): void {
+    for (const result of added) this.done.set(result.key, result);
+    mkdirSync(RESULTS_DIR, { recursive: true });
+    writeFileSync(`${CELLS_PATH}.new`, serialize({ code: this.code, done: this.all() }));
+    renameSync(`${CELLS_PATH}.new`, CELLS_PATH);
   }
 }
 
 // A line a cell, so that a difference between two states of the file can be read.
-function written({ code, done }: Stored): string {
-  return `{"code":${JSON.stringify(code)},"done":[\n${done.map((one) => JSON.stringify(one, rounded)).join(',\n')}\n]}\n`;
+function serialize({ code, done }: StoreFile): string {
+  return `{"code":${JSON.stringify(code)},"done":[\n${done.map((result) => JSON.stringify(result, jsonReplacer)).join(',\n')}\n]}\n`;
 }
 
 /** JSON has no Infinity; six digits are enough. */
-export function rounded(_key: string, value: unknown): unknown {
+export function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value !== 'number') return value;
   return Number.isFinite(value) ? Number(value.toPrecision(6)) : String(value);
 }
 
 /** What `rounded` wrote, as it was. */
-export function revived(_key: string, value: unknown): unknown {
+export function jsonReviver(_key: string, value: unknown): unknown {
   return value === 'Infinity' ? Infinity : value === '-Infinity' ? -Infinity : value === 'NaN' ? NaN : value;
 }
 
-function read(): Stored {
+function readStoreFile(): StoreFile {
   try {
-    return JSON.parse(readFileSync(DATA, 'utf8'), revived) as Stored;
+    return JSON.parse(readFileSync(CELLS_PATH, 'utf8'), jsonReviver) as StoreFile;
   } catch {
     return { code: '', done: [] }; // the first run of this tree
   }

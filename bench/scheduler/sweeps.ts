@@ -3,13 +3,13 @@
 import { hbd } from '../../test/sim/workloads/catalogue';
 import { nodeShapes } from '../../test/sim/workloads/workload';
 import type { Cell } from './cell';
-import { FREEZE_MS } from './slowdown';
-import { steadyRun, type SteadyRun } from './slowdown-run';
+import { DOWNTIME_MS } from './slowdown';
+import { runSteadyWorkload, type SteadyRunOptions } from './slowdown-run';
 
 export const NODES = 100;
-export const GOSSIP_EVERY_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const;
-export const SAMPLE_EVERY_MS = [100, 200, 500, 1_000] as const;
-export const FREEZES_MS = [60, 500, 2_000, 10_000] as const;
+export const GOSSIP_INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const;
+export const SAMPLE_INTERVALS_MS = [100, 200, 500, 1_000] as const;
+export const DOWNTIMES_MS = [60, 500, 2_000, 10_000] as const;
 export const SWEEP_RHO = 0.8;
 
 /** What is taken out, by the name of its switch. */
@@ -19,46 +19,49 @@ export const RULES = ['strictHysteresis', 'reserve', 'backoff', 'pull'] as const
 const FRESH_PERIODS = 10;
 
 export function sweepCells(seeds: readonly number[]): Cell[] {
-  const both = [true, false] as const;
+  const placementModes = [true, false] as const;
   return seeds.flatMap((seed) => [
-    ...both.flatMap((placed) =>
-      GOSSIP_EVERY_MS.map((gossipEveryMs) =>
-        cell('herd', `${name(placed)}-${gossipEveryMs}`, seed, {
+    ...placementModes.flatMap((placed) =>
+      GOSSIP_INTERVALS_MS.map((gossipEveryMs) =>
+        sweepCell('herd', `${policyLabel(placed)}-${gossipEveryMs}`, seed, {
           placed,
           gossipEveryMs,
-          policyConfig: { freshForMs: FRESH_PERIODS * gossipEveryMs },
+          policyConfig: { maxReportAgeMs: FRESH_PERIODS * gossipEveryMs },
         }),
       ),
     ),
-    cell('herd', 'none', seed, { policy: 'none', placed: false }),
-    ...both.flatMap((placed) =>
-      SAMPLE_EVERY_MS.map((sampleEveryMs) =>
-        cell('sampling', `${name(placed)}-${sampleEveryMs}`, seed, { placed, sampleEveryMs }),
+    sweepCell('herd', 'none', seed, { policy: 'none', placed: false }),
+    ...placementModes.flatMap((placed) =>
+      SAMPLE_INTERVALS_MS.map((sampleEveryMs) =>
+        sweepCell('sampling', `${policyLabel(placed)}-${sampleEveryMs}`, seed, { placed, sampleEveryMs }),
       ),
     ),
-    ...both.flatMap((placed) =>
-      FREEZES_MS.map((freezeMs) =>
-        cell('freeze', `${name(placed)}-${freezeMs}`, seed, { placed, migration: { freezeMs } }),
+    ...placementModes.flatMap((placed) =>
+      DOWNTIMES_MS.map((freezeMs) =>
+        sweepCell('freeze', `${policyLabel(placed)}-${freezeMs}`, seed, { placed, migration: { freezeMs } }),
       ),
     ),
-    ...both.flatMap((placed) =>
+    ...placementModes.flatMap((placed) =>
       RULES.map((rule) =>
-        cell('rules', `${name(placed)}-without-${rule}`, seed, { placed, policyConfig: { [rule]: false } }),
+        sweepCell('rules', `${policyLabel(placed)}-without-${rule}`, seed, {
+          placed,
+          policyConfig: { [rule]: false },
+        }),
       ),
     ),
-    ...both.map((placed) => cell('rules', `${name(placed)}-all`, seed, { placed })),
+    ...placementModes.map((placed) => sweepCell('rules', `${policyLabel(placed)}-all`, seed, { placed })),
   ]);
 }
 
-function name(placed: boolean): string {
+function policyLabel(placed: boolean): string {
   return placed ? 'placed' : 'balance';
 }
 
-function cell(
+function sweepCell(
   figure: string,
   setting: string,
   seed: number,
-  run: Pick<SteadyRun, 'placed'> & Partial<SteadyRun>,
+  run: Pick<SteadyRunOptions, 'placed'> & Partial<SteadyRunOptions>,
 ): Cell {
   return {
     figure,
@@ -67,7 +70,7 @@ function cell(
     seed,
     costSeconds: 30,
     run: () =>
-      steadyRun({
+      runSteadyWorkload({
         nodes: nodeShapes(NODES),
         seed,
         workload: hbd({ rho: SWEEP_RHO, seconds: 450 }),
@@ -75,7 +78,7 @@ function cell(
         warmUpSeconds: 115,
         countSeconds: 400,
         seconds: 900,
-        migration: { freezeMs: FREEZE_MS },
+        migration: { freezeMs: DOWNTIME_MS },
         ...run,
       }),
   };

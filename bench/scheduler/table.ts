@@ -1,43 +1,43 @@
 // All that is published of the simulations, as Markdown: the table of targets, policies side by side, the
 // grid of detection, sweeps, workloads. Pure.
-import { table } from '../report/figures';
-import { column, select, type Done } from './cell';
+import { formatTable } from '../report/figures';
+import { metricColumn, selectResults, type CellResult } from './cell';
 import { AWK_SETTINGS } from './awk';
-import { GRID } from './detection';
-import { meanFigure } from './measures';
-import { number, shownCell, verdict } from './metric';
+import { FAULT_PROFILES } from './detection';
+import { meanOfMetric } from './measures';
+import { formatNumber, formatCell, verdict } from './metric';
 import { POLICIES, RHOS, settingOf } from './slowdown';
 import { pairedRatio, percentile, ruleOfThree } from './statistics';
-import { FREEZES_MS, GOSSIP_EVERY_MS, NODES, RULES, SAMPLE_EVERY_MS } from './sweeps';
+import { DOWNTIMES_MS, GOSSIP_INTERVALS_MS, NODES, RULES, SAMPLE_INTERVALS_MS } from './sweeps';
 import { METRICS } from './targets';
-import { CROWDS, STEADY, TOUR_NODES } from './tour';
+import { BATCH_WORKLOADS, STEADY_WORKLOADS, COMPARISON_NODES } from './tour';
 
 /** `yes`, `no` and what was not measured, counted. */
-export function verdicts(
-  done: readonly Done[],
+export function countVerdicts(
+  results: readonly CellResult[],
   sizes: readonly number[],
 ): { yes: number; no: number; unmeasured: number; missed: string[] } {
   const all = METRICS.flatMap((metric) =>
     sizes.map((nodes) => ({
       name: `${metric.name} (N=${nodes})`,
-      word: verdict(metric, nodes, metric.measure(done, nodes)),
+      outcome: verdict(metric, nodes, metric.measure(results, nodes)),
     })),
   );
-  const count = (word: string): number => all.filter((one) => one.word === word).length;
+  const count = (outcome: string): number => all.filter((entry) => entry.outcome === outcome).length;
   return {
     yes: count('yes'),
     no: count('no'),
     unmeasured: count('not measured'),
-    missed: all.filter(({ word }) => word === 'no').map(({ name }) => name),
+    missed: all.filter(({ outcome }) => outcome === 'no').map(({ name }) => name),
   };
 }
 
-export function targetTable(done: readonly Done[], sizes: readonly number[]): string {
-  return table(
+export function targetTable(results: readonly CellResult[], sizes: readonly number[]): string {
+  return formatTable(
     ['figure', ...sizes.map((nodes) => `N = ${nodes.toLocaleString('en-US')}`)],
     METRICS.map((metric) => [
       `${metric.name}${metric.unit === '' ? '' : `, ${metric.unit}`}`,
-      ...sizes.map((nodes) => shownCell(metric, nodes, metric.measure(done, nodes))),
+      ...sizes.map((nodes) => formatCell(metric, nodes, metric.measure(results, nodes))),
     ]),
   );
 }
@@ -45,66 +45,71 @@ export function targetTable(done: readonly Done[], sizes: readonly number[]): st
 /**
  * Mean slowdown of each policy, with the 99th percentile and moves per process, and the oracle beside them.
  */
-export function policyTable(done: readonly Done[], sizes: readonly number[]): string {
+export function policyTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const cell = (policy: (typeof POLICIES)[number], rho: number, nodes: number): string => {
-    const of = (name: string): number => meanFigure(done, 'slowdown', settingOf(policy, rho), nodes, name);
-    return Number.isNaN(of('mean'))
+    const metric = (name: string): number =>
+      meanOfMetric(results, 'slowdown', settingOf(policy, rho), nodes, name);
+    return Number.isNaN(metric('mean'))
       ? ''
-      : `${number(of('mean'))} (${number(of('p99'))}) {${number(of('movesMean'))}}`;
+      : `${formatNumber(metric('mean'))} (${formatNumber(metric('p99'))}) {${formatNumber(metric('movesMean'))}}`;
   };
   const missing = (policy: (typeof POLICIES)[number], rho: number, nodes: number): string => {
-    const of = (name: string): number => meanFigure(done, 'slowdown', settingOf(policy, rho), nodes, name);
-    return number((100 * of('missing')) / (of('missing') + of('counted')));
+    const metric = (name: string): number =>
+      meanOfMetric(results, 'slowdown', settingOf(policy, rho), nodes, name);
+    return formatNumber((100 * metric('missing')) / (metric('missing') + metric('counted')));
   };
   const rows = sizes.flatMap((nodes) =>
     RHOS.map((rho) => [
       String(nodes),
       String(rho),
-      number(meanFigure(done, 'slowdown', settingOf('placed', rho), nodes, 'oracleMean')),
+      formatNumber(meanOfMetric(results, 'slowdown', settingOf('placed', rho), nodes, 'oracleMean')),
       ...POLICIES.map((policy) => cell(policy, rho, nodes)),
       POLICIES.map((policy) => missing(policy, rho, nodes)).join('/'),
-      String(select(done, 'slowdown', settingOf('placed', rho), nodes).length),
+      String(selectResults(results, 'slowdown', settingOf('placed', rho), nodes).length),
     ]),
   );
-  return table(
+  return formatTable(
     ['N', 'rho', 'oracle', 'none', 'mosix', 'balance, births not placed', 'balance', 'missing, %', 'seeds'],
     rows,
   );
 }
 
-export function detectionTable(done: readonly Done[], sizes: readonly number[]): string {
+export function detectionTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const rows = sizes.flatMap((nodes) =>
-    GRID.map(({ name }) => {
-      const runs = select(done, 'detection', name, nodes);
-      const peace = select(done, 'peace', name, nodes);
-      const times = (of: string): string => {
-        const all = runs.flatMap(({ samples }) => samples?.[of] ?? []).map((ms) => ms / 1000);
-        return all.length === 0 ? '' : `${number(percentile(all, 0.5))} / ${number(percentile(all, 0.99))}`;
+    FAULT_PROFILES.map(({ name }) => {
+      const runs = selectResults(results, 'detection', name, nodes);
+      const faultFreeRuns = selectResults(results, 'peace', name, nodes);
+      const percentiles = (metric: string): string => {
+        const all = runs.flatMap(({ samples }) => samples?.[metric] ?? []).map((ms) => ms / 1000);
+        return all.length === 0
+          ? ''
+          : `${formatNumber(percentile(all, 0.5))} / ${formatNumber(percentile(all, 0.99))}`;
       };
-      const sum = (of: string): number => column(peace, of).reduce((total, value) => total + value, 0);
+      const sum = (metric: string): number =>
+        metricColumn(faultFreeRuns, metric).reduce((total, value) => total + value, 0);
       const hours = sum('nodeHours');
       const crashes = runs.reduce((total, { samples }) => total + (samples?.['dead']?.length ?? 0), 0);
-      const falseOnes =
-        peace.length === 0
+      const falsePositiveColumns =
+        faultFreeRuns.length === 0
           ? ['', '']
           : [
-              `${sum('falseDeaths')} in ${number(hours)} h${sum('falseDeaths') === 0 ? ` (< ${number(1000 * ruleOfThree(hours))} in 1,000 h)` : ''}`,
-              number((sum('falseSuspicions') / hours) * 24),
+              `${sum('falseDeaths')} in ${formatNumber(hours)} h${sum('falseDeaths') === 0 ? ` (< ${formatNumber(1000 * ruleOfThree(hours))} in 1,000 h)` : ''}`,
+              formatNumber((sum('falseSuspicions') / hours) * 24),
             ];
-      return runs.length + peace.length === 0
+      return runs.length + faultFreeRuns.length === 0
         ? []
         : [
             String(nodes),
             name,
-            times('suspect'),
-            times('dead'),
-            times('allKnow'),
+            percentiles('suspect'),
+            percentiles('dead'),
+            percentiles('allKnow'),
             String(crashes),
-            ...falseOnes,
+            ...falsePositiveColumns,
           ];
     }),
   );
-  return table(
+  return formatTable(
     [
       'N',
       'loss in %, a tenth stalled up to s',
@@ -119,39 +124,43 @@ export function detectionTable(done: readonly Done[], sizes: readonly number[]):
   );
 }
 
-export function awkTable(done: readonly Done[], sizes: readonly number[]): string {
+export function awkTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const rows = sizes.flatMap((nodes) =>
     AWK_SETTINGS.map((setting) => {
-      const runs = select(done, 'awk', setting, nodes);
-      const of = (name: string): string => number(meanFigure(done, 'awk', setting, nodes, name));
+      const runs = selectResults(results, 'awk', setting, nodes);
+      const metric = (name: string): string =>
+        formatNumber(meanOfMetric(results, 'awk', setting, nodes, name));
       return runs.length === 0
         ? []
         : [
             String(nodes),
             setting,
-            of('overBound'),
-            of('levelSeconds'),
-            of('movesMean'),
-            of('movesMax'),
+            metric('overBound'),
+            metric('levelSeconds'),
+            metric('movesMean'),
+            metric('movesMax'),
             String(runs.length),
           ];
     }),
   );
-  return table(
+  return formatTable(
     ['N', 'policy', 'makespan over bound', 'level after, s', 'moves a process', 'most', 'seeds'],
     rows.filter((row) => row.length > 0),
   );
 }
 
 /** One sweep: a row a setting, births placed and not. */
-export function sweepTable(done: readonly Done[], figure: 'herd' | 'sampling' | 'freeze' | 'rules'): string {
+export function sweepTable(
+  results: readonly CellResult[],
+  figure: 'herd' | 'sampling' | 'freeze' | 'rules',
+): string {
   const values: readonly (string | number)[] = {
-    herd: GOSSIP_EVERY_MS,
-    sampling: SAMPLE_EVERY_MS,
-    freeze: FREEZES_MS,
+    herd: GOSSIP_INTERVALS_MS,
+    sampling: SAMPLE_INTERVALS_MS,
+    freeze: DOWNTIMES_MS,
     rules: ['all', ...RULES.map((rule) => `without-${rule}`)],
   }[figure];
-  const head = {
+  const heading = {
     herd: 'gossip every, ms',
     sampling: 'a node looks at itself every, ms',
     freeze: 'a move stops a process for, ms',
@@ -160,19 +169,19 @@ export function sweepTable(done: readonly Done[], figure: 'herd' | 'sampling' | 
   const rows = values.map((value) => [
     String(value),
     ...['placed', 'balance'].flatMap((placed) => {
-      const of = (name: string): string =>
-        number(meanFigure(done, figure, `${placed}-${value}`, NODES, name));
+      const metric = (name: string): string =>
+        formatNumber(meanOfMetric(results, figure, `${placed}-${value}`, NODES, name));
       return [
-        of('mean'),
-        of('movesMean'),
-        `${number(100 * meanFigure(done, figure, `${placed}-${value}`, NODES, 'thrash'))} %`,
-        of('ageP50'),
+        metric('mean'),
+        metric('movesMean'),
+        `${formatNumber(100 * meanOfMetric(results, figure, `${placed}-${value}`, NODES, 'thrash'))} %`,
+        metric('ageP50'),
       ];
     }),
   ]);
-  return table(
+  return formatTable(
     [
-      head,
+      heading,
       ...['placed', 'not placed'].flatMap((name) => [
         `${name}: mean slowdown`,
         'moves',
@@ -184,24 +193,26 @@ export function sweepTable(done: readonly Done[], figure: 'herd' | 'sampling' | 
   );
 }
 
-export function tourTable(done: readonly Done[]): string {
+export function tourTable(results: readonly CellResult[]): string {
   const ratio = (workload: string, policy: string): string => {
-    const runs = select(done, 'tour', `${workload}-${policy}`, TOUR_NODES);
+    const runs = selectResults(results, 'tour', `${workload}-${policy}`, COMPARISON_NODES);
     if (runs.length === 0) return '';
-    const steady = (STEADY as readonly string[]).includes(workload);
-    const found = steady
-      ? pairedRatio(column(runs, 'mean'), column(runs, 'oracleMean'))
+    const isSteady = (STEADY_WORKLOADS as readonly string[]).includes(workload);
+    const measured = isSteady
+      ? pairedRatio(metricColumn(runs, 'mean'), metricColumn(runs, 'oracleMean'))
       : pairedRatio(
-          column(runs, 'overOracle'),
+          metricColumn(runs, 'overOracle'),
           runs.map(() => 1),
         );
-    return `${number(found.mean)} {${number(meanFigure(done, 'tour', `${workload}-${policy}`, TOUR_NODES, 'movesMean'))}} n=${found.count}`;
+    return `${formatNumber(measured.mean)} {${formatNumber(meanOfMetric(results, 'tour', `${workload}-${policy}`, COMPARISON_NODES, 'movesMean'))}} n=${measured.count}`;
   };
-  return table(
+  return formatTable(
     ['workload', 'compared', 'none', 'mosix', 'balance, births not placed', 'balance'],
-    [...STEADY, ...CROWDS].map((workload) => [
+    [...STEADY_WORKLOADS, ...BATCH_WORKLOADS].map((workload) => [
       workload,
-      (STEADY as readonly string[]).includes(workload) ? 'mean slowdown over oracle' : 'makespan over oracle',
+      (STEADY_WORKLOADS as readonly string[]).includes(workload)
+        ? 'mean slowdown over oracle'
+        : 'makespan over oracle',
       ...POLICIES.map((policy) => ratio(workload, policy)),
     ]),
   );

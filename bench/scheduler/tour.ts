@@ -6,14 +6,14 @@ import { placed, type Arrival, type Workload } from '../../test/sim/workloads/wo
 import type { Fault } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
 import { mulberry32 } from '../../test/helpers/random';
-import type { Cell, Found } from './cell';
-import { FREEZE_MS, POLICIES, type PolicyOfFigure } from './slowdown';
-import { costFigures, steadyRun } from './slowdown-run';
+import type { Cell, Measurements } from './cell';
+import { DOWNTIME_MS, POLICIES, type BenchPolicy } from './slowdown';
+import { costMetrics, runSteadyWorkload } from './slowdown-run';
 
-export const TOUR_NODES = 100;
+export const COMPARISON_NODES = 100;
 
 /** Those whose births go on; the others are a number at once. */
-export const STEADY = [
+export const STEADY_WORKLOADS = [
   'hbd',
   'interactive',
   'borg',
@@ -23,21 +23,21 @@ export const STEADY = [
   'fork-trees',
   'churn',
 ] as const;
-export const CROWDS = ['flash-crowd', 'bursts'] as const;
+export const BATCH_WORKLOADS = ['flash-crowd', 'bursts'] as const;
 
-export function tourCells(seeds: readonly number[]): Cell[] {
-  return [...STEADY, ...CROWDS].flatMap((workload) =>
+export function comparisonCells(seeds: readonly number[]): Cell[] {
+  return [...STEADY_WORKLOADS, ...BATCH_WORKLOADS].flatMap((workload) =>
     POLICIES.flatMap((policy) =>
       seeds.map((seed): Cell => ({
         figure: 'tour',
         setting: `${workload}-${policy}`,
-        nodes: TOUR_NODES,
+        nodes: COMPARISON_NODES,
         seed,
         costSeconds: 30,
         run: () =>
-          (STEADY as readonly string[]).includes(workload)
-            ? steady(workload, policy, seed)
-            : crowd(workload, policy, seed),
+          (STEADY_WORKLOADS as readonly string[]).includes(workload)
+            ? runSteady(workload, policy, seed)
+            : runBatch(workload, policy, seed),
       })),
     ),
   );
@@ -45,10 +45,10 @@ export function tourCells(seeds: readonly number[]): Cell[] {
 
 const COUNT_SECONDS = 400;
 
-function steady(name: string, policy: PolicyOfFigure, seed: number): Found {
-  const nodes = nodesFor(name, TOUR_NODES);
-  const losses = name === 'churn' ? churn(nodes, mulberry32(seed), COUNT_SECONDS) : [];
-  return steadyRun({
+function runSteady(name: string, policy: BenchPolicy, seed: number): Measurements {
+  const nodes = nodesFor(name, COMPARISON_NODES);
+  const outages = name === 'churn' ? churn(nodes, mulberry32(seed), COUNT_SECONDS) : [];
+  return runSteadyWorkload({
     nodes,
     seed,
     workload: WORKLOADS[name]?.({ seconds: 450 }) ?? fail(name),
@@ -57,8 +57,8 @@ function steady(name: string, policy: PolicyOfFigure, seed: number): Found {
     warmUpSeconds: 115,
     countSeconds: COUNT_SECONDS,
     seconds: 900,
-    migration: { freezeMs: FREEZE_MS },
-    faults: losses.map(({ atMs, node, downMs }): Fault => ({
+    migration: { freezeMs: DOWNTIME_MS },
+    faults: outages.map(({ atMs, node, downMs }): Fault => ({
       atMs: Math.round(atMs),
       kind: 'crash',
       node,
@@ -70,13 +70,13 @@ function steady(name: string, policy: PolicyOfFigure, seed: number): Found {
 /** Until then the nodes get to know each other. */
 const START_MS = 5_000;
 
-function crowd(name: string, policy: PolicyOfFigure, seed: number): Found {
-  const nodes = nodesFor(name, TOUR_NODES);
-  const births: Arrival[] = [];
+function runBatch(name: string, policy: BenchPolicy, seed: number): Measurements {
+  const nodes = nodesFor(name, COMPARISON_NODES);
+  const arrivals: Arrival[] = [];
   const workload = WORKLOADS[name]?.({ startMs: START_MS }) ?? fail(name);
-  const noted: Workload = (cluster, rng) => {
-    births.push(...workload(cluster, rng));
-    return births;
+  const recordingWorkload: Workload = (cluster, rng) => {
+    arrivals.push(...workload(cluster, rng));
+    return arrivals;
   };
   const result = simulate({
     nodes,
@@ -84,18 +84,18 @@ function crowd(name: string, policy: PolicyOfFigure, seed: number): Found {
     seconds: 7_200,
     untilDone: true,
     policy: policy === 'placed' ? 'balance' : policy,
-    workload: policy === 'placed' ? placed(noted) : noted,
+    workload: policy === 'placed' ? placed(recordingWorkload) : recordingWorkload,
     network: { loss: 0.01 },
-    migration: { freezeMs: FREEZE_MS },
+    migration: { freezeMs: DOWNTIME_MS },
   });
   const makespan = result.unfinished > 0 ? Infinity : result.makespanSeconds - START_MS / 1000;
   return {
     figures: {
       makespan,
-      overBound: (1000 * makespan) / (lowerBoundMs(nodes, births) - START_MS),
-      overOracle: (1000 * makespan) / (oracle(nodes, births).makespanMs - START_MS),
-      movesMean: result.ended.reduce((sum, { moves }) => sum + moves, 0) / result.ended.length,
-      ...costFigures(result),
+      overBound: (1000 * makespan) / (lowerBoundMs(nodes, arrivals) - START_MS),
+      overOracle: (1000 * makespan) / (oracle(nodes, arrivals).makespanMs - START_MS),
+      movesMean: result.ended.reduce((sum, { migrations }) => sum + migrations, 0) / result.ended.length,
+      ...costMetrics(result),
     },
   };
 }

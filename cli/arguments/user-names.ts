@@ -5,10 +5,10 @@ import { ok, legacyRefuse, type Result } from '../../proto/errors';
 /** The uids of a list `ann,1001`. */
 export function parseUsers(list: string): Result<readonly number[]> {
   const uids: number[] = [];
-  for (const word of list.split(',')) {
-    const uid = /^\d{1,10}$/.test(word) ? Number(word) : uidOf(word);
+  for (const user of list.split(',')) {
+    const uid = /^\d{1,10}$/.test(user) ? Number(user) : uidOf(user);
     if (uid === undefined)
-      return legacyRefuse('bad-input', `there is no user ${JSON.stringify(word)}; write a name or a uid`);
+      return legacyRefuse('bad-input', `there is no user ${JSON.stringify(user)}; write a name or a uid`);
     uids.push(uid);
   }
   return ok(uids);
@@ -16,15 +16,15 @@ export function parseUsers(list: string): Result<readonly number[]> {
 
 // id(1) asks whatever service knows the users of this machine.
 function uidOf(name: string): number | undefined {
-  return askId('-u', name);
+  return runId('-u', name);
 }
 
 /** The group of a user of this machine; undefined when it has none of that number. */
 export function groupOf(uid: number): number | undefined {
-  return askId('-g', String(uid));
+  return runId('-g', String(uid));
 }
 
-function askId(option: '-u' | '-g', user: string): number | undefined {
+function runId(option: '-u' | '-g', user: string): number | undefined {
   try {
     return Number(
       execFileSync('id', [option, '--', user], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }),

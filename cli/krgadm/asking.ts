@@ -1,13 +1,13 @@
 // krgadm netboot: machines that ask to join without a token, as the root of the first node answers them.
-import type { AskingMachine__Output, AskingReply__Output } from '../../proto';
+import type { PendingJoin__Output, PendingJoinsReply__Output } from '../../proto';
 import { legacyRefuse } from '../../proto/errors';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { formatBytes } from '../../text/printable';
 import { layoutTable, type TableColumn } from '../../text/table';
-import { formatAge, formatMoment, parseSpan } from '../../text/time';
+import { formatAge, formatTimestamp, parseDuration } from '../../text/time';
 import { withAgent } from '../connection';
 
-export interface AnswerOptions {
+export interface ApprovalOptions {
   /** Of approve: how many. */
   readonly all?: string | boolean;
   readonly for?: string;
@@ -26,9 +26,9 @@ const COLUMNS: readonly TableColumn[] = ['NUMBER', 'ADDRESS', 'MAC', 'WAITS', 'N
 );
 
 /** Lets machines ask from now on, or no more. */
-export async function letAsk(isAllowed: boolean, terminal: Terminal): Promise<number> {
-  const reply = await withAgent((agent) => agent.asking({ act: isAllowed ? 'allow' : 'forbid' }));
-  if (!reply.ok) return report(reply.error, terminal);
+export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Terminal): Promise<number> {
+  const reply = await withAgent((agent) => agent.pendingJoins({ action: isAllowed ? 'allow' : 'forbid' }));
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { address, authority } = reply.value;
   terminal.print(
     isAllowed
@@ -38,13 +38,16 @@ export async function letAsk(isAllowed: boolean, terminal: Terminal): Promise<nu
   return 0;
 }
 
-export async function listAsking(terminal: Terminal): Promise<number> {
-  const reply = await withAgent((agent) => agent.asking({}));
-  if (!reply.ok) return report(reply.error, terminal);
-  const { allowed, machines, left, untilMs, remembered } = reply.value;
+export async function listJoinRequests(terminal: Terminal): Promise<number> {
+  const reply = await withAgent((agent) => agent.pendingJoins({}));
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const { allowed, machines, autoApprovalsLeft, untilMs, remembered } = reply.value;
   terminal.print(`${layoutTable(COLUMNS, machines.map(rowOf)).join('\n')}\n`);
   if (!allowed) terminal.warn('Machines may not ask now: krgadm netboot allow\n');
-  if (left > 0) terminal.warn(`Until ${clockOf(untilMs)} the next ${left} are taken in by themselves.\n`);
+  if (autoApprovalsLeft > 0)
+    terminal.warn(
+      `Until ${formatClock(untilMs)} the next ${autoApprovalsLeft} are taken in by themselves.\n`,
+    );
   if (remembered.length > 0)
     terminal.warn(
       `Remembered, and let in when their TPM vouches for them: ${remembered.join(', ')}. krgadm netboot forget ends that.\n`,
@@ -52,37 +55,39 @@ export async function listAsking(terminal: Terminal): Promise<number> {
   return 0;
 }
 
-export async function answerAsking(
-  act: 'approve' | 'deny' | 'forget',
-  number: string | undefined,
-  options: AnswerOptions,
+export async function answerJoinRequest(
+  action: 'approve' | 'deny' | 'forget',
+  approvalCode: string | undefined,
+  options: ApprovalOptions,
   terminal: Terminal,
 ): Promise<number> {
-  if ((number === undefined) === (options.all === undefined))
-    return report(
+  if ((approvalCode === undefined) === (options.all === undefined))
+    return reportRefusal(
       legacyRefuse(
         'bad-input',
-        act === 'forget'
+        action === 'forget'
           ? 'wanted a node, such as krgadm netboot forget krg-990002, or --all'
-          : `wanted the number on the machine's screen, such as krgadm netboot ${act} 4816, or --all`,
+          : `wanted the number on the machine's screen, such as krgadm netboot ${action} 4816, or --all`,
       ).error,
       terminal,
     );
-  if (act === 'approve' && number === undefined) return approveAll(options, terminal);
+  if (action === 'approve' && approvalCode === undefined) return approveAll(options, terminal);
   const { remember = false } = options;
-  const reply = await withAgent((agent) => agent.asking({ act, number: number ?? '', remember }));
-  if (!reply.ok) return report(reply.error, terminal);
-  if (act === 'approve') terminal.print(`${joined(reply.value, remember)}\n`);
+  const reply = await withAgent((agent) =>
+    agent.pendingJoins({ action, approvalCode: approvalCode ?? '', remember }),
+  );
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  if (action === 'approve') terminal.print(`${formatApproval(reply.value, remember)}\n`);
   return 0;
 }
 
 async function approveAll(
-  { all, for: span, remember = false }: AnswerOptions,
+  { all, for: span, remember = false }: ApprovalOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const [machines, forMs] = [Number(all), parseSpan(span ?? '')];
-  if (!(Number.isInteger(machines) && machines > 0) || forMs === undefined || forMs < 1000)
-    return report(
+  const [machineCount, forMs] = [Number(all), parseDuration(span ?? '')];
+  if (!(Number.isInteger(machineCount) && machineCount > 0) || forMs === undefined || forMs < 1000)
+    return reportRefusal(
       legacyRefuse(
         'bad-input',
         'wanted how many machines, and for how long: krgadm netboot approve --all 30 --for 10m',
@@ -90,35 +95,35 @@ async function approveAll(
       terminal,
     );
   terminal.print(
-    `Whoever asks in this network becomes part of the cluster, whatever its number, and sees the programs that come to it: ${machines} machines, or those of the next ${formatAge(forMs)}. krgadm netboot deny --all ends it; krgadm log names each that came.${remember ? ` ${ALL_REMEMBERED}` : ''}\n`,
+    `Whoever asks in this network becomes part of the cluster, whatever its number, and sees the programs that come to it: ${machineCount} machines, or those of the next ${formatAge(forMs)}. krgadm netboot deny --all ends it; krgadm log names each that came.${remember ? ` ${ALL_REMEMBERED}` : ''}\n`,
   );
   const reply = await withAgent((agent) =>
-    agent.asking({ act: 'approve', machines, seconds: Math.round(forMs / 1000), remember }),
+    agent.pendingJoins({ action: 'approve', machineCount, seconds: Math.round(forMs / 1000), remember }),
   );
-  return reply.ok ? 0 : report(reply.error, terminal);
+  return reply.ok ? 0 : reportRefusal(reply.error, terminal);
 }
 
-function joined({ machines: [machine] }: AskingReply__Output, remember: boolean): string {
+function formatApproval({ machines: [machine] }: PendingJoinsReply__Output, remember: boolean): string {
   if (machine === undefined) return '';
-  const said = `${machine.name} (${machine.address}) joins as node ${machine.id}.`;
-  if (!remember) return said;
-  return `${said} ${machine.hasTpm ? REMEMBERED : NOT_REMEMBERED}`;
+  const summary = `${machine.name} (${machine.address}) joins as node ${machine.id}.`;
+  if (!remember) return summary;
+  return `${summary} ${machine.hasTpm ? REMEMBERED : NOT_REMEMBERED}`;
 }
 
-function rowOf(machine: AskingMachine__Output): string[] {
-  const { number, address, mac, sinceMs, id, name, model, cpus, memory, hasTpm } = machine;
+function rowOf(machine: PendingJoin__Output): string[] {
+  const { approvalCode, address, mac, sinceMs, id, name, model, cpus, memoryBytes, hasTpm } = machine;
   return [
-    number,
+    approvalCode,
     address,
     mac === '' ? '-' : mac,
     formatAge(Date.now() - sinceMs),
     id === 0 ? 'new' : String(id),
-    [name, `${cpus} CPUs`, formatBytes(memory), model, hasTpm ? 'TPM' : '']
-      .filter((word) => word !== '')
+    [name, `${cpus} CPUs`, formatBytes(memoryBytes), model, hasTpm ? 'TPM' : '']
+      .filter((part) => part !== '')
       .join(', '),
   ];
 }
 
-function clockOf(timeMs: number): string {
-  return formatMoment(timeMs).slice(11, 19);
+function formatClock(timeMs: number): string {
+  return formatTimestamp(timeMs).slice(11, 19);
 }

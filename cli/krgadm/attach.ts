@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parsePid } from '../../commands/arguments/pid-list';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { socketPath } from '../connection';
 
 const PROGRAM = join(__dirname, '../../../native/build/krg-job');
@@ -11,7 +11,7 @@ const PROGRAM = join(__dirname, '../../../native/build/krg-job');
 /** Resolves with the exit status of the job, or 0 when its user leaves it running. */
 export async function attach(text: string, terminal: Terminal): Promise<number> {
   const pid = parsePid(text);
-  if (!pid.ok) return report(pid.error, terminal);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
   const streams = join(dirname(socketPath()), 'jobs', String(pid.value));
   const { status, signal, error } = spawnSync(PROGRAM, ['attach', streams], { stdio: 'inherit' });
   if (error !== undefined) throw error;

@@ -10,7 +10,7 @@ import type { ClusterSize } from '../../proto/pid';
 const PROGRAM = join(__dirname, '../../agent/membership/bootstrap-main.js');
 
 /** What is said of the machine, and where it asks to be taken in. */
-export interface BringUp {
+export interface BootstrapOptions {
   readonly name: string;
   readonly port: number;
   readonly address: string | undefined;
@@ -29,7 +29,7 @@ export interface BringUp {
 }
 
 /** The node that this machine is now. */
-export interface MadeNode {
+export interface CreatedNode {
   readonly id: number;
   readonly name: string;
   readonly address: string;
@@ -40,30 +40,30 @@ export interface MadeNode {
  * Resolves with the node as it was written, or why not. `show` is called with the number that lets a machine in
  * which has no token.
  */
-export async function bringUp(
-  wish: BringUp,
-  show: (number: string) => void = () => undefined,
-): Promise<Result<MadeNode>> {
+export async function runBootstrap(
+  request: BootstrapOptions,
+  showApprovalCode: (number: string) => void = () => undefined,
+): Promise<Result<CreatedNode>> {
   const child = spawn(process.execPath, [PROGRAM], { stdio: ['pipe', 'pipe', 'pipe'] });
   child.on('error', () => undefined); // its output ends without an answer
   child.stdin.on('error', () => undefined);
-  child.stdin.write(`${JSON.stringify(wish)}\n`);
-  const trouble = text(child.stderr);
+  child.stdin.write(`${JSON.stringify(request)}\n`);
+  const stderr = text(child.stderr);
   try {
     for await (const line of createInterface({ input: child.stdout })) {
-      const said = JSON.parse(line) as Result<MadeNode> | { readonly number: string };
-      if ('ok' in said) return said;
-      show(said.number);
+      const reply = JSON.parse(line) as Result<CreatedNode> | { readonly number: string };
+      if ('ok' in reply) return reply;
+      showApprovalCode(reply.number);
     }
   } finally {
     child.stdin.end();
   }
-  return legacyRefuse('failed', `this machine could not be made a node: ${lastLine(await trouble)}`);
+  return legacyRefuse('failed', `this machine could not be made a node: ${findErrorLine(await stderr)}`);
 }
 
-function lastLine(trouble: string): string {
+function findErrorLine(stderr: string): string {
   return (
-    trouble
+    stderr
       .split('\n')
       .find((line) => /Error/.test(line))
       ?.trim() ?? 'the program for it ended without an answer'

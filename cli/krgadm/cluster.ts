@@ -2,9 +2,9 @@
 import { legacyRefuse, type Refusal } from '../../proto/errors';
 import { withAgent } from '../connection';
 import { awaitNodes } from './add';
-import { chooseAwaited, choiceObstacle } from './node-choice';
+import { selectAwaitedNodes, validateSelection } from './node-choice';
 import { countOnline } from '../../text/node-table';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
 /**
  * Prints `status: up on N nodes`, `status: down` (no agent here: exit status 0) or `status: error` (1); with
@@ -29,7 +29,7 @@ export async function clusterStatus(
     return 0;
   }
   terminal.print('status: error\n');
-  return report(reply.error, terminal);
+  return reportRefusal(reply.error, terminal);
 }
 
 /** What `krgadm cluster start` waits for: these nodes, or so many. */
@@ -51,17 +51,17 @@ export async function startCluster(
     const obstacle =
       nodes !== undefined && count !== undefined
         ? 'only one of --nodes and --await can be waited for'
-        : choiceObstacle(choice);
-    if (obstacle !== undefined) return report(legacyRefuse('bad-input', obstacle).error, terminal);
-    const awaited = chooseAwaited(choice, []);
-    if (!awaited.ok) return report(awaited.error, terminal);
+        : validateSelection(choice);
+    if (obstacle !== undefined) return reportRefusal(legacyRefuse('bad-input', obstacle).error, terminal);
+    const awaited = selectAwaitedNodes(choice, []);
+    if (!awaited.ok) return reportRefusal(awaited.error, terminal);
     const { value } = awaited;
-    const known = await withAgent(async (agent) => {
+    const reply = await withAgent(async (agent) => {
       const nodes = await agent.nodes(); // without an agent here nobody would ever come
       if (nodes.ok && value !== undefined) await awaitNodes(agent, value, terminal);
       return nodes;
     });
-    if (!known.ok) return fail('Starting cluster... ', known.error, terminal);
+    if (!reply.ok) return reportFailed('Starting cluster... ', reply.error, terminal);
   }
   return setBalance(true, terminal);
 }
@@ -71,21 +71,23 @@ export async function startCluster(
  * some node could not be told.
  */
 export async function setBalance(on: boolean, terminal: Terminal): Promise<number> {
-  const what = on ? 'Starting cluster... ' : 'Stopping cluster... ';
+  const label = on ? 'Starting cluster... ' : 'Stopping cluster... ';
   const reply = await withAgent((agent) => agent.balance(on));
-  return reply.ok ? succeed(what, reply.value.unreachable, terminal) : fail(what, reply.error, terminal);
+  return reply.ok
+    ? reportDone(label, reply.value.unreachable, terminal)
+    : reportFailed(label, reply.error, terminal);
 }
 
 /** The end of the line `what`: done, and who could not be told. */
-export function succeed(what: string, unreachable: readonly string[], terminal: Terminal): number {
-  terminal.print(`${what}done\n`);
+export function reportDone(label: string, unreachable: readonly string[], terminal: Terminal): number {
+  terminal.print(`${label}done\n`);
   for (const name of unreachable)
-    terminal.complain(`node ${name} did not answer; it goes on as before, so repeat this when it is back`);
+    terminal.printError(`node ${name} did not answer; it goes on as before, so repeat this when it is back`);
   return unreachable.length > 0 ? 1 : 0;
 }
 
 /** The same when it was refused. */
-export function fail(what: string, refusal: Refusal, terminal: Terminal): number {
-  terminal.print(`${what}${refusal.kind === 'unreachable' ? 'fail (cluster not running)' : 'fail'}\n`);
-  return report(refusal, terminal);
+export function reportFailed(label: string, refusal: Refusal, terminal: Terminal): number {
+  terminal.print(`${label}${refusal.kind === 'unreachable' ? 'fail (cluster not running)' : 'fail'}\n`);
+  return reportRefusal(refusal, terminal);
 }

@@ -3,20 +3,20 @@
 import type { Command, Option } from 'commander';
 import { lastCommand } from '../../commands/command-line';
 import type { Terminal, Tool } from '../../commands/command';
-import { PROCESS_SETTING } from '../tool';
+import { PROCESS_CONTEXT } from '../tool';
 
-const MUTE: Terminal = {
+const SILENT_TERMINAL: Terminal = {
   print: () => undefined,
-  complain: () => undefined,
+  printError: () => undefined,
   warn: () => undefined,
   columns: undefined,
   rows: undefined,
-  ...PROCESS_SETTING,
+  ...PROCESS_CONTEXT,
 };
 
 /** Has a tool build its command, as for its help. Rejects for one that builds none. */
 export async function describeTool(name: string, tool: Tool): Promise<Command> {
-  await tool(['--help'], MUTE);
+  await tool(['--help'], SILENT_TERMINAL);
   const command = lastCommand();
   if (command?.name() !== name) throw new Error(`${name} has no table of options`);
   return command;
@@ -29,13 +29,14 @@ export async function describeTool(name: string, tool: Tool): Promise<Command> {
 export function completionScript(command: Command): string {
   const name = command.name();
   const cases = command.commands.map(
-    (verb) => `    ${verb.name()}) words=${quoted(wordsOf(verb))}; valued=${quoted(valuedOf(verb))} ;;`,
+    (verb) =>
+      `    ${verb.name()}) words=${quoted(completionsOf(verb))}; valued=${quoted(optionsWithValues(verb))} ;;`,
   );
   return [
     `# bash completion of ${name}, made from its own options by krgadm install.`,
     `_krg_${name}() {`,
     '  local words valued word verb i',
-    `  words=${quoted(wordsOf(command))} valued=${quoted(valuedOf(command))}`,
+    `  words=${quoted(completionsOf(command))} valued=${quoted(optionsWithValues(command))}`,
     '  for ((i = 1; i < COMP_CWORD; i++)); do [[ ${COMP_WORDS[i]} == -* ]] || { verb=${COMP_WORDS[i]}; break; }; done',
     ...(cases.length > 0 ? ['  case ${verb-} in', ...cases, '  esac'] : []),
     '  COMPREPLY=()',
@@ -47,7 +48,7 @@ export function completionScript(command: Command): string {
   ].join('\n');
 }
 
-function wordsOf(command: Command): string[] {
+function completionsOf(command: Command): string[] {
   const choices = command.registeredArguments.flatMap(({ argChoices }) => argChoices ?? []);
   return [
     ...command.commands.map((verb) => verb.name()),
@@ -55,10 +56,10 @@ function wordsOf(command: Command): string[] {
     ...command.options.flatMap(namesOf),
     ...(command.parent === null ? ['--version'] : []),
     '--help',
-  ].filter(isNew);
+  ].filter(isFirstOccurrence);
 }
 
-function valuedOf(command: Command): string[] {
+function optionsWithValues(command: Command): string[] {
   return command.options.filter(({ required, optional }) => required || optional).flatMap(namesOf);
 }
 
@@ -66,7 +67,7 @@ function namesOf({ short, long }: Option): string[] {
   return [long, short].filter((name): name is string => typeof name === 'string');
 }
 
-function isNew(word: string, index: number, words: readonly string[]): boolean {
+function isFirstOccurrence(word: string, index: number, words: readonly string[]): boolean {
   return words.indexOf(word) === index;
 }
 

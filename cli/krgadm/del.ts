@@ -3,42 +3,42 @@
 import { exitCodeOf, legacyRefuse, type Result } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
-import { whileEmpty } from './emptying';
-import { choiceObstacle, chooseRemoved, type NodeChoice } from './node-choice';
-import { hostsTasksOnly } from '../../text/node-table';
-import { report, type Terminal } from '../../commands/command';
+import { whileDrained } from './emptying';
+import { validateSelection, selectNodesToRemove, type NodeSelection } from './node-choice';
+import { isRootlessNode } from '../../text/node-table';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
-export interface DelOptions extends NodeChoice {
+export interface DelOptions extends NodeSelection {
   /** Also a node that cannot be emptied. */
   readonly force?: boolean;
 }
 
-const AUTHORITY = 1; // the first node has it, and only there a node can be removed
+const AUTHORITY_NODE_ID = 1; // the first node has it, and only there a node can be removed
 
 /** Exit status 0 when all were removed, 1 when one was not: it and those after it go on as before. */
 export async function removeNodes(options: DelOptions, terminal: Terminal): Promise<number> {
-  const obstacle = choiceObstacle(options);
-  if (obstacle !== undefined) return report(legacyRefuse('failed', obstacle).error, terminal);
+  const obstacle = validateSelection(options);
+  if (obstacle !== undefined) return reportRefusal(legacyRefuse('failed', obstacle).error, terminal);
   return withAgent(async (agent) => {
-    const [all, may] = [await agent.nodes(), await agent.listTokens()];
-    if (!all.ok) return report(all.error, terminal);
-    if (!may.ok) return report(may.error, terminal);
-    const chosen = chooseRemoved(options, all.value.nodes, AUTHORITY, options.force === true);
-    if (!chosen.ok) return report(chosen.error, terminal);
+    const [all, permission] = [await agent.nodes(), await agent.listTokens()];
+    if (!all.ok) return reportRefusal(all.error, terminal);
+    if (!permission.ok) return reportRefusal(permission.error, terminal);
+    const chosen = selectNodesToRemove(options, all.value.nodes, AUTHORITY_NODE_ID, options.force === true);
+    if (!chosen.ok) return reportRefusal(chosen.error, terminal);
     for (const { id, name, state, admission } of chosen.value) {
-      const gone = await removeOne(
+      const removal = await removeNode(
         agent,
         {
           id,
           name,
-          isOnline: state === 'online' && !hostsTasksOnly({ admission }),
+          isOnline: state === 'online' && !isRootlessNode({ admission }),
           force: options.force === true,
         },
         terminal,
       );
-      if (!gone.ok) {
-        terminal.complain(gone.error.sentence);
-        return exitCodeOf(gone.error);
+      if (!removal.ok) {
+        terminal.printError(removal.error.message);
+        return exitCodeOf(removal.error);
       }
     }
     terminal.print(
@@ -51,28 +51,28 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
   });
 }
 
-interface Leaving {
+interface NodeToRemove {
   readonly id: number;
   readonly name: string;
   readonly isOnline: boolean;
   readonly force: boolean;
 }
 
-function removeOne(
+function removeNode(
   agent: LocalAgent,
-  { id, name, isOnline, force }: Leaving,
+  { id, name, isOnline, force }: NodeToRemove,
   terminal: Terminal,
 ): Promise<Result<undefined>> {
-  const wishes = isOnline ? [{ node: name, leave: true }] : [];
-  return whileEmpty(agent, wishes, terminal, async ({ obstacle, isInterrupted }) => {
+  const requests = isOnline ? [{ node: name, leavingCluster: true }] : [];
+  return whileDrained(agent, requests, terminal, async ({ obstacle, isInterrupted }) => {
     if (isInterrupted)
       return legacyRefuse('failed', `interrupted: ${name} stays in the cluster, and takes processes again`);
     if (obstacle !== undefined && !force)
       return legacyRefuse('failed', `${name} stays in the cluster, and takes processes again: ${obstacle}`);
     const removed = await agent.remove(id);
     if (!removed.ok) return removed;
-    for (const other of removed.value.unreachable.filter((told) => told !== name))
-      terminal.complain(`node ${other} did not answer; it hears of this when it is back`);
+    for (const peer of removed.value.unreachable.filter((unreachableName) => unreachableName !== name))
+      terminal.printError(`node ${peer} did not answer; it hears of this when it is back`);
     return { ok: true, value: undefined };
   });
 }

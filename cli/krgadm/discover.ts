@@ -2,15 +2,15 @@
 // machine that has no agent yet.
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import { clustersIn, SERVICE, type FoundCluster } from '../../proto/discovery';
+import { parseClusters, SERVICE, type DiscoveredCluster } from '../../proto/discovery';
 import { legacyRefuse } from '../../proto/errors';
 import { layoutTable, type TableColumn } from '../../text/table';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
-const ASKED = 3; // what is lost once is not lost three times
+const QUERY_COUNT = 3; // what is lost once is not lost three times
 // the last question is more than a second after the first, which somebody else's answer may have cost its own
-const EVERY_MS = 600;
-const MOST = 100;
+const QUERY_INTERVAL_MS = 600;
+const MAX_CLUSTERS = 100;
 const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map((header) => ({
   header,
   align: 'left',
@@ -18,9 +18,10 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
 
 /** Exit status 0 when there is one, 1 when none answered within two seconds. */
 export async function discover(terminal: Terminal): Promise<number> {
-  const troubles = new Set<string>();
-  const found = await ask((trouble) => troubles.add(trouble));
-  if (found.length === 0) return report(legacyRefuse('not-found', nobody(troubles)).error, terminal);
+  const errors = new Set<string>();
+  const found = await queryClusters((error) => errors.add(error));
+  if (found.length === 0)
+    return reportRefusal(legacyRefuse('not-found', noClusterMessage(errors)).error, terminal);
   terminal.print(
     `${layoutTable(
       COLUMNS,
@@ -34,36 +35,36 @@ export async function discover(terminal: Terminal): Promise<number> {
   return 0;
 }
 
-function nobody(troubles: ReadonlySet<string>): string {
-  const why = troubles.size === 0 ? '' : ` (${[...troubles].join('; ')})`;
-  return `no cluster answered${why}: one does while machines may join it, so type krgadm token create on its first node; or, to found one here, krgadm init`;
+function noClusterMessage(errors: ReadonlySet<string>): string {
+  const details = errors.size === 0 ? '' : ` (${[...errors].join('; ')})`;
+  return `no cluster answered${details}: one does while machines may join it, so type krgadm token create on its first node; or, to found one here, krgadm init`;
 }
 
 // On every network that this machine is in: a question leaves by one only.
-async function ask(trouble: (sentence: string) => void): Promise<FoundCluster[]> {
+async function queryClusters(onError: (message: string) => void): Promise<DiscoveredCluster[]> {
   // oxlint-disable-next-line typescript/no-require-imports -- no other verb should pay for loading it
-  const listen = require('multicast-dns') as typeof import('multicast-dns');
-  const found = new Map<string, FoundCluster>();
+  const createMdns = require('multicast-dns') as typeof import('multicast-dns');
+  const found = new Map<string, DiscoveredCluster>();
   const networks = Object.values(networkInterfaces()).flatMap(
     (addresses) => addresses?.find(({ family, internal }) => family === 'IPv4' && !internal) ?? [],
   );
-  const askers = networks.map(({ address }) => {
-    const asker = listen({ interface: address, bind: '0.0.0.0' });
-    asker.on('response', ({ answers, additionals }) => {
-      for (const cluster of clustersIn([...answers, ...additionals]))
-        if (found.size < MOST) found.set(`${cluster.authority} ${cluster.at}`, cluster);
+  const sockets = networks.map(({ address }) => {
+    const socket = createMdns({ interface: address, bind: '0.0.0.0' });
+    socket.on('response', ({ answers, additionals }) => {
+      for (const cluster of parseClusters([...answers, ...additionals]))
+        if (found.size < MAX_CLUSTERS) found.set(`${cluster.authority} ${cluster.at}`, cluster);
     });
-    asker.on('error', ({ message }) => trouble(message));
-    asker.on('warning', () => undefined); // others' messages that are none
-    return asker;
+    socket.on('error', ({ message }) => onError(message));
+    socket.on('warning', () => undefined); // others' messages that are none
+    return socket;
   });
-  for (let asked = 0; asked < ASKED && askers.length > 0; asked += 1) {
-    for (const asker of askers)
-      asker.query(SERVICE, 'PTR', (error) => {
-        if (error) trouble(error.message);
+  for (let sent = 0; sent < QUERY_COUNT && sockets.length > 0; sent += 1) {
+    for (const socket of sockets)
+      socket.query(SERVICE, 'PTR', (error) => {
+        if (error) onError(error.message);
       });
-    await pause(EVERY_MS);
+    await pause(QUERY_INTERVAL_MS);
   }
-  for (const asker of askers) asker.destroy();
-  return [...found.values()].sort((one, other) => one.name.localeCompare(other.name));
+  for (const socket of sockets) socket.destroy();
+  return [...found.values()].sort((a, b) => a.name.localeCompare(b.name));
 }

@@ -1,45 +1,50 @@
 // krgadm nodes expel, krgadm node expel and bring: processes leave a node or come home to it, and it is said
 // what goes where and why what stays does.
-import type { ExpelEvent__Output as ExpelEvent, ExpelRequest } from '../../proto';
+import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../proto';
 import { withAgent } from '../connection';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
 export interface ExpelOptions {
   readonly all?: boolean;
 }
 
 /** What became of it, in words that follow the name of the node. */
-interface Outcome {
-  readonly moved: string;
+interface OutcomeLabels {
+  readonly migratedVerb: string;
   readonly done: string;
-  readonly undone: string;
+  readonly notDone: string;
   /** What is said of so many that did not move. */
   readonly staying: (count: number) => string;
 }
 
-const verb = (count: number): string => (count === 1 ? 'stays' : 'stay');
-const EMPTIED: Outcome = {
-  moved: 'left',
+const stayVerb = (count: number): string => (count === 1 ? 'stays' : 'stay');
+const DRAINED: OutcomeLabels = {
+  migratedVerb: 'left',
   done: 'is empty',
-  undone: 'is not empty',
-  staying: (count) => `that could move ${verb(count)}`,
+  notDone: 'is not empty',
+  staying: (count) => `that could move ${stayVerb(count)}`,
 };
-const WITHOUT_GUESTS: Outcome = { moved: 'left', done: 'has no guests', undone: 'has guests', staying: verb };
-const AT_HOME: Outcome = {
-  moved: 'came',
+const WITHOUT_GUESTS: OutcomeLabels = {
+  migratedVerb: 'left',
+  done: 'has no guests',
+  notDone: 'has guests',
+  staying: stayVerb,
+};
+const AT_HOME: OutcomeLabels = {
+  migratedVerb: 'came',
   done: 'has its processes home',
-  undone: 'has processes elsewhere',
-  staying: (count) => `${verb(count)} away`,
+  notDone: 'has processes elsewhere',
+  staying: (count) => `${stayVerb(count)} away`,
 };
 
 /** What has happened so far. */
 interface Progress {
   node: string;
-  units: number;
-  left: number;
+  treeCount: number;
+  migratedCount: number;
   /** Those that stay although they could move, and those that cannot. */
-  movable: number;
-  fixed: number;
+  migratable: number;
+  pinned: number;
 }
 
 /**
@@ -47,25 +52,25 @@ interface Progress {
  * end and begins no others.
  */
 export function expelNode(node: string, { all = false }: ExpelOptions, terminal: Terminal): Promise<number> {
-  return follow({ node, all }, EMPTIED, terminal);
+  return runDrain({ node, all }, DRAINED, terminal);
 }
 
 /** The same for the guests of a node alone. */
 export function expelGuests(node: string, terminal: Terminal): Promise<number> {
-  return follow({ node, guests: true }, WITHOUT_GUESTS, terminal);
+  return runDrain({ node, guestsOnly: true }, WITHOUT_GUESTS, terminal);
 }
 
 /** The other way round: exit status 0 when all processes of the node that are away have come home. */
 export function bringHome(node: string, terminal: Terminal): Promise<number> {
-  return follow({ node, bring: true }, AT_HOME, terminal);
+  return runDrain({ node, bringHome: true }, AT_HOME, terminal);
 }
 
-async function follow(
-  request: ExpelRequest & { readonly node: string },
-  outcome: Outcome,
+async function runDrain(
+  request: DrainRequest & { readonly node: string },
+  labels: OutcomeLabels,
   terminal: Terminal,
 ): Promise<number> {
-  const progress: Progress = { node: request.node, units: 0, left: 0, movable: 0, fixed: 0 };
+  const progress: Progress = { node: request.node, treeCount: 0, migratedCount: 0, migratable: 0, pinned: 0 };
   const stop = new AbortController();
   const interrupt = (): void => {
     stop.abort();
@@ -75,41 +80,43 @@ async function follow(
   process.once('SIGINT', interrupt);
   try {
     const done = await withAgent((agent) =>
-      agent.expel(request, (event) => show(event, progress, terminal), stop.signal),
+      agent.drain(request, (event) => printEvent(event, progress, terminal), stop.signal),
     );
     return done.ok
-      ? conclude(progress, outcome, stop.signal.aborted, terminal)
-      : report(done.error, terminal);
+      ? printSummary(progress, labels, stop.signal.aborted, terminal)
+      : reportRefusal(done.error, terminal);
   } finally {
     process.off('SIGINT', interrupt);
   }
 }
 
-function show(event: ExpelEvent, progress: Progress, terminal: Terminal): void {
+function printEvent(event: ExpelEvent, progress: Progress, terminal: Terminal): void {
   if (event.nodeName !== '') progress.node = event.nodeName;
-  if (event.units > 0) progress.units = event.units;
+  if (event.treeCount > 0) progress.treeCount = event.treeCount;
   if (event.pid === 0) return;
   if (event.target !== '') {
-    progress.left += 1;
+    progress.migratedCount += 1;
     terminal.print(
-      `${progress.left}/${progress.units} ${event.pid} (${event.comm}) runs on ${event.target}\n`,
+      `${progress.migratedCount}/${progress.treeCount} ${event.pid} (${event.comm}) runs on ${event.target}\n`,
     );
     return;
   }
-  progress[event.movable ? 'movable' : 'fixed'] += 1;
+  progress[event.migratable ? 'migratable' : 'pinned'] += 1;
   terminal.print(`${event.pid} (${event.comm}) stays: ${event.reason}\n`);
 }
 
-function conclude(
-  { node, left, movable, fixed }: Progress,
-  { moved, done, undone, staying }: Outcome,
+function printSummary(
+  { node, migratedCount, migratable, pinned }: Progress,
+  { migratedVerb, done, notDone, staying }: OutcomeLabels,
   interrupted: boolean,
   terminal: Terminal,
 ): number {
-  const some = `${left} ${left === 1 ? 'process' : 'processes'} ${moved}`;
-  if (interrupted) terminal.print(`${node}: interrupted, ${some}\n`);
-  else if (movable > 0) terminal.print(`${node} ${undone}: ${some}, ${movable} ${staying(movable)}\n`);
-  else if (fixed > 0) terminal.print(`${node}: ${some}, ${fixed} that cannot move ${verb(fixed)}\n`);
-  else terminal.print(`${node} ${done}: ${some}\n`);
-  return interrupted || movable > 0 ? 1 : 0;
+  const summary = `${migratedCount} ${migratedCount === 1 ? 'process' : 'processes'} ${migratedVerb}`;
+  if (interrupted) terminal.print(`${node}: interrupted, ${summary}\n`);
+  else if (migratable > 0)
+    terminal.print(`${node} ${notDone}: ${summary}, ${migratable} ${staying(migratable)}\n`);
+  else if (pinned > 0)
+    terminal.print(`${node}: ${summary}, ${pinned} that cannot move ${stayVerb(pinned)}\n`);
+  else terminal.print(`${node} ${done}: ${summary}\n`);
+  return interrupted || migratable > 0 ? 1 : 0;
 }

@@ -3,9 +3,9 @@
 import { legacyRefuse } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
-import { whileEmpty } from './emptying';
-import { fail, succeed } from './cluster';
-import { hostsTasksOnly } from '../../text/node-table';
+import { whileDrained } from './emptying';
+import { reportFailed, reportDone } from './cluster';
+import { isRootlessNode } from '../../text/node-table';
 import type { Terminal } from '../../commands/command';
 
 /**
@@ -13,13 +13,14 @@ import type { Terminal } from '../../commands/command';
  * home.
  */
 export async function stopCluster(terminal: Terminal): Promise<number> {
-  const what = 'Stopping cluster... ';
-  return whileAllHome(terminal, what, async (agent, away) => {
+  const label = 'Stopping cluster... ';
+  return whileAllHome(terminal, label, async (agent, obstacleText) => {
     const reply = await agent.balance(false);
-    if (!reply.ok) return fail(what, reply.error, terminal);
-    const status = succeed(what, reply.value.unreachable, terminal);
-    if (away !== undefined) terminal.complain(`${away}: what is not home runs on where it is`);
-    return away === undefined ? status : 1;
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    const status = reportDone(label, reply.value.unreachable, terminal);
+    if (obstacleText !== undefined)
+      terminal.printError(`${obstacleText}: what is not home runs on where it is`);
+    return obstacleText === undefined ? status : 1;
   });
 }
 
@@ -27,27 +28,27 @@ export async function stopCluster(terminal: Terminal): Promise<number> {
  * Has all processes come home and ends all nodes, this one last. `force`: also when some cannot come home,
  * which ends them.
  */
-export async function endCluster(
-  ending: 'poweroff' | 'reboot',
+export async function shutDownCluster(
+  action: 'poweroff' | 'reboot',
   force: boolean,
   terminal: Terminal,
 ): Promise<number> {
-  const what = ending === 'poweroff' ? 'Shutting down cluster... ' : 'Rebooting cluster... ';
-  return whileAllHome(terminal, what, async (agent, away) => {
-    if (away !== undefined && !force)
-      return fail(
-        what,
+  const label = action === 'poweroff' ? 'Shutting down cluster... ' : 'Rebooting cluster... ';
+  return whileAllHome(terminal, label, async (agent, obstacleText) => {
+    if (obstacleText !== undefined && !force)
+      return reportFailed(
+        label,
         legacyRefuse(
           'failed',
-          `${away}: the cluster runs on, and its nodes take processes again; --force ends it all the same`,
+          `${obstacleText}: the cluster runs on, and its nodes take processes again; --force ends it all the same`,
         ).error,
         terminal,
       );
-    const reply = await agent.power(ending);
-    if (!reply.ok) return fail(what, reply.error, terminal);
-    terminal.print(`${what}done\n`);
+    const reply = await agent.power(action);
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    terminal.print(`${label}done\n`);
     for (const name of reply.value.unreachable)
-      terminal.complain(`node ${name} did not say that it ends; it is left as it is`);
+      terminal.printError(`node ${name} did not say that it ends; it is left as it is`);
     return reply.value.unreachable.length > 0 ? 1 : 0;
   });
 }
@@ -55,27 +56,27 @@ export async function endCluster(
 // `away`: what is not home, in words. On an interrupt nothing is done and the nodes take processes again.
 function whileAllHome(
   terminal: Terminal,
-  what: string,
-  then: (agent: LocalAgent, away: string | undefined) => Promise<number>,
+  label: string,
+  callback: (agent: LocalAgent, obstacleText: string | undefined) => Promise<number>,
 ): Promise<number> {
   return withAgent(async (agent) => {
-    const known = await agent.nodes();
-    if (!known.ok) return fail(what, known.error, terminal);
-    for (const { name } of known.value.nodes.filter(hostsTasksOnly))
+    const reply = await agent.nodes();
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    for (const { name } of reply.value.nodes.filter(isRootlessNode))
       terminal.print(`${name} hosts tasks only and is left alone\n`);
-    const wishes = known.value.nodes
-      .filter((node) => node.state === 'online' && !hostsTasksOnly(node))
-      .map(({ id }) => ({ node: String(id), home: true }));
-    return whileEmpty(agent, wishes, terminal, async ({ obstacle, forbidden, isInterrupted }) => {
-      if (forbidden !== undefined) return fail(what, forbidden, terminal);
+    const requests = reply.value.nodes
+      .filter((node) => node.state === 'online' && !isRootlessNode(node))
+      .map(({ id }) => ({ node: String(id), allGoHome: true }));
+    return whileDrained(agent, requests, terminal, async ({ obstacle, forbidden, isInterrupted }) => {
+      if (forbidden !== undefined) return reportFailed(label, forbidden, terminal);
       if (isInterrupted)
-        return fail(
-          what,
+        return reportFailed(
+          label,
           legacyRefuse('failed', 'interrupted: the cluster runs on, and its nodes take processes again')
             .error,
           terminal,
         );
-      return then(agent, obstacle);
+      return callback(agent, obstacle);
     });
   });
 }

@@ -6,43 +6,43 @@ import { join } from 'node:path';
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { LocalAgent } from '../../commands/agent-client';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 import { IMAGE } from './image';
-import { outlivingConnection, type LastingTerminal } from './lost-connection';
+import { withDurableTerminal, type DurableTerminal } from './lost-connection';
 import {
-  allNodes,
-  oneByOne,
-  secondsOf,
+  listNodesAndSelf,
+  maintainSequentially,
+  parseWaitSeconds,
   untilInterrupt,
   type MaintenanceOptions,
-  type Work,
+  type MaintenancePlan,
 } from './maintenance';
 
 /** Exit status 0 when all such machines run it. */
 export function updateImages(options: MaintenanceOptions, terminal: Terminal): Promise<number> {
-  return outlivingConnection(terminal, (lasting) => updateWith(options, lasting));
+  return withDurableTerminal(terminal, (durableTerminal) => runUpdate(options, durableTerminal));
 }
 
-async function updateWith(
+async function runUpdate(
   { force = false, wait }: MaintenanceOptions,
-  terminal: LastingTerminal,
+  terminal: DurableTerminal,
 ): Promise<number> {
-  const waitS = secondsOf(wait);
-  if (!waitS.ok) return report(waitS.error, terminal);
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
   return withAgent(async (agent) => {
-    const known = await allNodes(agent);
-    if (!known.ok) return report(known.error, terminal);
-    const { nodes, self } = known.value;
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const { nodes, self } = cluster.value;
     const image = await findImage(agent);
-    if (!image.ok) return report(image.error, terminal);
-    const older = await thoseToUpdate(agent, nodes, self, image.value);
-    if (older.length === 0) {
+    if (!image.ok) return reportRefusal(image.error, terminal);
+    const outdated = await findOutdatedNodes(agent, nodes, self, image.value);
+    if (outdated.length === 0) {
       terminal.print(`no machine that is there runs an older image than ${image.value.split(' ')[1]}\n`);
       return 0;
     }
     const work = { image: image.value, reboots: 'always', force, waitS: waitS.value } as const;
-    return updateAll(agent, older, self, work, terminal);
+    return updateAll(agent, outdated, self, work, terminal);
   });
 }
 
@@ -54,28 +54,28 @@ export function updateAll(
   agent: LocalAgent,
   nodes: readonly NodeStatus[],
   self: number,
-  work: Work,
-  terminal: LastingTerminal,
+  work: MaintenancePlan,
+  terminal: DurableTerminal,
 ): Promise<number> {
   return untilInterrupt((stop) =>
-    oneByOne(agent, nodes, self, work, terminal, (done, failures) => {
+    maintainSequentially(agent, nodes, self, work, terminal, (done, failures) => {
       const missing = failures.filter(({ kind }) => kind === 'unreachable');
       return stop.aborted || (done === 0 && missing.length > 1);
     }),
   );
 }
 
-async function thoseToUpdate(
+async function findOutdatedNodes(
   agent: LocalAgent,
   nodes: readonly NodeStatus[],
   self: number,
   image: string,
 ): Promise<NodeStatus[]> {
-  const others = nodes.filter(({ id, state }) => id !== self && state === 'online');
-  const answers = await Promise.all(
-    others.map(({ id }) => agent.power('reboot', String(id), { image, onlyAsk: true })),
+  const peers = nodes.filter(({ id, state }) => id !== self && state === 'online');
+  const replies = await Promise.all(
+    peers.map(({ id }) => agent.power('reboot', String(id), { image, dryRun: true })),
   );
-  return others.filter((_, index) => answers[index]?.ok === true);
+  return peers.filter((_, index) => replies[index]?.ok === true);
 }
 
 // As a node is told of it (agent/evacuation/next-image.ts).
@@ -85,13 +85,13 @@ async function findImage(agent: LocalAgent): Promise<Result<string>> {
   const version = readFileSync(join(IMAGE, 'version'), 'utf8').trim();
   const netboot = await agent.netboot({});
   if (!netboot.ok) return netboot;
-  if (netboot.value.files === '')
+  if (netboot.value.filesAddress === '')
     return legacyRefuse(
       'failed',
       'the image is not served, and machines fetch it by the network: krgadm netboot start',
     );
-  const sum = createHash('sha256');
+  const hash = createHash('sha256');
   for (const name of ['vmlinuz', 'initrd.img'])
-    for await (const part of createReadStream(join(IMAGE, name))) sum.update(part as Buffer);
-  return ok(`${netboot.value.files} ${version} ${sum.digest('hex')}`);
+    for await (const part of createReadStream(join(IMAGE, name))) hash.update(part as Buffer);
+  return ok(`${netboot.value.filesAddress} ${version} ${hash.digest('hex')}`);
 }

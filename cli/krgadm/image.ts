@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 
 export interface ImageOptions {
@@ -21,20 +21,20 @@ export async function image(
   terminal: Terminal,
 ): Promise<number> {
   if (process.geteuid?.() !== 0)
-    return report(legacyRefuse('not-permitted', 'only root can make an image').error, terminal);
-  const words = file === undefined ? ok('') : await kernelWords();
-  if (!words.ok) return report(words.error, terminal);
-  const made = run('make-image', [IMAGE, ...add]);
-  if (made !== 0 || file === undefined) return made;
-  return run('make-stick', [IMAGE, resolve(file), words.value]);
+    return reportRefusal(legacyRefuse('not-permitted', 'only root can make an image').error, terminal);
+  const args = file === undefined ? ok('') : await kernelArguments();
+  if (!args.ok) return reportRefusal(args.error, terminal);
+  const status = runScript('make-image', [IMAGE, ...add]);
+  if (status !== 0 || file === undefined) return status;
+  return runScript('make-stick', [IMAGE, resolve(file), args.value]);
 }
 
 // What the kernel of such a machine is told: where the cluster takes machines in, and how to know it.
-async function kernelWords(): Promise<Result<string>> {
-  const reply = await withAgent((agent) => agent.asking({}));
+async function kernelArguments(): Promise<Result<string>> {
+  const reply = await withAgent((agent) => agent.pendingJoins({}));
   return reply.ok ? ok(`krg.at=${reply.value.address} krg.authority=${reply.value.authority}`) : reply;
 }
 
-function run(script: string, words: readonly string[]): number {
-  return spawnSync(join(SCRIPTS, script), words, { stdio: ['ignore', 'inherit', 'inherit'] }).status ?? 1;
+function runScript(script: string, args: readonly string[]): number {
+  return spawnSync(join(SCRIPTS, script), args, { stdio: ['ignore', 'inherit', 'inherit'] }).status ?? 1;
 }

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
-import { below, type PlannedFile } from './install-plan';
+import { underRoot, type PlannedFile } from './install-plan';
 
 const MANIFEST = '/var/lib/krg/installed.json';
 
@@ -18,7 +18,7 @@ export interface Manifest {
  * one.
  */
 export function readManifest(root: string): Result<Manifest | undefined> {
-  const path = below(root, MANIFEST);
+  const path = underRoot(root, MANIFEST);
   if (!existsSync(path)) return ok(undefined);
   try {
     const { files, folders } = JSON.parse(readFileSync(path, 'utf8')) as Manifest;
@@ -35,27 +35,27 @@ export function readManifest(root: string): Result<Manifest | undefined> {
  * Puts all files in place, replaces those of an earlier installation, and removes what is not planned any
  * more. Refuses before anything is changed.
  */
-export function putFiles(
+export function installFiles(
   root: string,
   planned: readonly PlannedFile[],
-  earlier: Manifest = { files: [], folders: [] },
+  previous: Manifest = { files: [], folders: [] },
 ): Result<Manifest> {
   const foreign = planned.find(
-    ({ target }) => !earlier.files.includes(target) && existsSync(below(root, target)),
+    ({ target }) => !previous.files.includes(target) && existsSync(underRoot(root, target)),
   );
   if (foreign !== undefined)
     return legacyRefuse(
       'failed',
-      `${below(root, foreign.target)} is there and was not put there by krgadm install: move it away`,
+      `${underRoot(root, foreign.target)} is there and was not put there by krgadm install: move it away`,
     );
-  const folders = [...earlier.folders];
+  const folders = [...previous.folders];
   const files = planned.map(({ target }) => target);
   for (const folder of [dirname(MANIFEST), ...new Set(files.map(dirname))]) makeFolder(root, folder, folders);
   // First what is going to be there, so that an installation that was interrupted is taken away as a whole.
-  writeManifest(root, { files: [...new Set([...earlier.files, ...files])], folders });
-  for (const { target, text } of planned) replace(below(root, target), text);
-  for (const target of earlier.files.filter((file) => !files.includes(file)))
-    rmSync(below(root, target), { force: true });
+  writeManifest(root, { files: [...new Set([...previous.files, ...files])], folders });
+  for (const { target, text } of planned) writeAtomically(underRoot(root, target), text);
+  for (const target of previous.files.filter((file) => !files.includes(file)))
+    rmSync(underRoot(root, target), { force: true });
   const manifest = { files, folders };
   writeManifest(root, manifest);
   return ok(manifest);
@@ -63,22 +63,22 @@ export function putFiles(
 
 /** Removes the files, then those folders that were made for them and are empty now, then the manifest. */
 export function removeFiles(root: string, { files, folders }: Manifest): void {
-  for (const file of [...files, MANIFEST]) rmSync(below(root, file), { force: true });
-  for (const folder of [...folders].reverse()) removeIfEmpty(below(root, folder));
+  for (const file of [...files, MANIFEST]) rmSync(underRoot(root, file), { force: true });
+  for (const folder of [...folders].reverse()) removeIfEmpty(underRoot(root, folder));
 }
 
 /** The folders on the way to `folder` that are not there yet, parents first. */
 export function missingFolders(root: string, folder: string): string[] {
-  return folder === '/' || existsSync(below(root, folder))
+  return folder === '/' || existsSync(underRoot(root, folder))
     ? []
     : [...missingFolders(root, dirname(folder)), folder];
 }
 
-function makeFolder(root: string, folder: string, made: string[]): void {
-  if (folder === '/' || existsSync(below(root, folder))) return;
-  makeFolder(root, dirname(folder), made);
-  mkdirSync(below(root, folder), { mode: folder === dirname(MANIFEST) ? 0o700 : 0o755 });
-  if (!made.includes(folder)) made.push(folder);
+function makeFolder(root: string, folder: string, created: string[]): void {
+  if (folder === '/' || existsSync(underRoot(root, folder))) return;
+  makeFolder(root, dirname(folder), created);
+  mkdirSync(underRoot(root, folder), { mode: folder === dirname(MANIFEST) ? 0o700 : 0o755 });
+  if (!created.includes(folder)) created.push(folder);
 }
 
 function removeIfEmpty(path: string): void {
@@ -90,11 +90,11 @@ function removeIfEmpty(path: string): void {
   }
 }
 
-function replace(path: string, text: string): void {
+function writeAtomically(path: string, text: string): void {
   writeFileSync(`${path}.new`, text, { mode: 0o644 });
   renameSync(`${path}.new`, path);
 }
 
 function writeManifest(root: string, manifest: Manifest): void {
-  replace(below(root, MANIFEST), `${JSON.stringify(manifest, null, 1)}\n`);
+  writeAtomically(underRoot(root, MANIFEST), `${JSON.stringify(manifest, null, 1)}\n`);
 }

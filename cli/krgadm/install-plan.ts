@@ -3,7 +3,7 @@
 import { basename, join } from 'node:path';
 
 /** Where krg is when apt has installed it (scripts/package). */
-export const PACKAGE_OF_APT = '/usr/lib/krg';
+export const APT_PACKAGE_DIR = '/usr/lib/krg';
 
 /** One file to be put in place. `target` is absolute, below the root. */
 export interface PlannedFile {
@@ -12,7 +12,7 @@ export interface PlannedFile {
 }
 
 /** What the plan is made of. */
-export interface Ingredients {
+export interface InstallInputs {
   /** Texts of systemd/, by name. */
   readonly units: Readonly<Record<string, string>>;
   /** Texts of docs/man/, by name. */
@@ -24,7 +24,7 @@ export interface Ingredients {
 }
 
 /** Where the files of systemd/ go. */
-export const SYSTEMD_PLACES = {
+export const SYSTEMD_TARGETS = {
   'krgd.service': '/usr/local/lib/systemd/system/krgd.service',
   'krg.slice': '/usr/local/lib/systemd/system/krg.slice',
   'krg.tmpfiles.conf': '/usr/local/lib/tmpfiles.d/krg.conf',
@@ -32,11 +32,11 @@ export const SYSTEMD_PLACES = {
 } as const;
 
 /** All files, in order of their targets. */
-export function planInstall({ units, manuals, completions, agent }: Ingredients): PlannedFile[] {
+export function planInstall({ units, manuals, completions, agent }: InstallInputs): PlannedFile[] {
   const files: PlannedFile[] = [
-    ...Object.entries(SYSTEMD_PLACES).map(([name, target]) => ({
+    ...Object.entries(SYSTEMD_TARGETS).map(([name, target]) => ({
       target,
-      text: withAgent(units[name] ?? '', agent),
+      text: withExecStart(units[name] ?? '', agent),
     })),
     ...Object.entries(manuals).map(([name, text]) => ({
       target: `/usr/local/share/man/man${name.split('.').at(-1) ?? '1'}/${basename(name)}`,
@@ -51,23 +51,23 @@ export function planInstall({ units, manuals, completions, agent }: Ingredients)
 }
 
 /** The unit with this machine's Node.js and package in ExecStart: a service finds neither by PATH. */
-export function withAgent(unit: string, agent: readonly string[]): string {
-  return unit.replace(/^ExecStart=\S+/m, () => `ExecStart=${agent.map(unitWord).join(' ')}`);
+export function withExecStart(unit: string, agent: readonly string[]): string {
+  return unit.replace(/^ExecStart=\S+/m, () => `ExecStart=${agent.map(escapeSystemdArgument).join(' ')}`);
 }
 
 // systemd.service(5): % and $ begin something, quotes keep spaces together.
-function unitWord(word: string): string {
-  const escaped = word.replace(/%/g, '%%').replace(/\$/g, '$$$$');
+function escapeSystemdArgument(arg: string): string {
+  const escaped = arg.replace(/%/g, '%%').replace(/\$/g, '$$$$');
   return /[\s"'\\;]/.test(escaped) ? `"${escaped.replace(/(["\\])/g, '\\$1')}"` : escaped;
 }
 
 /** The words that start the agent, from the first line of bin/krgd: `#!/usr/bin/env -S node FLAGS`. */
-export function agentWords(script: string, node: string, main: string): string[] {
-  const flags = (script.split('\n')[0] ?? '').split(/\s+/).filter((word) => word.startsWith('--'));
+export function agentCommandLine(script: string, node: string, main: string): string[] {
+  const flags = (script.split('\n')[0] ?? '').split(/\s+/).filter((arg) => arg.startsWith('--'));
   return [node, ...flags, main];
 }
 
 /** Where `path` is below `root`. */
-export function below(root: string, path: string): string {
+export function underRoot(root: string, path: string): string {
   return join(root, path);
 }

@@ -4,10 +4,10 @@ import type { Terminal } from '../../commands/command';
 import {
   addConfig,
   addNodeSets,
-  addReasons,
+  addDiagnostics,
   addScheduler,
   runVerb,
-  type Choose,
+  type SelectVerb,
 } from '../../commands/krgadm/questions';
 import { attach } from './attach';
 import { image, type ImageOptions } from './image';
@@ -16,31 +16,31 @@ import { addCluster, addMembership, addNetboot, addNode } from './verbs';
 
 /** Runs one verb. */
 export function krgadm(argv: readonly string[], terminal: Terminal): Promise<number> {
-  return runVerb(argv, terminal, (command, choose) => {
-    addMembership(command, terminal, choose);
-    addNetboot(command, terminal, choose);
-    addCluster(command, terminal, choose);
-    addNode(command, terminal, choose);
-    addScheduler(command, terminal, choose);
-    addNodeSets(command, terminal, choose);
-    addConfig(command, terminal, choose);
-    addInstallation(command, terminal, choose);
-    addReasons(command, terminal, choose);
-    addAttach(command, terminal, choose);
+  return runVerb(argv, terminal, (command, selectVerb) => {
+    addMembership(command, terminal, selectVerb);
+    addNetboot(command, terminal, selectVerb);
+    addCluster(command, terminal, selectVerb);
+    addNode(command, terminal, selectVerb);
+    addScheduler(command, terminal, selectVerb);
+    addNodeSets(command, terminal, selectVerb);
+    addConfig(command, terminal, selectVerb);
+    addInstallation(command, terminal, selectVerb);
+    addDiagnostics(command, terminal, selectVerb);
+    addAttach(command, terminal, selectVerb);
   });
 }
 
-function addAttach(command: Command, terminal: Terminal, choose: Choose): void {
+function addAttach(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('attach')
     .description(
       'give a job that was begun again after a start of its machine this terminal, or this input and output',
     )
     .argument('<pid>', 'the job, as krgadm jobs shows it')
-    .action((pid: string) => choose(() => attach(pid, terminal)));
+    .action((pid: string) => selectVerb(() => attach(pid, terminal)));
 }
 
-function addInstallation(command: Command, terminal: Terminal, choose: Choose): void {
+function addInstallation(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('image')
     .description(
@@ -53,11 +53,11 @@ function addInstallation(command: Command, terminal: Terminal, choose: Choose): 
     .option(
       '--add <package|file>',
       'a package of Debian, or a file of this machine that everybody may read, to be in it; may be repeated',
-      (addition: string, others: readonly string[]) => [...others, addition],
+      (addition: string, previous: readonly string[]) => [...previous, addition],
       [],
     )
     .action((file: string | undefined, options: ImageOptions) =>
-      choose(() => image(file, options, terminal)),
+      selectVerb(() => image(file, options, terminal)),
     );
 
   command
@@ -69,12 +69,12 @@ function addInstallation(command: Command, terminal: Terminal, choose: Choose): 
       'copy this CRIU, such as /opt/krg/criu of another node, and fetch none',
     )
     .option('--no-criu', 'leave CRIU to somebody else')
-    .action((options: InstallOptions) => choose(() => install(options, terminal)));
+    .action((options: InstallOptions) => selectVerb(() => install(options, terminal)));
 
   command
     .command('uninstall')
     .description('take all of that away again; refused while programs need krg here')
     .option('--root <directory>', 'what was put below this directory', '/')
     .option('--purge', 'also the configuration, the keys, and what was set')
-    .action((options: UninstallOptions) => choose(() => uninstall(options, terminal)));
+    .action((options: UninstallOptions) => selectVerb(() => uninstall(options, terminal)));
 }

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import type {
-  ExpelEvent__Output as ExpelEvent,
+  DrainEvent__Output as ExpelEvent,
   Job__Output as Job,
   NodeStatus__Output as NodeStatus,
 } from '../../proto';
@@ -18,22 +18,22 @@ import {
 import { parseNode, parseNodeList } from '../../proto/node-list';
 import { homeNode } from '../../proto/pid';
 import type { LocalAgent } from '../../commands/agent-client';
-import { report, type Terminal } from '../../commands/command';
-import { hostsTasksOnly } from '../../text/node-table';
+import { reportRefusal, type Terminal } from '../../commands/command';
+import { isRootlessNode } from '../../text/node-table';
 import { printable } from '../../text/printable';
 import { withAgent } from '../connection';
 import { krgCommand } from '../shell-plan';
-import { whileEmpty, type Emptied } from './emptying';
-import { outlivingConnection, type LastingTerminal } from './lost-connection';
+import { whileDrained, type DrainResult } from './emptying';
+import { withDurableTerminal, type DurableTerminal } from './lost-connection';
 
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 const DEFAULT_WAIT_S = 900; // the firmware of a server takes minutes
-const SETTLED_MS = 20_000; // for a node that has just begun, before it is believed that it takes nobody
-const NAMED = 3;
-const REBOOT_WANTED = '/run/reboot-required'; // Debian's packages leave it
-const WANTED = 3; // an exit status
-const REST_MS = 1000; // for what it has printed last
-const WITHOUT_HANGUP = 'trap "" HUP; exec "$0" "$@"';
+const STARTUP_GRACE_MS = 20_000; // for a node that has just begun, before it is believed that it takes nobody
+const MAX_LISTED_PROGRAMS = 3;
+const REBOOT_REQUIRED_FILE = '/run/reboot-required'; // Debian's packages leave it
+const REBOOT_REQUIRED_STATUS = 3; // an exit status
+const OUTPUT_DRAIN_MS = 1000; // for what it has printed last
+const IGNORE_SIGHUP_SCRIPT = 'trap "" HUP; exec "$0" "$@"';
 
 export interface MaintenanceOptions {
   readonly nodes?: string;
@@ -47,7 +47,7 @@ export interface UpgradeOptions extends MaintenanceOptions {
   readonly reboot?: boolean;
 }
 
-export interface Work {
+export interface MaintenancePlan {
   readonly command?: string | undefined;
   /** Of a machine that runs in memory: what the reboot starts. */
   readonly image?: string;
@@ -62,31 +62,34 @@ export function rebootNode(
   options: MaintenanceOptions,
   terminal: Terminal,
 ): Promise<number> {
-  return outlivingConnection(terminal, (lasting) => rebootWith(name, options, lasting));
+  return withDurableTerminal(terminal, (durableTerminal) => runReboot(name, options, durableTerminal));
 }
 
-async function rebootWith(
+async function runReboot(
   name: string | undefined,
   { force = false, wait }: MaintenanceOptions,
-  terminal: LastingTerminal,
+  terminal: DurableTerminal,
 ): Promise<number> {
-  const waitS = secondsOf(wait);
-  if (!waitS.ok) return report(waitS.error, terminal);
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
   if (name === undefined)
-    return report(legacyRefuse('bad-input', 'which node? write krgadm nodes reboot NODE').error, terminal);
+    return reportRefusal(
+      legacyRefuse('bad-input', 'which node? write krgadm nodes reboot NODE').error,
+      terminal,
+    );
   return withAgent(async (agent) => {
-    const known = await allNodes(agent);
-    if (!known.ok) return report(known.error, terminal);
-    const node = parseNode(name, known.value.nodes);
-    if (!node.ok) return report(node.error, terminal);
-    const done = await lookAfter(
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const node = parseNode(name, cluster.value.nodes);
+    if (!node.ok) return reportRefusal(node.error, terminal);
+    const done = await maintainNode(
       agent,
       node.value,
-      known.value.self,
+      cluster.value.self,
       { reboots: 'always', force, waitS: waitS.value },
       terminal,
     );
-    return done.ok ? 0 : report(done.error, terminal);
+    return done.ok ? 0 : reportRefusal(done.error, terminal);
   });
 }
 
@@ -95,89 +98,94 @@ async function rebootWith(
  * first that fails or does not come back, or when nobody listens any more, nothing more is begun.
  */
 export function upgradeCluster(options: UpgradeOptions, terminal: Terminal): Promise<number> {
-  return outlivingConnection(terminal, (lasting) => upgradeWith(options, lasting));
+  return withDurableTerminal(terminal, (durableTerminal) => runUpgrade(options, durableTerminal));
 }
 
-async function upgradeWith(
+async function runUpgrade(
   { command, reboot = false, force = false, wait, nodes }: UpgradeOptions,
-  terminal: LastingTerminal,
+  terminal: DurableTerminal,
 ): Promise<number> {
-  const waitS = secondsOf(wait);
-  if (!waitS.ok) return report(waitS.error, terminal);
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
   if (command === undefined || command.trim() === '')
-    return report(
+    return reportRefusal(
       legacyRefuse('bad-input', "what is to be run is missing: --command 'apt-get -y upgrade'").error,
       terminal,
     );
   return withAgent(async (agent) => {
-    const known = await allNodes(agent);
-    if (!known.ok) return report(known.error, terminal);
-    const { self } = known.value;
-    const chosen = nodes === undefined ? ok(known.value.nodes) : parseNodeList(nodes, known.value.nodes);
-    if (!chosen.ok) return report(chosen.error, terminal);
-    const machines = chosen.value.filter((node) => !hostsTasksOnly(node));
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const { self } = cluster.value;
+    const chosen = nodes === undefined ? ok(cluster.value.nodes) : parseNodeList(nodes, cluster.value.nodes);
+    if (!chosen.ok) return reportRefusal(chosen.error, terminal);
+    const machines = chosen.value.filter((node) => !isRootlessNode(node));
     const down = machines.filter(({ state }) => state !== 'online');
     const waiting = machines
       .filter(({ state }) => state === 'online')
       .sort((left, right) => Number(left.id === self) - Number(right.id === self));
-    const work: Work = { command, reboots: reboot ? 'always' : 'wanted', force, waitS: waitS.value };
-    const status = await oneByOne(agent, waiting, self, work, terminal);
-    for (const { name, state } of down) terminal.complain(`${name} is ${state} and was left as it is`);
+    const plan: MaintenancePlan = {
+      command,
+      reboots: reboot ? 'always' : 'wanted',
+      force,
+      waitS: waitS.value,
+    };
+    const status = await maintainSequentially(agent, waiting, self, plan, terminal);
+    for (const { name, state } of down) terminal.printError(`${name} is ${state} and was left as it is`);
     return down.length > 0 ? 1 : status;
   });
 }
 
 /** Whether no other machine is begun, after so many and these failures. */
-type IsOver = (done: number, failures: readonly Refusal[]) => boolean;
+type ShouldStop = (done: number, failures: readonly Refusal[]) => boolean;
 
 /** Looks after one machine after the other, until one fails if nothing else is said. */
-export async function oneByOne(
+export async function maintainSequentially(
   agent: LocalAgent,
   nodes: readonly NodeStatus[],
   self: number,
-  work: Work,
-  terminal: LastingTerminal,
-  isOver: IsOver = (_done, failures) => failures.length > 0,
+  plan: MaintenancePlan,
+  terminal: DurableTerminal,
+  shouldStop: ShouldStop = (_done, failures) => failures.length > 0,
 ): Promise<number> {
   const waiting = [...nodes];
   const done: string[] = [];
   const failed = new Map<string, Refusal>();
   let status = 0;
-  while (!terminal.isLost() && !isOver(done.length, [...failed.values()])) {
+  while (!terminal.isDisconnected() && !shouldStop(done.length, [...failed.values()])) {
     const node = waiting.shift();
     if (node === undefined) break;
     terminal.print(`${node.name}:\n`);
-    const ended = await lookAfter(agent, node, self, work, terminal);
-    if (ended.ok) done.push(node.name);
+    const outcome = await maintainNode(agent, node, self, plan, terminal);
+    if (outcome.ok) done.push(node.name);
     else {
-      failed.set(node.name, ended.error);
-      terminal.complain(ended.error.sentence);
+      failed.set(node.name, outcome.error);
+      terminal.printError(outcome.error.message);
     }
-    if (!ended.ok || ended.value === 'wants-reboot') status = 1;
+    if (!outcome.ok || outcome.value === 'wants-reboot') status = 1;
   }
-  const course = [
-    `done: ${listOf(done)}`,
-    ...(failed.size > 0 ? [`failed: ${listOf([...failed.keys()])}`] : []),
-    ...(waiting.length > 0 ? [`not begun: ${listOf(waiting.map(({ name }) => name))}`] : []),
+  const summary = [
+    `done: ${formatNames(done)}`,
+    ...(failed.size > 0 ? [`failed: ${formatNames([...failed.keys()])}`] : []),
+    ...(waiting.length > 0 ? [`not begun: ${formatNames(waiting.map(({ name }) => name))}`] : []),
   ];
-  if (course.length === 1) terminal.print(`${course.join('')}\n`);
-  else terminal.complain(course.join('; '));
+  if (summary.length === 1) terminal.print(`${summary.join('')}\n`);
+  else terminal.printError(summary.join('; '));
   return waiting.length > 0 ? 1 : status;
 }
 
-export function secondsOf(text: string | undefined): Result<number> {
+export function parseWaitSeconds(text: string | undefined): Result<number> {
   if (text === undefined) return ok(DEFAULT_WAIT_S);
   return /^[1-9]\d{0,5}$/.test(text)
     ? ok(Number(text))
     : legacyRefuse('bad-input', `--wait ${JSON.stringify(text)}: wanted a whole number of seconds`);
 }
 
-function listOf(names: readonly string[]): string {
+function formatNames(names: readonly string[]): string {
   return names.length === 0 ? 'none' : names.join(', ');
 }
 
 /** All nodes, and which of them this is. */
-export async function allNodes(
+export async function listNodesAndSelf(
   agent: LocalAgent,
 ): Promise<Result<{ readonly nodes: readonly NodeStatus[]; readonly self: number }>> {
   const [reply, config] = [await agent.nodes(), await agent.config()];
@@ -188,89 +196,96 @@ export async function allNodes(
 }
 
 /** `wants-reboot`: all is done but that. */
-type Ended = 'done' | 'wants-reboot';
+type MaintenanceOutcome = 'done' | 'wants-reboot';
 
 // One machine: without guests, the command, the reboot, and its guests back.
-async function lookAfter(
+async function maintainNode(
   agent: LocalAgent,
   node: NodeStatus,
   self: number,
-  work: Work,
-  terminal: LastingTerminal,
-): Promise<Result<Ended>> {
+  plan: MaintenancePlan,
+  terminal: DurableTerminal,
+): Promise<Result<MaintenanceOutcome>> {
   const { name } = node;
-  const never = await whyNotAtAll(agent, node, self, work);
-  if (never !== undefined) return refused(never);
+  const preflightRefusal = await checkMaintainable(agent, node, self, plan);
+  if (preflightRefusal !== undefined) return refused(preflightRefusal);
   const guests: ExpelEvent[] = [];
-  const withoutGuests = (act: () => Promise<Result<Ended>>): Promise<Result<Ended>> =>
-    whileEmpty(agent, [{ node: String(node.id), guests: true, hold: true }], terminal, async (emptied) => {
-      guests.push(...emptied.moved);
-      const obstacle = whyNotBegun(name, emptied, work.force);
-      return obstacle === undefined ? act() : refused(obstacle);
-    });
-  const worked =
-    work.command === undefined
+  const withoutGuests = (
+    action: () => Promise<Result<MaintenanceOutcome>>,
+  ): Promise<Result<MaintenanceOutcome>> =>
+    whileDrained(
+      agent,
+      [{ node: String(node.id), guestsOnly: true, cordon: true }],
+      terminal,
+      async (drained) => {
+        guests.push(...drained.migrated);
+        const obstacle = checkDrained(name, drained, plan.force);
+        return obstacle === undefined ? action() : refused(obstacle);
+      },
+    );
+  const commandResult =
+    plan.command === undefined
       ? ok('wants-reboot' as const)
-      : await withoutGuests(() => run(agent, node, work, terminal));
-  const ended =
-    worked.ok && worked.value === 'wants-reboot'
-      ? await reboot(agent, node, self, work, terminal, withoutGuests)
-      : worked;
-  if (!ended.ok && ended.error.kind === 'unreachable') return ended;
-  const untilMs = performance.now() + SETTLED_MS;
+      : await withoutGuests(() => runUpgradeCommand(agent, node, plan, terminal));
+  const outcome =
+    commandResult.ok && commandResult.value === 'wants-reboot'
+      ? await reboot(agent, node, self, plan, terminal, withoutGuests)
+      : commandResult;
+  if (!outcome.ok && outcome.error.kind === 'unreachable') return outcome;
+  const untilMs = performance.now() + STARTUP_GRACE_MS;
   const isInterrupted = await untilInterrupt(async (stop) => {
-    for (const guest of guests) await fetchBack(agent, guest, node, untilMs, stop, terminal);
+    for (const guest of guests) await migrateBack(agent, guest, node, untilMs, stop, terminal);
     return stop.aborted;
   });
-  return isInterrupted && ended.ok ? legacyRefuse('failed', 'interrupted') : ended;
+  return isInterrupted && outcome.ok ? legacyRefuse('failed', 'interrupted') : outcome;
 }
 
 // A second interrupt ends us at once.
-export async function untilInterrupt<T>(act: (stop: AbortSignal) => Promise<T>): Promise<T> {
+export async function untilInterrupt<T>(action: (stop: AbortSignal) => Promise<T>): Promise<T> {
   const stop = new AbortController();
   const interrupt = (): void => stop.abort();
   process.once('SIGINT', interrupt);
   try {
-    return await act(stop.signal);
+    return await action(stop.signal);
   } finally {
     process.off('SIGINT', interrupt);
   }
 }
 
 // What is known before anything is done.
-async function whyNotAtAll(
+async function checkMaintainable(
   agent: LocalAgent,
   node: NodeStatus,
   self: number,
-  { command, reboots, force }: Work,
+  { command, reboots, force }: MaintenancePlan,
 ): Promise<Refusal | undefined> {
   const { name, state } = node;
   if (state !== 'online') return legacyRefusal('unreachable', `${name} is ${state}`);
-  if (hostsTasksOnly(node)) return legacyRefusal('cannot-move', `${name} hosts tasks only`);
-  const isCertain = command === undefined || (reboots === 'always' && node.id !== self);
-  return isCertain ? whyNoReboot(agent, node, self, force) : undefined;
+  if (isRootlessNode(node)) return legacyRefusal('cannot-move', `${name} hosts tasks only`);
+  const willReboot = command === undefined || (reboots === 'always' && node.id !== self);
+  return willReboot ? checkRebootSafe(agent, node, self, force) : undefined;
 }
 
-function whyNotBegun(
+function checkDrained(
   name: string,
-  { obstacle, forbidden, isInterrupted }: Emptied,
+  { obstacle, forbidden, isInterrupted }: DrainResult,
   force: boolean,
 ): Refusal | undefined {
-  const runsOn = `${name} runs on and takes processes again`;
+  const stillRunning = `${name} runs on and takes processes again`;
   if (forbidden !== undefined) return forbidden;
-  if (isInterrupted) return legacyRefusal('failed', `interrupted: ${runsOn}`);
+  if (isInterrupted) return legacyRefusal('failed', `interrupted: ${stillRunning}`);
   if (obstacle === undefined || force) return undefined;
-  return legacyRefusal('failed', `${runsOn}: ${obstacle}; --force goes on all the same`);
+  return legacyRefusal('failed', `${stillRunning}: ${obstacle}; --force goes on all the same`);
 }
 
-async function run(
+async function runUpgradeCommand(
   agent: LocalAgent,
   node: NodeStatus,
-  { command = '', reboots }: Work,
-  terminal: LastingTerminal,
-): Promise<Result<Ended>> {
+  { command = '', reboots }: MaintenancePlan,
+  terminal: DurableTerminal,
+): Promise<Result<MaintenanceOutcome>> {
   const { id, name } = node;
-  const status = await runOn(node, command, terminal, terminal.isLost() ? 'ignore' : 'inherit');
+  const status = await runOn(node, command, terminal, terminal.isDisconnected() ? 'ignore' : 'inherit');
   if (status !== 0)
     return legacyRefuse(
       'failed',
@@ -279,11 +294,17 @@ async function run(
         : `the command ended with status ${status} on ${name}`,
     );
   if (reboots === 'always') return ok('wants-reboot');
-  const seen = await untilThere(agent, id, SETTLED_MS); // a new krg has its agent started anew
-  if (seen === 'interrupted') return legacyRefuse('failed', `interrupted: the command has ended on ${name}`);
-  const wanted = await runOn(node, `[ ! -e ${REBOOT_WANTED} ] || exit ${WANTED}`, terminal, 'ignore');
-  if (wanted === 0) return ok('done');
-  return wanted === WANTED
+  const nodeState = await waitUntilOnline(agent, id, STARTUP_GRACE_MS); // a new krg has its agent started anew
+  if (nodeState === 'interrupted')
+    return legacyRefuse('failed', `interrupted: the command has ended on ${name}`);
+  const rebootStatus = await runOn(
+    node,
+    `[ ! -e ${REBOOT_REQUIRED_FILE} ] || exit ${REBOOT_REQUIRED_STATUS}`,
+    terminal,
+    'ignore',
+  );
+  if (rebootStatus === 0) return ok('done');
+  return rebootStatus === REBOOT_REQUIRED_STATUS
     ? ok('wants-reboot')
     : legacyRefuse('failed', `${name} could not be asked whether it wants a reboot`);
 }
@@ -293,20 +314,21 @@ async function reboot(
   agent: LocalAgent,
   node: NodeStatus,
   self: number,
-  { command, force, waitS, image }: Work,
+  { command, force, waitS, image }: MaintenancePlan,
   terminal: Terminal,
-  withoutGuests: (act: () => Promise<Result<Ended>>) => Promise<Result<Ended>>,
-): Promise<Result<Ended>> {
-  const obstacle = await whyNoReboot(agent, node, self, force);
+  withoutGuests: (action: () => Promise<Result<MaintenanceOutcome>>) => Promise<Result<MaintenanceOutcome>>,
+): Promise<Result<MaintenanceOutcome>> {
+  const obstacle = await checkRebootSafe(agent, node, self, force);
   if (obstacle !== undefined && (node.id !== self || command === undefined)) return refused(obstacle);
   if (obstacle !== undefined) {
-    terminal.complain(obstacle.sentence); // what was to be run is done
+    terminal.printError(obstacle.message); // what was to be run is done
     return ok('wants-reboot');
   }
-  const seen = await untilThere(agent, node.id, SETTLED_MS);
-  if (seen === 'interrupted') return legacyRefuse('failed', `interrupted: ${node.name} was not rebooted`);
-  const jobs = (await returningJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
-  const told = await withoutGuests(async () => {
+  const nodeState = await waitUntilOnline(agent, node.id, STARTUP_GRACE_MS);
+  if (nodeState === 'interrupted')
+    return legacyRefuse('failed', `interrupted: ${node.name} was not rebooted`);
+  const jobs = (await restartableJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
+  const rebootResult = await withoutGuests(async () => {
     if (jobs.length > 0)
       terminal.print(
         `saved, and begun again when ${node.name} is back: ${jobs.map(({ pid }) => pid).join(', ')}\n`,
@@ -314,7 +336,7 @@ async function reboot(
     const reply = await agent.power('reboot', String(node.id), image === undefined ? undefined : { image });
     return reply.ok ? ok('done') : reply;
   });
-  return told.ok ? awaitBoot(agent, node, waitS, terminal) : told;
+  return rebootResult.ok ? awaitBoot(agent, node, waitS, terminal) : rebootResult;
 }
 
 function refused(error: Refusal): Result<never> {
@@ -322,40 +344,42 @@ function refused(error: Refusal): Result<never> {
 }
 
 // Which programs the reboot would end.
-async function whyNoReboot(
+async function checkRebootSafe(
   agent: LocalAgent,
   { id, name }: NodeStatus,
   self: number,
   force: boolean,
 ): Promise<Refusal | undefined> {
-  const was = `${name} was not rebooted`;
+  const prefix = `${name} was not rebooted`;
   if (id === self)
     return legacyRefusal(
       'failed',
-      `${was}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
+      `${prefix}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
     );
   if (force) return undefined;
   const reply = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
   if (!reply.ok) return reply.error;
-  const own = reply.value.processes.filter(
-    (process) => process.home === id && (process.mayMigrate || process.node !== id),
+  const homeProcesses = reply.value.processes.filter(
+    (process) => process.home === id && (process.autoMigratable || process.node !== id),
   );
-  const pids = new Set(own.map(({ pid }) => pid));
-  const jobs = new Set((await returningJobs(agent)).map(({ pid }) => pid));
-  const first = own.filter(({ pid, ppid }) => !pids.has(ppid) && !jobs.has(pid));
-  if (first.length === 0) return undefined;
-  const named = first.slice(0, NAMED).map(({ pid, comm }) => `${pid} (${comm})`);
-  const more = first.length > NAMED ? [`${first.length - NAMED} more`] : [];
+  const pids = new Set(homeProcesses.map(({ pid }) => pid));
+  const jobs = new Set((await restartableJobs(agent)).map(({ pid }) => pid));
+  const roots = homeProcesses.filter(({ pid, ppid }) => !pids.has(ppid) && !jobs.has(pid));
+  if (roots.length === 0) return undefined;
+  const named = roots.slice(0, MAX_LISTED_PROGRAMS).map(({ pid, comm }) => `${pid} (${comm})`);
+  const more = roots.length > MAX_LISTED_PROGRAMS ? [`${roots.length - MAX_LISTED_PROGRAMS} more`] : [];
   return legacyRefusal(
     'failed',
-    `${was}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
+    `${prefix}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
   );
 }
 
 // Those of users begin again by themselves when their home is back. Of an agent that does not answer there are none.
-async function returningJobs(agent: LocalAgent): Promise<readonly Job[]> {
+async function restartableJobs(agent: LocalAgent): Promise<readonly Job[]> {
   const reply = await agent.jobs();
-  return reply.ok ? reply.value.jobs.filter(({ uid, savedMs }) => uid !== 0 && savedMs > 0) : [];
+  return reply.ok
+    ? reply.value.jobs.filter(({ uid, checkpointAgeMs }) => uid !== 0 && checkpointAgeMs > 0)
+    : [];
 }
 
 // With the files and rights that root has there, and locked: what it starts would be about another machine elsewhere.
@@ -368,7 +392,7 @@ function runOn(
 ): Promise<number | string> {
   return new Promise((resolve) => {
     const krgrun = [krgCommand('krgrun'), '--node', String(id), '--files', 'node', '--lock'];
-    const child = spawn('/bin/sh', ['-c', WITHOUT_HANGUP, ...krgrun, '--', 'sh', '-c', command], {
+    const child = spawn('/bin/sh', ['-c', IGNORE_SIGHUP_SCRIPT, ...krgrun, '--', 'sh', '-c', command], {
       cwd: '/',
       stdio: [stdin, 'pipe', 'pipe'],
     });
@@ -381,7 +405,7 @@ function runOn(
         resolve(code ?? signal ?? 1);
       };
       child.once('close', end);
-      setTimeout(end, REST_MS).unref(); // a service that it has started may keep them open
+      setTimeout(end, OUTPUT_DRAIN_MS).unref(); // a service that it has started may keep them open
     });
   });
 }
@@ -391,47 +415,47 @@ async function awaitBoot(
   { id, name, bootId }: NodeStatus,
   waitS: number,
   terminal: Terminal,
-): Promise<Result<Ended>> {
+): Promise<Result<MaintenanceOutcome>> {
   const sinceMs = performance.now();
   terminal.print(`${name} reboots\n`);
-  const seen = await untilThere(agent, id, 1000 * waitS, bootId);
-  if (seen === 'there') {
+  const nodeState = await waitUntilOnline(agent, id, 1000 * waitS, bootId);
+  if (nodeState === 'there') {
     terminal.print(`${name} is back after ${Math.round((performance.now() - sinceMs) / 1000)} s\n`);
     return ok('done');
   }
-  const elsewhere = 'what was on it runs where it is now';
-  if (seen === 'interrupted')
-    return legacyRefuse('unreachable', `interrupted: ${name} reboots; ${elsewhere}`);
+  const guestNote = 'what was on it runs where it is now';
+  if (nodeState === 'interrupted')
+    return legacyRefuse('unreachable', `interrupted: ${name} reboots; ${guestNote}`);
   return legacyRefuse(
     'unreachable',
-    seen === 'as before'
+    nodeState === 'as before'
       ? `${name} was told to reboot and still runs after ${waitS} s; its journal may say why`
-      : `${name} has not come back within ${waitS} s; ${elsewhere}`,
+      : `${name} has not come back within ${waitS} s; ${guestNote}`,
   );
 }
 
 // Until the node is online, and its kernel another one than `before`. Agents that are started anew are awaited as well.
-function untilThere(
+function waitUntilOnline(
   agent: LocalAgent,
   id: number,
-  limitMs: number,
-  before = '',
+  timeoutMs: number,
+  previousBootId = '',
 ): Promise<'there' | 'as before' | 'down' | 'interrupted'> {
-  const untilMs = performance.now() + limitMs;
+  const untilMs = performance.now() + timeoutMs;
   return untilInterrupt(async (stop) => {
     for (;;) {
       const reply = await agent.nodes();
-      const node = reply.ok ? reply.value.nodes.find((one) => one.id === id) : undefined;
+      const node = reply.ok ? reply.value.nodes.find((candidate) => candidate.id === id) : undefined;
       const isUp = node?.state === 'online' && node.bootId !== '';
-      if (isUp && node.bootId !== before) return 'there';
+      if (isUp && node.bootId !== previousBootId) return 'there';
       if (stop.aborted) return 'interrupted';
       if (performance.now() > untilMs) return isUp ? 'as before' : 'down';
-      await pause(LOOK_MS);
+      await pause(POLL_INTERVAL_MS);
     }
   });
 }
 
-async function fetchBack(
+async function migrateBack(
   agent: LocalAgent,
   { pid, comm }: ExpelEvent,
   { id, name }: NodeStatus,
@@ -447,6 +471,6 @@ async function fetchBack(
     if (kind === 'not-found') return; // it has ended
     if ((kind !== 'busy' && kind !== 'unreachable') || performance.now() > untilMs)
       return terminal.print(`${pid} (${comm}) stays where it is: ${printable(formatRefusal(done.error))}\n`);
-    await pause(LOOK_MS);
+    await pause(POLL_INTERVAL_MS);
   }
 }

@@ -1,6 +1,6 @@
 // krgadm netboot start, stop and status: whether machines that boot from the network are served by this one.
 import type { NetbootReply__Output } from '../../proto';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 
 export type NetbootVerb = 'status' | 'start' | 'stop';
@@ -16,16 +16,16 @@ export async function netboot(
   terminal: Terminal,
 ): Promise<number> {
   const reply = await withAgent((agent) =>
-    agent.netboot({ act: verb === 'status' ? '' : verb, interface: options.interface ?? '' }),
+    agent.netboot({ action: verb === 'status' ? '' : verb, interface: options.interface ?? '' }),
   );
-  if (!reply.ok) return report(reply.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   terminal.print(`${statusText(reply.value)}\n`);
   return 0;
 }
 
-function statusText({ on, interface: name, trouble, version }: NetbootReply__Output): string {
+function statusText({ on, interface: name, problem, version }: NetbootReply__Output): string {
   if (!on) return 'machines that boot from the network are not served';
-  if (trouble !== '')
-    return `machines on ${name} are not served at the moment, which is tried again: ${trouble}`;
+  if (problem !== '')
+    return `machines on ${name} are not served at the moment, which is tried again: ${problem}`;
   return `machines on ${name} that boot from the network get krg ${version} and ask to join: krgadm netboot list shows them`;
 }

@@ -4,7 +4,7 @@ import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { parseNodeList, type NamedNode } from '../../proto/node-list';
 import { isNodeId } from '../../proto/pid';
 
-export interface NodeChoice {
+export interface NodeSelection {
   readonly nodes?: string;
   readonly count?: string;
   readonly total?: string;
@@ -12,17 +12,17 @@ export interface NodeChoice {
 }
 
 /** A node as it is chosen from. */
-export interface ChoosableNode extends NamedNode {
+export interface SelectableNode extends NamedNode {
   readonly state: string;
 }
 
 /** What is waited for: these ids, or so many nodes online; undefined: nothing. */
-export type Awaited = { readonly ids: readonly number[] } | { readonly online: number } | undefined;
+export type AwaitedNodes = { readonly ids: readonly number[] } | { readonly online: number } | undefined;
 
 const MAX_LIST_LENGTH = 4096;
 
 /** Why the options do not choose; the words are Kerrighed's. */
-export function choiceObstacle({ nodes, count, total, all }: NodeChoice): string | undefined {
+export function validateSelection({ nodes, count, total, all }: NodeSelection): string | undefined {
   const given = [nodes, count, total, all === true ? 'all' : undefined].filter(
     (option) => option !== undefined,
   );
@@ -40,46 +40,52 @@ export function choiceObstacle({ nodes, count, total, all }: NodeChoice): string
  * The nodes to remove, of all there are; `self` is the one that does it. Without `force` only nodes that are
  * online: others cannot be emptied.
  */
-export function chooseRemoved<Node extends ChoosableNode>(
-  choice: NodeChoice,
+export function selectNodesToRemove<Node extends SelectableNode>(
+  selection: NodeSelection,
   nodes: readonly Node[],
   self: number,
   force: boolean,
 ): Result<readonly Node[]> {
   const online = nodes.filter(({ state }) => state === 'online');
-  const others = online.filter(({ id }) => id !== self).sort((left, right) => right.id - left.id);
-  if (choice.nodes !== undefined) {
-    const named = parseNodeList(choice.nodes, nodes);
+  const peers = online.filter(({ id }) => id !== self).sort((left, right) => right.id - left.id);
+  if (selection.nodes !== undefined) {
+    const named = parseNodeList(selection.nodes, nodes);
     if (!named.ok) return named;
     if (named.value.some(({ id }) => id === self))
       return legacyRefuse('failed', 'Unable to suppress current node.');
-    const away = force ? undefined : named.value.find(({ state }) => state !== 'online');
-    return away === undefined
+    const offline = force ? undefined : named.value.find(({ state }) => state !== 'online');
+    return offline === undefined
       ? named
-      : legacyRefuse('failed', `Unable to suppress node ${away.id} (must be 'online').`);
+      : legacyRefuse('failed', `Unable to suppress node ${offline.id} (must be 'online').`);
   }
-  if (others.length === 0) return legacyRefuse('failed', 'No online node to remove.');
-  if (choice.all === true) return ok(others);
-  const count = choice.count === undefined ? online.length - Number(choice.total) : Number(choice.count);
-  return count > others.length || count < 0
+  if (peers.length === 0) return legacyRefuse('failed', 'No online node to remove.');
+  if (selection.all === true) return ok(peers);
+  const count =
+    selection.count === undefined ? online.length - Number(selection.total) : Number(selection.count);
+  return count > peers.length || count < 0
     ? legacyRefuse('failed', 'Not enough nodes to remove. Aborting.')
-    : ok(others.slice(0, count));
+    : ok(peers.slice(0, count));
 }
 
 /** What `nodes add` waits for; nodes that are not known yet are named by their ids. */
-export function chooseAwaited(choice: NodeChoice, nodes: readonly ChoosableNode[]): Result<Awaited> {
-  if (choice.nodes !== undefined) {
-    const ids = readIds(choice.nodes);
+export function selectAwaitedNodes(
+  selection: NodeSelection,
+  nodes: readonly SelectableNode[],
+): Result<AwaitedNodes> {
+  if (selection.nodes !== undefined) {
+    const ids = readIds(selection.nodes);
     return ids === undefined
       ? legacyRefuse(
           'bad-input',
-          `${JSON.stringify(choice.nodes.slice(0, 40))} is not a list of node ids; write ids and ranges such as 1,3-5`,
+          `${JSON.stringify(selection.nodes.slice(0, 40))} is not a list of node ids; write ids and ranges such as 1,3-5`,
         )
       : ok({ ids });
   }
-  if (choice.all === true) return ok(undefined);
+  if (selection.all === true) return ok(undefined);
   const online = nodes.filter(({ state }) => state === 'online').length;
-  return ok({ online: choice.count === undefined ? Number(choice.total) : online + Number(choice.count) });
+  return ok({
+    online: selection.count === undefined ? Number(selection.total) : online + Number(selection.count),
+  });
 }
 
 // Who is to come has no name yet that anybody here knows.

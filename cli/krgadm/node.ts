@@ -8,24 +8,24 @@ import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
 import { bringHome, expelGuests } from './expel';
 import { scheduler } from '../../commands/krgadm/scheduler';
-import { tellsNothing } from '../../text/node-table';
+import { hidesLoad } from '../../text/node-table';
 import { formatBytes, printable } from '../../text/printable';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
-type Act = (node: NodeStatus, terminal: Terminal) => number | Promise<number>;
+type NodeAction = (node: NodeStatus, terminal: Terminal) => number | Promise<number>;
 
 const set =
-  (...settings: string[]): Act =>
+  (...settings: string[]): NodeAction =>
   ({ id }, terminal) =>
     scheduler('set', settings, { node: String(id) }, terminal);
-const tell =
-  (text: (node: NodeStatus) => string): Act =>
+const printValue =
+  (text: (node: NodeStatus) => string): NodeAction =>
   (node, terminal) =>
-    say(text(node), terminal);
+    printLine(text(node), terminal);
 
 const SWITCHES = ['stay', 'lstay', 'block', 'quiet'] as const;
 
-const VERBS: Readonly<Record<string, Act>> = {
+const VERBS: Readonly<Record<string, NodeAction>> = {
   status,
   ...Object.fromEntries(
     SWITCHES.flatMap((name) => [
@@ -35,25 +35,25 @@ const VERBS: Readonly<Record<string, Act>> = {
   ),
   // As in openMosix who is sent away does not come back, and who is brought home does not leave again.
   expel: (node, terminal) =>
-    after(set('block=on')(node, terminal), () => expelGuests(String(node.id), terminal)),
+    runInSequence(set('block=on')(node, terminal), () => expelGuests(String(node.id), terminal)),
   bring: (node, terminal) =>
-    after(set('lstay=on')(node, terminal), () => bringHome(String(node.id), terminal)),
+    runInSequence(set('lstay=on')(node, terminal), () => bringHome(String(node.id), terminal)),
   isup: (node, terminal) => (
-    say(node.state === 'online' ? 'yes' : 'no', terminal),
+    printLine(node.state === 'online' ? 'yes' : 'no', terminal),
     node.state === 'online' ? 0 : 1
   ),
-  getload: figure(({ load }) => load.toFixed(2)),
-  getmem: figure(
+  getload: printMetric(({ load }) => load.toFixed(2)),
+  getmem: printMetric(
     ({ memFreeBytes, memTotalBytes }) => `${formatBytes(memFreeBytes)} free of ${formatBytes(memTotalBytes)}`,
   ),
-  getspeed: tell(({ speed }) => speed.toFixed(2)),
+  getspeed: printValue(({ speed }) => speed.toFixed(2)),
 };
 
-const ALL = [...Object.keys(VERBS), 'setspeed', 'whois'];
+const ALL_VERBS = [...Object.keys(VERBS), 'setspeed', 'whois'];
 
 /** openMosix's name for it. */
 export async function mosctl(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const command = withWords(
+  const command = addNodeArguments(
     newCommand('mosctl', 'Look after one node: krgadm node under the name that openMosix gave it.', terminal),
   );
   const done = parseArguments(command, argv.length === 0 ? ['--help'] : argv, terminal);
@@ -61,9 +61,9 @@ export async function mosctl(argv: readonly string[], terminal: Terminal): Promi
 }
 
 /** The arguments of `krgadm node`. */
-export function withWords(command: Command): Command {
+export function addNodeArguments(command: Command): Command {
   return command
-    .addArgument(new Argument('<verb>', 'what to do').choices(ALL))
+    .addArgument(new Argument('<verb>', 'what to do').choices(ALL_VERBS))
     .argument(
       '[words...]',
       'the node, by default this one; of setspeed first the speed, 1 being the standard node',
@@ -74,33 +74,33 @@ export function withWords(command: Command): Command {
  * Does what `krgadm node` was asked. Exit status 0; 1 when it was refused, cannot be known, or a node that
  * isup asks about is not; 2 for bad arguments.
  */
-export async function node([verb = '', ...words]: readonly string[], terminal: Terminal): Promise<number> {
-  const speed = verb === 'setspeed' ? words[0] : undefined;
-  const [named, tooMuch] = verb === 'setspeed' ? words.slice(1) : words;
+export async function node([verb = '', ...args]: readonly string[], terminal: Terminal): Promise<number> {
+  const speed = verb === 'setspeed' ? args[0] : undefined;
+  const [named, extra] = verb === 'setspeed' ? args.slice(1) : args;
   if (verb === 'setspeed' && speed === undefined)
-    return report(
+    return reportRefusal(
       legacyRefuse(
         'bad-input',
         'setspeed wants the speed, 1 being the standard node, or default for the one that was measured',
       ).error,
       terminal,
     );
-  if (tooMuch !== undefined)
-    return report(
+  if (extra !== undefined)
+    return reportRefusal(
       legacyRefuse(
         'bad-input',
-        `${JSON.stringify(tooMuch)} is one word too many; wanted one node, or none for this one`,
+        `${JSON.stringify(extra)} is one word too many; wanted one node, or none for this one`,
       ).error,
       terminal,
     );
-  const found = await withAgent((agent) => find(agent, named));
-  if (!found.ok) return report(found.error, terminal);
-  if (verb === 'whois') return say(whois(found.value, named), terminal);
+  const found = await withAgent((agent) => findNode(agent, named));
+  if (!found.ok) return reportRefusal(found.error, terminal);
+  if (verb === 'whois') return printLine(whois(found.value, named), terminal);
   return (speed === undefined ? VERBS[verb] : set(`speed=${speed}`))?.(found.value, terminal) ?? 2;
 }
 
 // By id, name or address; the agent knows which node is its own.
-async function find(agent: LocalAgent, named: string | undefined): Promise<Result<NodeStatus>> {
+async function findNode(agent: LocalAgent, named: string | undefined): Promise<Result<NodeStatus>> {
   const reply = await agent.nodes();
   if (!reply.ok) return reply;
   const { nodes } = reply.value;
@@ -122,18 +122,18 @@ async function status({ id, name, state }: NodeStatus, terminal: Terminal): Prom
   terminal.print(`${name} is ${state}\n`);
   if (state !== 'online') return 0;
   const reply = await withAgent((agent) => agent.scheduler({ node: String(id), settings: [] }));
-  if (!reply.ok) return report(reply.error, terminal);
-  const on = reply.value.nodes
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const enabled = reply.value.nodes
     .flatMap(({ knobs }) => knobs)
-    .filter((knob) => SWITCHES.some((known) => known === knob.name) && knob.value === 'on');
-  terminal.print(on.map((knob) => `${knob.name} is ${printable(knob.reason)}\n`).join(''));
+    .filter((knob) => SWITCHES.some((switchName) => switchName === knob.name) && knob.value === 'on');
+  terminal.print(enabled.map((knob) => `${knob.name} is ${printable(knob.reason)}\n`).join(''));
   return 0;
 }
 
-function figure(text: (node: NodeStatus) => string): Act {
+function printMetric(text: (node: NodeStatus) => string): NodeAction {
   return (node, terminal) => {
-    if (node.state === 'online' && !tellsNothing(node)) return say(text(node), terminal);
-    return report(
+    if (node.state === 'online' && !hidesLoad(node)) return printLine(text(node), terminal);
+    return reportRefusal(
       legacyRefuse(
         'failed',
         node.state === 'online' ? `${node.name} is quiet: ask there` : `${node.name} is ${node.state}`,
@@ -143,11 +143,11 @@ function figure(text: (node: NodeStatus) => string): Act {
   };
 }
 
-async function after(first: number | Promise<number>, next: () => Promise<number>): Promise<number> {
+async function runInSequence(first: number | Promise<number>, next: () => Promise<number>): Promise<number> {
   return (await first) || next();
 }
 
-function say(text: string, terminal: Terminal): number {
+function printLine(text: string, terminal: Terminal): number {
   terminal.print(`${text}\n`);
   return 0;
 }

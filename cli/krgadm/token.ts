@@ -1,10 +1,10 @@
 // krgadm token: makes, lists and revokes what a machine needs to join the cluster. A token is printed once,
 // when it is made.
-import { formatMoment } from '../../text/time';
-import { isUsersAgent, withAgent } from '../connection';
+import { formatTimestamp } from '../../text/time';
+import { isRootlessAgent, withAgent } from '../connection';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import { layoutTable, type TableColumn } from '../../text/table';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
 
 export interface TokenOptions {
@@ -12,7 +12,7 @@ export interface TokenOptions {
   readonly once?: boolean;
   /** For agents without root of this user, in a cluster of machines. */
   readonly user?: string;
-  readonly host?: boolean;
+  readonly untrusted?: boolean;
 }
 
 const DEFAULT_HOURS = 24; // as long as somebody goes from machine to machine
@@ -24,24 +24,24 @@ const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((he
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
   if (!(hours > 0))
-    return report(
+    return reportRefusal(
       legacyRefuse('bad-input', `--hours ${options.hours}: wanted a number above 0`).error,
       terminal,
     );
-  const host = options.host === true;
-  if (host && options.user !== undefined)
-    return report(
+  const untrusted = options.untrusted === true;
+  if (untrusted && options.user !== undefined)
+    return reportRefusal(
       legacyRefuse('bad-input', 'a token is for hosts (--host) or for one user (--user)').error,
       terminal,
     );
   const owner = ownerOf(options.user);
-  if (!owner.ok) return report(owner.error, terminal);
+  if (!owner.ok) return reportRefusal(owner.error, terminal);
   const reply = await withAgent((agent) =>
-    agent.createToken({ hours, once: options.once === true, host, ...owner.value }),
+    agent.createToken({ hours, once: options.once === true, untrusted, ...owner.value }),
   );
-  if (!reply.ok) return report(reply.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   terminal.print(
-    `krgadm join ${isUsersAgent() || options.user !== undefined ? '--user ' : ''}${reply.value.address} --token ${reply.value.token}\n`,
+    `krgadm join ${isRootlessAgent() || options.user !== undefined ? '--user ' : ''}${reply.value.address} --token ${reply.value.token}\n`,
   );
   return 0;
 }
@@ -62,12 +62,12 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
 /** Those that are good; nothing but the headings when there are none. */
 export async function listTokens(terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.listTokens());
-  if (!reply.ok) return report(reply.error, terminal);
-  const rows = reply.value.tokens.map(({ id, expiresMs, once, used, uid, host }) => [
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const rows = reply.value.tokens.map(({ id, expiresMs, once, useCount, uid, untrusted }) => [
     id,
-    formatMoment(expiresMs).slice(0, 19),
-    once ? `${used} of 1` : String(used),
-    uid === 0 ? (host ? 'hosts' : 'nodes') : `tasks of user ${uid}`,
+    formatTimestamp(expiresMs).slice(0, 19),
+    once ? `${useCount} of 1` : String(useCount),
+    uid === 0 ? (untrusted ? 'hosts' : 'nodes') : `tasks of user ${uid}`,
   ]);
   terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);
   return 0;
@@ -75,11 +75,11 @@ export async function listTokens(terminal: Terminal): Promise<number> {
 
 export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
   if (id === undefined)
-    return report(
+    return reportRefusal(
       legacyRefuse('bad-input', 'which token is missing; krgadm token list shows those that are good').error,
       terminal,
     );
-  const whole = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have
-  const reply = await withAgent((agent) => agent.revokeToken(whole));
-  return reply.ok ? 0 : report(reply.error, terminal);
+  const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have
+  const reply = await withAgent((agent) => agent.revokeToken(tokenId));
+  return reply.ok ? 0 : reportRefusal(reply.error, terminal);
 }

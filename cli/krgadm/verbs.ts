@@ -3,17 +3,17 @@ import { Argument, type Command } from 'commander';
 import { addNodes, waitStart } from './add';
 import { clusterStatus, setBalance, startCluster, type StartOptions } from './cluster';
 import { removeNodes, type DelOptions } from './del';
-import { answerAsking, letAsk, listAsking, type AnswerOptions } from './asking';
+import { answerJoinRequest, setJoinRequestsAllowed, listJoinRequests, type ApprovalOptions } from './asking';
 import { discover } from './discover';
 import { expelNode, type ExpelOptions } from './expel';
-import { endCluster, stopCluster } from './home';
+import { shutDownCluster, stopCluster } from './home';
 import { updateImages } from './image-update';
-import { init, join, type FoundOptions, type JoinOptions } from './join';
+import { init, join, type CreateClusterOptions, type JoinOptions } from './join';
 import { rebootNode, upgradeCluster, type MaintenanceOptions, type UpgradeOptions } from './maintenance';
-import { node, withWords } from './node';
+import { node, addNodeArguments } from './node';
 import { nodesStatus, type NodesOptions } from '../../commands/krgadm/nodes';
 import { createToken, listTokens, revokeToken, type TokenOptions } from './token';
-import { addNodesVerb, type Choose } from '../../commands/krgadm/questions';
+import { addNodesVerb, type SelectVerb } from '../../commands/krgadm/questions';
 import { netboot, type NetbootOptions, type NetbootVerb } from './netboot';
 import { wakeNodes } from './wake';
 import type { Terminal } from '../../commands/command';
@@ -27,7 +27,7 @@ type ClusterFlags = StartOptions &
     readonly stay?: boolean;
   };
 
-export function addCluster(command: Command, terminal: Terminal, choose: Choose): void {
+export function addCluster(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('cluster')
     .description(
@@ -49,9 +49,11 @@ export function addCluster(command: Command, terminal: Terminal, choose: Choose)
     .option('--command <command>', "upgrade: what root runs on each, such as 'apt-get -y upgrade'")
     .option('--reboot', 'upgrade: reboot each after it, not only those that want it')
     .option('--wait <seconds>', 'upgrade: how long a machine may take to come back (default: 900)')
-    .action((verb: ClusterVerb, options: ClusterFlags) => choose(() => cluster(verb, options, terminal)));
+    .action((verb: ClusterVerb, options: ClusterFlags) => selectVerb(() => cluster(verb, options, terminal)));
 
-  addNodesVerb<NodesFlags>(command, choose, (verb, node, options) => nodes(verb, node, options, terminal));
+  addNodesVerb<NodesFlags>(command, selectVerb, (verb, node, options) =>
+    nodes(verb, node, options, terminal),
+  );
 }
 
 function cluster(verb: ClusterVerb, options: ClusterFlags, terminal: Terminal): Promise<number> {
@@ -67,18 +69,18 @@ function cluster(verb: ClusterVerb, options: ClusterFlags, terminal: Terminal): 
     case 'upgrade':
       return upgradeCluster(options, terminal);
     default:
-      return endCluster(verb, options.force === true, terminal);
+      return shutDownCluster(verb, options.force === true, terminal);
   }
 }
 
-export function addNode(command: Command, terminal: Terminal, choose: Choose): void {
-  withWords(
+export function addNode(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
+  addNodeArguments(
     command
       .command('node')
       .description(
         'one node: who may leave it and come to it by itself (stay, lstay, block, quiet, each taken back by no...), expel, bring, and what there is to know of it; mosctl does the same',
       ),
-  ).action((verb: string, words: string[]) => choose(() => node([verb, ...words], terminal)));
+  ).action((verb: string, args: string[]) => selectVerb(() => node([verb, ...args], terminal)));
 }
 
 function nodes(
@@ -94,15 +96,15 @@ function nodes(
   return verb === 'del' ? removeNodes(options, terminal) : nodesStatus(options, terminal);
 }
 
-export function addMembership(command: Command, terminal: Terminal, choose: Choose): void {
-  withNode(command.command('init').description('make this machine the first node of a new cluster'))
+export function addMembership(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
+  addNodeOptions(command.command('init').description('make this machine the first node of a new cluster'))
     .option(
       '--most-nodes <63|127|255>',
       'how many nodes it can ever have, by default 63; with more each has fewer PIDs to give (docs/pids.md)',
     )
-    .action((options: FoundOptions) => choose(() => init(options, terminal)));
+    .action((options: CreateClusterOptions) => selectVerb(() => init(options, terminal)));
 
-  withNode(
+  addNodeOptions(
     command
       .command('join')
       .description('make this machine a node of a cluster that is there')
@@ -115,12 +117,14 @@ export function addMembership(command: Command, terminal: Terminal, choose: Choo
         '--tpm <registers>',
         'with --ask: what the TPM has of the start, such as 4+8+9, by which root can have this machine remembered',
       ),
-  ).action((where: string, options: JoinOptions) => choose(() => join(where, options, terminal)));
+  ).action((seedAddress: string, options: JoinOptions) =>
+    selectVerb(() => join(seedAddress, options, terminal)),
+  );
 
   command
     .command('discover')
     .description('find the clusters on the local network that take machines in')
-    .action(() => choose(() => discover(terminal)));
+    .action(() => selectVerb(() => discover(terminal)));
 
   command
     .command('token')
@@ -138,14 +142,14 @@ export function addMembership(command: Command, terminal: Terminal, choose: Choo
       'create: for machines that compute for others and have no say, such as those in a classroom',
     )
     .action((verb: string, id: string | undefined, options: TokenOptions) =>
-      choose(() => {
+      selectVerb(() => {
         if (verb === 'create') return createToken(options, terminal);
         return verb === 'revoke' ? revokeToken(id, terminal) : listTokens(terminal);
       }),
     );
 }
 
-export function addNetboot(command: Command, terminal: Terminal, choose: Choose): void {
+export function addNetboot(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('netboot')
     .description(
@@ -173,13 +177,14 @@ export function addNetboot(command: Command, terminal: Terminal, choose: Choose)
       (
         verb: string,
         number: string | undefined,
-        options: NetbootOptions & AnswerOptions & MaintenanceOptions,
+        options: NetbootOptions & ApprovalOptions & MaintenanceOptions,
       ) =>
-        choose(() => {
+        selectVerb(() => {
           if (verb === 'approve' || verb === 'deny' || verb === 'forget')
-            return answerAsking(verb, number, options, terminal);
-          if (verb === 'list') return listAsking(terminal);
-          if (verb === 'allow' || verb === 'forbid') return letAsk(verb === 'allow', terminal);
+            return answerJoinRequest(verb, number, options, terminal);
+          if (verb === 'list') return listJoinRequests(terminal);
+          if (verb === 'allow' || verb === 'forbid')
+            return setJoinRequestsAllowed(verb === 'allow', terminal);
           return verb === 'update'
             ? updateImages(options, terminal)
             : netboot(verb as NetbootVerb, options, terminal);
@@ -187,7 +192,7 @@ export function addNetboot(command: Command, terminal: Terminal, choose: Choose)
     );
 }
 
-function withNode(command: Command): Command {
+function addNodeOptions(command: Command): Command {
   return command
     .option('--name <name>', 'of the node; by default the host name')
     .option(

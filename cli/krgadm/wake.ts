@@ -4,32 +4,32 @@ import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { parseNodeList } from '../../proto/node-list';
 import { legacyRefuse } from '../../proto/errors';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { withAgent } from '../connection';
 
-const EVERYBODY = '255.255.255.255';
+const BROADCAST_ADDRESS = '255.255.255.255';
 const PORT = 9; // nobody listens there: the card looks at the packet itself
-const REPEATED = 16;
+const MAC_REPETITIONS = 16;
 
 /** Exit status 1 when one of them cannot be switched on; the others are. */
 export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
   if (nodes === undefined)
-    return report(
+    return reportRefusal(
       legacyRefuse('bad-input', 'which node is missing, such as krgadm nodes wake node7').error,
       terminal,
     );
   const reply = await withAgent((agent) => agent.nodes());
-  if (!reply.ok) return report(reply.error, terminal);
-  const wanted = parseNodeList(nodes, reply.value.nodes);
-  if (!wanted.ok) return report(wanted.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const selected = parseNodeList(nodes, reply.value.nodes);
+  if (!selected.ok) return reportRefusal(selected.error, terminal);
   let status = 0;
-  for (const { name, mac, state } of wanted.value) {
+  for (const { name, mac, state } of selected.value) {
     if (state === 'online') terminal.print(`${name} is on\n`);
     else if (mac === '') {
-      terminal.complain(`${name} cannot be switched on: it has never told which network card it has`);
+      terminal.printError(`${name} cannot be switched on: it has never told which network card it has`);
       status = 1;
     } else {
-      await sendEverywhere(magicPacket(mac));
+      await broadcast(magicPacket(mac));
       terminal.print(`${name} is told to switch on, by its network card ${mac}\n`);
     }
   }
@@ -39,18 +39,18 @@ export async function wakeNodes(nodes: string | undefined, terminal: Terminal): 
 /** What a card waits for: six bytes of ones, and its own address sixteen times. */
 export function magicPacket(mac: string): Buffer {
   const address = Buffer.from(mac.replaceAll(':', ''), 'hex');
-  return Buffer.concat([Buffer.alloc(address.length, 0xff), ...Array<Buffer>(REPEATED).fill(address)]);
+  return Buffer.concat([Buffer.alloc(address.length, 0xff), ...Array<Buffer>(MAC_REPETITIONS).fill(address)]);
 }
 
 // Into every network that this machine is in: a packet for everybody leaves by the interface of its sender's address.
-async function sendEverywhere(packet: Buffer): Promise<void> {
-  const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-  for (const { address } of own.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
+async function broadcast(packet: Buffer): Promise<void> {
+  const localAddresses = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  for (const { address } of localAddresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
     const socket = createSocket('udp4').on('error', () => undefined);
     socket.bind({ address });
     await once(socket, 'listening');
     socket.setBroadcast(true);
-    await new Promise((resolve) => socket.send(packet, PORT, EVERYBODY, resolve));
+    await new Promise((resolve) => socket.send(packet, PORT, BROADCAST_ADDRESS, resolve));
     socket.close();
   }
 }

@@ -1,15 +1,15 @@
 // The bars of mosmon and the numbers on the axis beside them, line by line from the top.
-import { formatTick, type Figure } from './figure';
-import { centre } from './labels';
+import { formatTick, type Measurement } from './figure';
+import { center } from './labels';
 import type { Line, Span } from './line';
-import { placeOf, type Scale } from './scale';
+import { relativeHeight, type Scale } from './scale';
 import type { Metric } from './view';
 import { widthOf } from '../../text/printable';
 
 export interface Bar {
-  readonly figure: Figure;
+  readonly measurement: Measurement;
   /** Written from top to bottom in place of the bar: what state the node is in; empty: it is online. */
-  readonly instead: string;
+  readonly stateLabel: string;
 }
 
 export interface Plot {
@@ -48,51 +48,53 @@ function tickTexts(plot: Plot): ReadonlyMap<number, string> {
 }
 
 function heightOf(value: number, plot: Plot): number {
-  return placeOf(value, plot.scale) * (plot.height - 1);
+  return relativeHeight(value, plot.scale) * (plot.height - 1);
 }
 
 function cell(bar: Bar, line: number, plot: Plot): Span {
-  const { figure, instead } = bar;
-  if (instead !== '') {
-    const word = [...instead].slice(0, plot.height); // of a word that is too long the beginning says more
-    return { text: centre(word[word.length - 1 - line] ?? '', plot.width), tone: 'gone' };
+  const { measurement, stateLabel } = bar;
+  if (stateLabel !== '') {
+    const letters = [...stateLabel].slice(0, plot.height); // of a word that is too long the beginning says more
+    return { text: center(letters[letters.length - 1 - line] ?? '', plot.width), tone: 'gone' };
   }
-  const solid = heightOf(figure.value, plot);
-  const own = heightOf(figure.own, plot);
-  const whole = Math.max(
+  const solid = heightOf(measurement.value, plot);
+  const local = heightOf(measurement.local, plot);
+  const topLine = Math.max(
     Math.round(solid),
-    Math.round(heightOf(figure.limit, plot)),
-    Math.ceil(visible(solid, plot)),
+    Math.round(heightOf(measurement.limit, plot)),
+    Math.ceil(visibleHeight(solid, plot)),
   );
-  if (line === whole)
+  if (line === topLine)
     return {
-      text: centre(figure.texts.find((text) => widthOf(text) < plot.width) ?? '', plot.width),
+      text: center(measurement.texts.find((text) => widthOf(text) < plot.width) ?? '', plot.width),
       tone: 'plain',
     };
   const { text, tone } =
-    line > whole ? { text: ' ', tone: 'plain' as const } : glyphAt(line, { solid, own }, figure, plot);
-  return { text: centre(text.repeat(Math.max(1, Math.floor(plot.width * BAR_SHARE))), plot.width), tone };
+    line > topLine
+      ? { text: ' ', tone: 'plain' as const }
+      : glyphAt(line, { solid, local }, measurement, plot);
+  return { text: center(text.repeat(Math.max(1, Math.floor(plot.width * BAR_SHARE))), plot.width), tone };
 }
 
 function glyphAt(
   line: number,
-  { solid, own }: { solid: number; own: number },
-  figure: Figure,
+  { solid, local }: { solid: number; local: number },
+  measurement: Measurement,
   plot: Plot,
 ): Span {
   // Guests stand on what is the node's own, in whole lines: letters instead of blocks tell them apart without
   // colours.
-  if (line < Math.round(solid) && line >= Math.round(own))
+  if (line < Math.round(solid) && line >= Math.round(local))
     return { text: plot.smooth ? '▒' : 'o', tone: 'guest' };
-  const upTo = Math.round(own) < Math.round(solid) ? Math.round(own) : solid;
+  const upTo = Math.round(local) < Math.round(solid) ? Math.round(local) : solid;
   if (plot.smooth) {
     const eighths = Math.round(Math.min(1, Math.max(0, upTo - line)) * 8);
-    if (eighths > 0) return { text: EIGHTHS[eighths] ?? ' ', tone: figure.tone };
-  } else if (line < Math.round(upTo)) return { text: '#', tone: figure.tone };
-  return { text: figure.limit > figure.value ? '+' : ' ', tone: 'faint' };
+    if (eighths > 0) return { text: EIGHTHS[eighths] ?? ' ', tone: measurement.tone };
+  } else if (line < Math.round(upTo)) return { text: '#', tone: measurement.tone };
+  return { text: measurement.limit > measurement.value ? '+' : ' ', tone: 'faint' };
 }
 
 // How high the bar is seen to be: the text on it must not cover its uppermost eighth.
-function visible(solid: number, plot: Plot): number {
+function visibleHeight(solid: number, plot: Plot): number {
   return plot.smooth ? Math.round(solid * 8) / 8 : Math.round(solid);
 }

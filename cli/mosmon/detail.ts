@@ -1,29 +1,29 @@
 // One node on the whole screen: what is known of it, and its processes with a cursor.
 import type { NodeStatus__Output as NodeStatus, Process__Output as Process } from '../../proto';
-import { isGone, isOnline } from './layout';
+import { isDown, isOnline } from './layout';
 import { line, type Line, type Tone } from './line';
 import { cursorOf, type Detail, type Size, type State } from './state';
 import { firstShown } from './view';
 import { toneOf } from './figure';
-import { nameBookOf } from '../../text/name-book';
+import { createNameResolver } from '../../text/name-book';
 import { readUsers } from '../own-process';
-import type { NameBook } from '../../text/name-book';
-import { findColumn, whyStays, type ProcessColumn } from '../../text/process-columns';
+import type { NameResolver } from '../../text/name-book';
+import { findColumn, stayReason, type ProcessColumn } from '../../text/process-columns';
 import { layoutTable } from '../../text/table';
 import { formatBytes, printable } from '../../text/printable';
 
 const columnsOf = (keys: string): readonly ProcessColumn[] =>
   keys.split(' ').flatMap((key) => findColumn(key) ?? []);
-const ALL = columnsOf('pid home nmigs load rss stat time cantmove comm');
+const WIDE_COLUMNS = columnsOf('pid home nmigs load rss stat time cantmove comm');
 /** What fits beside a command where there is little room. */
-const FEW = columnsOf('pid home load comm');
-const WIDE = 64;
+const NARROW_COLUMNS = columnsOf('pid home load comm');
+const MIN_WIDE_WIDTH = 64;
 /** Enough for four lines about the node and some processes. */
-const TALL = 14;
+const MIN_TALL_ROWS = 14;
 const KEYS = 'up down process  M move  [ ] node  Esc back  h help  q quit';
 
 /** How many processes a screen of this size shows at once. */
-export function listRoom({ rows }: Size): number {
+export function listCapacity({ rows }: Size): number {
   // The node, the headers of the table, what is said of the process under the cursor, and the last line.
   return Math.max(1, rows - headRows(rows) - 3);
 }
@@ -31,7 +31,7 @@ export function listRoom({ rows }: Size): number {
 /** The lines of the screen but the last, which is for keys and questions. */
 export function drawDetail(state: State, detail: Detail, size: Size): Line[] {
   const node = state.nodes.find(({ id }) => id === detail.nodeId);
-  const names = nameBookOf(state.nodes, readUsers);
+  const names = createNameResolver(state.nodes, readUsers);
   const head =
     node === undefined
       ? [line(`node ${detail.nodeId} is not in the cluster any more`, 'alert')]
@@ -41,7 +41,7 @@ export function drawDetail(state: State, detail: Detail, size: Size): Line[] {
     size.rows - 2,
   );
   while (lines.length < size.rows - 2) lines.push([]);
-  return [...lines, remark(detail)];
+  return [...lines, footerLine(detail)];
 }
 
 /** The last line where there is nothing else to say. */
@@ -50,11 +50,11 @@ export function detailKeys(): Line {
 }
 
 function headRows(rows: number): number {
-  return rows >= TALL ? 4 : 1;
+  return rows >= MIN_TALL_ROWS ? 4 : 1;
 }
 
 function describe(node: NodeStatus): Line[] {
-  const age = isGone(node) ? `heard of ${seconds(node.ageMs)} ago; ` : '';
+  const age = isDown(node) ? `heard of ${seconds(node.ageMs)} ago; ` : '';
   const stateTone: Tone = isOnline(node) ? 'idle' : 'alert';
   const used = (freeBytes: number): string => formatBytes(Math.max(0, node.memTotalBytes - freeBytes));
   return [
@@ -72,7 +72,7 @@ function describe(node: NodeStatus): Line[] {
       },
     ],
     line(
-      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, away ${node.away}`,
+      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, away ${node.remoteCount}`,
     ),
     line(
       `${age}automatic migration ${node.balance ? 'on' : 'off'}; krg ${printable(node.version)}, boot ${printable(node.bootId.slice(0, 8))}`,
@@ -85,14 +85,14 @@ function seconds(ageMs: number): string {
   return `${(ageMs / 1000).toFixed(1)} s`;
 }
 
-function table(detail: Detail, names: NameBook, size: Size): Line[] {
+function table(detail: Detail, names: NameResolver, size: Size): Line[] {
   const { processes } = detail;
   if (processes.length === 0)
     return [line(EMPTY[detail.source], detail.source === 'silent' ? 'alert' : 'faint')];
   const cursor = cursorOf(detail);
-  const first = firstShown(detail.first, cursor, listRoom(size), processes.length);
-  const shown = processes.slice(first, first + listRoom(size));
-  const columns = size.columns >= WIDE ? ALL : FEW;
+  const first = firstShown(detail.first, cursor, listCapacity(size), processes.length);
+  const shown = processes.slice(first, first + listCapacity(size));
+  const columns = size.columns >= MIN_WIDE_WIDTH ? WIDE_COLUMNS : NARROW_COLUMNS;
   const [header = '', ...rows] = layoutTable(
     columns,
     shown.map((process) => columns.map((column) => column.text(process, names))),
@@ -125,17 +125,17 @@ function drawProcess(
 }
 
 // The whole reason, for which its column has no room; or that what is shown is old.
-function remark(detail: Detail): Line {
+function footerLine(detail: Detail): Line {
   if (detail.source === 'silent' && detail.processes.length > 0)
     return line('it did not answer when asked last; these are old', 'alert');
   const process = detail.processes[cursorOf(detail)];
-  const why = process === undefined ? '' : whyStays(process);
-  return why === '' ? [] : line(printable(`${process?.pid}: ${why}`), 'faint');
+  const reason = process === undefined ? '' : stayReason(process);
+  return reason === '' ? [] : line(printable(`${process?.pid}: ${reason}`), 'faint');
 }
 
 /** The processes a screen of this size shows. */
 export function pidsOnScreen(detail: Detail, size: Size): number[] {
   const { processes } = detail;
-  const first = firstShown(detail.first, cursorOf(detail), listRoom(size), processes.length);
-  return processes.slice(first, first + listRoom(size)).map(({ pid }) => pid);
+  const first = firstShown(detail.first, cursorOf(detail), listCapacity(size), processes.length);
+  return processes.slice(first, first + listCapacity(size)).map(({ pid }) => pid);
 }

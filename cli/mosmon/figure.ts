@@ -5,14 +5,14 @@ import { binaryScale, decimalScale, logarithmicScale, type Scale } from './scale
 import type { Metric, View } from './view';
 import { formatBytes } from '../../text/printable';
 
-export interface Figure {
+export interface Measurement {
   /** Height of the solid bar. */
   readonly value: number;
   /**
    * The lower part of it that is the node's own; above it is what guests make up. The same as `value` where
    * that is not told apart.
    */
-  readonly own: number;
+  readonly local: number;
   /** Height up to which `+` goes on above it; the same as `value` where there is nothing to show. */
   readonly limit: number;
   /** What may be written on the bar, the longest text that fits its column being taken. */
@@ -36,10 +36,10 @@ const BUSY_MEMORY = 0.75;
 const HEAVY_MEMORY = 0.9;
 
 /** The bar of a node. */
-export function figureOf(node: NodeStatus, metric: Metric): Figure {
-  if (metric === 'memory') return memoryFigure(node, node.memFreeBytes);
+export function measureNode(node: NodeStatus, metric: Metric): Measurement {
+  if (metric === 'memory') return measureMemory(node, node.memFreeBytes);
   if (metric === 'raw')
-    return node.memUnusedBytes === 0 ? solid(0, ['?'], 'plain') : memoryFigure(node, node.memUnusedBytes);
+    return node.memUnusedBytes === 0 ? solid(0, ['?'], 'plain') : measureMemory(node, node.memUnusedBytes);
   if (metric === 'utilisation') {
     const percent = Math.min(100, (100 * node.usedCpus) / Math.max(1, node.cpus));
     return solid(
@@ -48,7 +48,7 @@ export function figureOf(node: NodeStatus, metric: Metric): Figure {
       percent < 100 * BUSY_MEMORY ? 'idle' : 'busy',
     );
   }
-  if (metric === 'load') return loadFigure(node);
+  if (metric === 'load') return measureLoad(node);
   const speed = node.speed.toFixed(2);
   return solid(node.speed, node.cpus > 1 ? [`${speed}x${node.cpus}`, speed] : [speed], 'idle');
 }
@@ -67,32 +67,39 @@ export function standardLoad(node: NodeStatus, load = node.load): number {
   return load / (Math.max(1, node.cpus) * (node.speed > 0 ? node.speed : 1));
 }
 
-function loadFigure(node: NodeStatus): Figure {
+function measureLoad(node: NodeStatus): Measurement {
   const load = standardLoad(node);
-  const own = Math.max(0, load - standardLoad(node, node.guestLoad));
-  return { ...solid(load, [load.toFixed(2), load.toFixed(1)], toneOf(node)), own };
+  const local = Math.max(0, load - standardLoad(node, node.guestLoad));
+  return { ...solid(load, [load.toFixed(2), load.toFixed(1)], toneOf(node)), local };
 }
 
-function memoryFigure(node: NodeStatus, freeBytes: number): Figure {
+function measureMemory(node: NodeStatus, freeBytes: number): Measurement {
   const usedBytes = Math.max(0, node.memTotalBytes - freeBytes);
   const used = formatBytes(usedBytes);
-  const part = node.memTotalBytes === 0 ? 0 : usedBytes / node.memTotalBytes;
-  const tone = part < BUSY_MEMORY ? 'idle' : part < HEAVY_MEMORY ? 'busy' : 'heavy';
+  const usedFraction = node.memTotalBytes === 0 ? 0 : usedBytes / node.memTotalBytes;
+  const tone = usedFraction < BUSY_MEMORY ? 'idle' : usedFraction < HEAVY_MEMORY ? 'busy' : 'heavy';
   return {
     ...solid(usedBytes, [`${used}/${formatBytes(node.memTotalBytes)}`, used], tone),
     limit: node.memTotalBytes,
   };
 }
 
-function solid(value: number, texts: readonly string[], tone: Tone): Figure {
-  return { value, own: value, limit: value, texts, tone };
+function solid(value: number, texts: readonly string[], tone: Tone): Measurement {
+  return { value, local: value, limit: value, texts, tone };
 }
 
 /** The scale for these bars in so many steps. Idle nodes still get an axis: one processor, one gibibyte. */
-export function scaleOf(figures: readonly Figure[], { metric, logarithmic }: View, steps: number): Scale {
+export function scaleOf(
+  measurements: readonly Measurement[],
+  { metric, logarithmic }: View,
+  steps: number,
+): Scale {
   if (metric === 'utilisation') return decimalScale(100, steps);
   const isMemory = metric === 'memory' || metric === 'raw';
-  const largest = figures.reduce((most, figure) => Math.max(most, figure.limit), isMemory ? 2 ** 30 : 1);
+  const largest = measurements.reduce(
+    (max, measurement) => Math.max(max, measurement.limit),
+    isMemory ? 2 ** 30 : 1,
+  );
   if (isMemory) return binaryScale(largest, steps);
   return metric === 'load' && logarithmic ? logarithmicScale(largest, steps) : decimalScale(largest, steps);
 }

@@ -3,7 +3,7 @@ import { line, type Line } from './line';
 import { KEY_HELP, type View } from './view';
 import type { Size } from './state';
 
-const marksOf = ({ smooth }: View): ReadonlyArray<readonly [string, string]> => [
+const legendOf = ({ smooth }: View): ReadonlyArray<readonly [string, string]> => [
   [smooth ? '█  ▒' : '#  o', "in a bar of load: the node's own processes, and guests on top"],
   ['^  v', 'on the axis: something just left, something just came'],
 ];
@@ -12,8 +12,8 @@ const LINES = 1 + KEY_HELP.length + 2;
 
 /** The lines of the help that a screen of this size shows: all of it, where it fits. */
 export function drawHelp(view: View, { rows }: Size): Line[] {
-  const first = Math.min(view.helpFirst, lastFirst(rows));
-  const entries = [...KEY_HELP, ...marksOf(view)];
+  const first = Math.min(view.helpFirst, maxScroll(rows));
+  const entries = [...KEY_HELP, ...legendOf(view)];
   const text = [
     line('mosmon: the load of the cluster', 'title'),
     ...entries.map(([keys, meaning]): Line => [
@@ -22,18 +22,18 @@ export function drawHelp(view: View, { rows }: Size): Line[] {
     ]),
   ];
   const shown = text.slice(first, first + rows - 1);
-  const more = lastFirst(rows) === 0 ? '' : 'up and down scroll; ';
+  const more = maxScroll(rows) === 0 ? '' : 'up and down scroll; ';
   return [...shown, line(`${more}any other key closes the help`, 'faint')];
 }
 
 /** The view after a key in the help: any but those that scroll closes it. */
-export function pressInHelp(view: View, key: string, { rows }: Size): View {
+export function handleHelpKey(view: View, key: string, { rows }: Size): View {
   if (key === 'down' || key === 'pagedown')
-    return { ...view, helpFirst: Math.min(view.helpFirst + 1, lastFirst(rows)) };
+    return { ...view, helpFirst: Math.min(view.helpFirst + 1, maxScroll(rows)) };
   if (key === 'up' || key === 'pageup') return { ...view, helpFirst: Math.max(0, view.helpFirst - 1) };
   return { ...view, help: false };
 }
 
-function lastFirst(rows: number): number {
+function maxScroll(rows: number): number {
   return Math.max(0, LINES + 1 - rows);
 }

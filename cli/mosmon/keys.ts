@@ -39,27 +39,27 @@ const PARTS = /\x1b(?:\[[\d;?]*[@-~]|O[@-~])?|[\s\S]/gu;
 
 /** Reads keys from pieces of input, in which a slow line may have cut a sequence in two. */
 export class KeyReader {
-  private rest = '';
+  private pending = '';
 
   /**
    * The keys of this piece: characters as they are, `enter`, `escape`, `up` and the like; a sequence nobody
    * knows is a key nobody knows. What may be the beginning of a sequence waits for the rest: see `flush`.
    */
   feed(input: string): string[] {
-    const text = this.rest + input;
-    this.rest = UNFINISHED.exec(text)?.[0] ?? '';
-    return (text.slice(0, text.length - this.rest.length).match(PARTS) ?? []).map(nameOf);
+    const text = this.pending + input;
+    this.pending = UNFINISHED.exec(text)?.[0] ?? '';
+    return (text.slice(0, text.length - this.pending.length).match(PARTS) ?? []).map(nameOf);
   }
 
   /** Whether something waits for its rest. */
-  get waits(): boolean {
-    return this.rest !== '';
+  get hasPending(): boolean {
+    return this.pending !== '';
   }
 
   /** The rest did not come: it was the key Escape, and whatever was typed behind it. */
   flush(): string[] {
-    const keys = [...this.rest].map((character) => (character === '\x1b' ? 'escape' : character));
-    this.rest = '';
+    const keys = [...this.pending].map((character) => (character === '\x1b' ? 'escape' : character));
+    this.pending = '';
     return keys;
   }
 }

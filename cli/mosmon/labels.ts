@@ -6,11 +6,11 @@ import { printable, widthOf } from '../../text/printable';
 /** The lines with the labels of these nodes; that of the selected one is under the cursor. */
 export function drawLabels({ visible, labels, width }: Layout, selected: number): Line[] {
   const texts = visible.map((node) => (labels === 'names' ? printable(node.name) : String(node.id)));
-  const rows = labels === 'vertical' || labels === 'tight' ? downwards(texts) : [texts];
+  const rows = labels === 'vertical' || labels === 'tight' ? toVertical(texts) : [texts];
   return rows.map((row) => [
     { text: ' '.repeat(AXIS_WIDTH), tone: 'plain' },
     ...row.map((text, index) => ({
-      text: centre(text, width),
+      text: center(text, width),
       tone: toneOf(visible[index]?.id === selected),
     })),
   ]);
@@ -19,7 +19,7 @@ export function drawLabels({ visible, labels, width }: Layout, selected: number)
 /**
  * The text in the middle of its column; what is too long for it is left out rather than run into the next.
  */
-export function centre(text: string, width: number): string {
+export function center(text: string, width: number): string {
   const length = widthOf(text);
   if (length > width) return ' '.repeat(width);
   const before = Math.floor((width - length) / 2);
@@ -30,7 +30,7 @@ function toneOf(isSelected: boolean): Tone {
   return isSelected ? 'cursor' : 'plain';
 }
 
-function downwards(numbers: readonly string[]): string[][] {
+function toVertical(numbers: readonly string[]): string[][] {
   const digits = Math.max(1, ...numbers.map((number) => number.length));
   const padded = numbers.map((number) => number.padStart(digits));
   return Array.from({ length: digits }, (_, row) => padded.map((number) => number[row] ?? ' '));

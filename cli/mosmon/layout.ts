@@ -18,21 +18,21 @@ export interface Layout extends Window {
 
 /** Where every node goes on a screen of so many columns. */
 export function layoutOf(nodes: readonly NodeStatus[], view: View, columns: number): Layout {
-  const shown = nodes.filter((node) => view.dead || !isGone(node)).sort((one, other) => one.id - other.id);
+  const shown = nodes.filter((node) => view.dead || !isDown(node)).sort((a, b) => a.id - b.id);
   const space = Math.max(1, columns - AXIS_WIDTH);
   const labels = view.labels === 'auto' ? chooseLabels(shown, space) : view.labels;
-  const least = leastWidth(shown, labels);
-  const room = Math.max(1, Math.floor(space / least));
+  const minWidth = minColumnWidth(shown, labels);
+  const capacity = Math.max(1, Math.floor(space / minWidth));
   const ids = shown.map((node) => node.id);
-  const first = firstShown(view.first, ids.indexOf(view.selected), room, ids.length);
-  const visible = shown.slice(first, first + room);
+  const first = firstShown(view.first, ids.indexOf(view.selected), capacity, ids.length);
+  const visible = shown.slice(first, first + capacity);
   const width =
     labels === 'tight' ? 1 : Math.min(MAX_COLUMN_WIDTH, Math.floor(space / Math.max(1, visible.length)));
-  return { ids, first, room, visible, width: Math.max(1, width), labels };
+  return { ids, first, capacity, visible, width: Math.max(1, width), labels };
 }
 
 /** A node that takes no part in the cluster any more: what older and newer agents call it. */
-export function isGone(node: NodeStatus): boolean {
+export function isDown(node: NodeStatus): boolean {
   return node.state === 'unreachable' || node.state === 'dead' || node.state === 'left';
 }
 
@@ -43,16 +43,16 @@ export function isOnline(node: NodeStatus): boolean {
 function chooseLabels(shown: readonly NodeStatus[], space: number): Layout['labels'] {
   const named = shown.every((node) => node.name !== '');
   const choices = [...(named ? ['names' as const] : []), 'wide' as const, 'vertical' as const];
-  return choices.find((labels) => leastWidth(shown, labels) * shown.length <= space) ?? 'tight';
+  return choices.find((labels) => minColumnWidth(shown, labels) * shown.length <= space) ?? 'tight';
 }
 
-function leastWidth(shown: readonly NodeStatus[], labels: Layout['labels']): number {
+function minColumnWidth(shown: readonly NodeStatus[], labels: Layout['labels']): number {
   if (labels === 'tight') return 1;
   if (labels === 'vertical') return 2;
   return (
     1 +
     shown.reduce(
-      (most, node) => Math.max(most, widthOf(labels === 'names' ? printable(node.name) : String(node.id))),
+      (max, node) => Math.max(max, widthOf(labels === 'names' ? printable(node.name) : String(node.id))),
       1,
     )
   );

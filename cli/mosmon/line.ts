@@ -33,18 +33,18 @@ export function textOf(spans: Line): string {
 }
 
 /** The first columns of a line, without blanks at its end. The cursor's blanks stay: they are seen. */
-export function cutLine(spans: Line, columns: number): Line {
-  let room = columns;
-  const kept = spans.map(({ text, tone }) => {
-    const shown = [...text].slice(0, Math.max(0, room)).join('');
-    room -= widthOf(text);
+export function truncateLine(spans: Line, columns: number): Line {
+  let remaining = columns;
+  const truncated = spans.map(({ text, tone }) => {
+    const shown = [...text].slice(0, Math.max(0, remaining)).join('');
+    remaining -= widthOf(text);
     return { text: shown, tone };
   });
-  while (kept.length > 0) {
-    const last = kept.pop();
+  while (truncated.length > 0) {
+    const last = truncated.pop();
     if (last === undefined) break;
     const text = last.tone === 'cursor' ? last.text : last.text.trimEnd();
-    if (text !== '') return joined([...kept, { text, tone: last.tone }]);
+    if (text !== '') return mergeSpans([...truncated, { text, tone: last.tone }]);
   }
   return [];
 }
@@ -56,7 +56,7 @@ export function withCorner(left: Line, corner: Line, columns: number): Line {
 }
 
 // Neighbours of one tone become one piece: fewer changes of colour to send.
-function joined(spans: Line): Line {
+function mergeSpans(spans: Line): Line {
   const all: Span[] = [];
   for (const span of spans) {
     const last = all.at(-1);

@@ -4,14 +4,14 @@ import type { Command } from 'commander';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
 import { renderFrame } from './frame';
-import { isGone } from './layout';
+import { isDown } from './layout';
 import { textOf } from './line';
 import { choosePalette } from './palette';
 import { Screen } from './screen';
 import { Session } from './session';
 import { createState } from './state';
-import { FIRST_VIEW, KEY_HELP, type LabelStyle, type Metric, type View } from './view';
-import { report, type Terminal } from '../../commands/command';
+import { INITIAL_VIEW, KEY_HELP, type LabelStyle, type Metric, type View } from './view';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
 interface Options {
   readonly once?: boolean;
@@ -21,7 +21,7 @@ interface Options {
   readonly memory?: boolean;
   readonly raw?: boolean;
   readonly speed?: boolean;
-  readonly utilisation?: boolean;
+  readonly utilization?: boolean;
   readonly totals?: boolean;
   readonly dead?: boolean;
   readonly auto?: boolean;
@@ -49,14 +49,14 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
   const options = command.opts<Options>();
   const [start = '+0'] = command.args;
   if (!/^\+\d{1,9}$/.test(start)) {
-    terminal.complain(
+    terminal.printError(
       `${JSON.stringify(start)} is not a node to begin with; write + and its number, such as +5`,
     );
     return 2;
   }
   const intervalMs = Number(options.interval) * 1000;
   if (!(intervalMs >= 100 && intervalMs <= 3_600_000)) {
-    terminal.complain(
+    terminal.printError(
       `${JSON.stringify(options.interval)} is not an interval; write seconds from 0.1 to 3600`,
     );
     return 2;
@@ -93,20 +93,24 @@ function describeOptions(command: Command): Command {
     );
 }
 
-interface Wishes {
+interface WatchOptions {
   readonly intervalMs: number;
   readonly once: boolean;
   /** Id of the first node to show. */
   readonly from: number;
 }
 
-async function watch(wanted: View, { intervalMs, once, from }: Wishes, terminal: Terminal): Promise<number> {
+async function watch(
+  initialView: View,
+  { intervalMs, once, from }: WatchOptions,
+  terminal: Terminal,
+): Promise<number> {
   return withAgent(async (agent) => {
     const reply = await agent.nodes();
-    if (!reply.ok) return report(reply.error, terminal);
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
     const { nodes } = reply.value;
-    const first = nodes.filter((node) => node.id < from && (wanted.dead || !isGone(node))).length;
-    const state = createState({ ...wanted, first }, nodes, performance.now());
+    const first = nodes.filter((node) => node.id < from && (initialView.dead || !isDown(node))).length;
+    const state = createState({ ...initialView, first }, nodes, performance.now());
     if (!once)
       return new Session(
         agent,
@@ -128,7 +132,7 @@ async function watch(wanted: View, { intervalMs, once, from }: Wishes, terminal:
 function firstView(options: Options): View {
   const { LC_ALL, LC_CTYPE, LANG } = process.env;
   return {
-    ...FIRST_VIEW,
+    ...INITIAL_VIEW,
     metric: firstMetric(options),
     logarithmic: options.logarithmic === true,
     labels: firstLabels(options),
@@ -142,7 +146,7 @@ function firstView(options: Options): View {
 function firstMetric(options: Options): Metric {
   if (options.memory === true) return 'memory';
   if (options.raw === true) return 'raw';
-  if (options.utilisation === true) return 'utilisation';
+  if (options.utilization === true) return 'utilisation';
   return options.speed === true ? 'speed' : 'load';
 }
 

@@ -4,7 +4,7 @@ import { textOf, type Line, type Tone } from './line';
 /** What is sent before a piece of text of this tone, as parameters of SGR (ECMA-48); empty: nothing. */
 export type Palette = Readonly<Record<Tone, string>>;
 
-const COLOURS: Palette = {
+const COLORS: Palette = {
   plain: '',
   title: '1',
   faint: '2',
@@ -33,7 +33,7 @@ const MONOCHROME: Palette = {
   cursor: '7',
 };
 
-const COLOURLESS_TERMINALS = /^(vt\d|ansi-m|xterm-mono|screen-bw|.*-m$|.*-mono$)/;
+const MONOCHROME_TERMINALS = /^(vt\d|ansi-m|xterm-mono|screen-bw|.*-m$|.*-mono$)/;
 
 /**
  * The palette for this environment: NO_COLOR that is not empty, and terminals that have none, mean no
@@ -41,7 +41,7 @@ const COLOURLESS_TERMINALS = /^(vt\d|ansi-m|xterm-mono|screen-bw|.*-m$|.*-mono$)
  */
 export function choosePalette(environment: NodeJS.ProcessEnv): Palette {
   const { NO_COLOR, TERM = '' } = environment;
-  return (NO_COLOR ?? '') !== '' || COLOURLESS_TERMINALS.test(TERM) ? MONOCHROME : COLOURS;
+  return (NO_COLOR ?? '') !== '' || MONOCHROME_TERMINALS.test(TERM) ? MONOCHROME : COLORS;
 }
 
 /** The line as a terminal wants it, ending in its usual colours. */

@@ -16,9 +16,9 @@ const LOG_BOTTOM = 0.1;
 
 /** A scale from 0 up to at least `largest`, in round decimal steps; `count` steps at most. */
 export function decimalScale(largest: number, count: number): Scale {
-  const least = largest / count;
-  const power = 10 ** Math.floor(Math.log10(least));
-  const factor = DECIMAL_STEPS.find((step) => step * power >= least * (1 - 1e-9)) ?? 10;
+  const minStep = largest / count;
+  const power = 10 ** Math.floor(Math.log10(minStep));
+  const factor = DECIMAL_STEPS.find((step) => step * power >= minStep * (1 - 1e-9)) ?? 10;
   return stepped(largest, factor * power);
 }
 
@@ -45,7 +45,7 @@ export function logarithmicScale(largest: number, count: number): Scale {
 }
 
 /** How high a value stands, from 0 for the axis to 1 for the uppermost line. */
-export function placeOf(value: number, { top, bottom }: Scale): number {
+export function relativeHeight(value: number, { top, bottom }: Scale): number {
   if (bottom === undefined) return Math.min(value, top) / top;
   return value <= bottom ? 0 : Math.log(Math.min(value, top) / bottom) / Math.log(top / bottom);
 }

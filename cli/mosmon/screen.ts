@@ -22,7 +22,7 @@ export interface Row {
  * What to send to a terminal that shows `before` so that it shows `after`, in one piece; empty when nothing
  * changed.
  */
-export function difference(before: readonly Row[], after: readonly Row[]): string {
+export function diffRows(before: readonly Row[], after: readonly Row[]): string {
   const parts: string[] = [];
   for (let row = 0; row < Math.max(before.length, after.length); row += 1) {
     const old = before[row] ?? { text: '', width: 0 };
@@ -36,7 +36,7 @@ export function difference(before: readonly Row[], after: readonly Row[]): strin
 
 export class Screen {
   private shown: readonly Row[] = [];
-  private taken = false;
+  private isActive = false;
 
   constructor(
     private readonly stdout: typeof process.stdout,
@@ -45,7 +45,7 @@ export class Screen {
   ) {}
 
   get isOpen(): boolean {
-    return this.taken;
+    return this.isActive;
   }
 
   /**
@@ -53,7 +53,7 @@ export class Screen {
    * process's exit.
    */
   open(): void {
-    this.taken = true;
+    this.isActive = true;
     // First: in the background this stops us, before anything is written over what is in the foreground.
     // Off and on: a mode that Node believes to be set is not set again, and the shell may have changed it.
     if (this.stdin.isTTY) this.stdin.setRawMode(false).setRawMode(true);
@@ -63,9 +63,9 @@ export class Screen {
 
   /** Shows these lines. */
   draw(lines: readonly Line[]): void {
-    if (!this.taken) return;
+    if (!this.isActive) return;
     const rows = lines.map((spans) => ({ text: paint(spans, this.palette), width: widthOf(textOf(spans)) }));
-    const text = difference(this.shown, rows);
+    const text = diffRows(this.shown, rows);
     if (text !== '') this.stdout.write(text);
     this.shown = rows;
   }
@@ -75,15 +75,15 @@ export class Screen {
    * drawn whole.
    */
   clear(): void {
-    if (!this.taken) return;
+    if (!this.isActive) return;
     this.stdout.write('\x1b[2J');
     this.shown = [];
   }
 
   /** Gives the terminal back as it was. May be called any number of times and while the process ends. */
   close(): void {
-    if (!this.taken) return;
-    this.taken = false;
+    if (!this.isActive) return;
+    this.isActive = false;
     try {
       if (this.stdin.isTTY) this.stdin.setRawMode(false);
       // Not through the stream: what a stream holds back is lost when the process ends here.

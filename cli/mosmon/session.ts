@@ -9,14 +9,14 @@ import type {
 } from '../../proto';
 import type { LocalAgent } from '../../commands/agent-client';
 import { pidsOnScreen } from './detail';
-import { MARK_MS } from './events';
+import { MARKER_DURATION_MS } from './events';
 import { renderFrame } from './frame';
 import { KeyReader } from './keys';
-import { press, type Effect } from './press';
+import { handleKey, type Effect } from './press';
 import type { Screen } from './screen';
-import { withNews, withNodes, withProcesses, type Size, type State } from './state';
-import { Takeover } from './takeover';
-import { Watching, type Listener } from './watching';
+import { withLogEntries, withNodes, withProcesses, type Size, type State } from './state';
+import { TerminalGuard } from './takeover';
+import { ClusterWatcher, type Listener } from './watching';
 
 /**
  * How long the rest of an escape sequence may take before it was the key Escape, in milliseconds; vim's is
@@ -27,9 +27,9 @@ const PLAIN_SIZE: Size = { rows: 24, columns: 80 };
 
 export class Session implements Listener {
   private readonly keys = new KeyReader();
-  private readonly watching: Watching;
-  private readonly takeover: Takeover;
-  private isOver = false;
+  private readonly watcher: ClusterWatcher;
+  private readonly terminalGuard: TerminalGuard;
+  private hasEnded = false;
   /** Resolves `run` with the exit status. */
   private readonly finish: (status: number) => void;
   private readonly finished: Promise<number>;
@@ -43,8 +43,8 @@ export class Session implements Listener {
     let finish: (status: number) => void = () => undefined;
     this.finished = new Promise((resolve) => (finish = resolve));
     this.finish = finish;
-    this.watching = new Watching(agent, this, intervalMs);
-    this.takeover = new Takeover(screen, {
+    this.watcher = new ClusterWatcher(agent, this, intervalMs);
+    this.terminalGuard = new TerminalGuard(screen, {
       input: (text) => this.onInput(text),
       redraw: () => this.redraw(),
       end: (signal) => this.end(128 + constants.signals[signal]),
@@ -53,37 +53,37 @@ export class Session implements Listener {
 
   /** Runs until a key or a signal ends it; resolves to the exit status, 128 + n after signal n. */
   async run(): Promise<number> {
-    this.takeover.begin();
+    this.terminalGuard.start();
     try {
       this.redraw();
       // It does not wait for that: an answer may be under way, and the user wants the terminal back.
-      return await Promise.race([this.finished, this.watching.run().then(() => this.finished)]);
+      return await Promise.race([this.finished, this.watcher.run().then(() => this.finished)]);
     } finally {
-      this.takeover.end();
+      this.terminalGuard.end();
     }
   }
 
   onNodes(nodes: readonly NodeStatus[]): void {
-    this.show(withNodes(this.state, nodes, performance.now()));
+    this.setState(withNodes(this.state, nodes, performance.now()));
   }
 
-  onTrouble(trouble: string): void {
-    this.show({ ...this.state, trouble });
+  onError(error: string): void {
+    this.setState({ ...this.state, agentError: error });
   }
 
-  onNews(entries: readonly LogEntry[]): void {
-    this.show(withNews(this.state, entries, performance.now()));
-    setTimeout(() => this.redraw(), MARK_MS).unref(); // the marks of these moves have to go
+  onLogEntries(entries: readonly LogEntry[]): void {
+    this.setState(withLogEntries(this.state, entries, performance.now()));
+    setTimeout(() => this.redraw(), MARKER_DURATION_MS).unref(); // the marks of these moves have to go
   }
 
   onProcesses(nodeId: number, processes: readonly Process[] | undefined): void {
     const isFirst = this.state.detail?.source === 'asked';
-    this.show(withProcesses(this.state, nodeId, processes));
+    this.setState(withProcesses(this.state, nodeId, processes));
     // only now is it known whose reasons are wanted
-    if (isFirst && processes !== undefined) void this.watching.look();
+    if (isFirst && processes !== undefined) void this.watcher.pollProcesses();
   }
 
-  wanted(): { nodeId: number; pids: readonly number[] } | undefined {
+  visibleDetail(): { nodeId: number; pids: readonly number[] } | undefined {
     const { detail } = this.state;
     return detail === undefined
       ? undefined
@@ -96,7 +96,7 @@ export class Session implements Listener {
     return { rows: rows || PLAIN_SIZE.rows, columns: columns || PLAIN_SIZE.columns };
   }
 
-  private show(state: State): void {
+  private setState(state: State): void {
     this.state = state;
     this.redraw();
   }
@@ -106,59 +106,62 @@ export class Session implements Listener {
   }
 
   private end(status: number): void {
-    this.isOver = true;
-    this.takeover.end();
-    this.watching.stop();
+    this.hasEnded = true;
+    this.terminalGuard.end();
+    this.watcher.stop();
     this.finish(status);
   }
 
   private onInput(text: string): void {
-    this.take(this.keys.feed(text));
-    if (this.keys.waits) setTimeout(() => this.take(this.keys.flush()), ESCAPE_MS).unref();
+    this.handleKeys(this.keys.feed(text));
+    if (this.keys.hasPending) setTimeout(() => this.handleKeys(this.keys.flush()), ESCAPE_MS).unref();
   }
 
-  private take(keys: readonly string[]): void {
+  private handleKeys(keys: readonly string[]): void {
     for (const key of keys) {
-      const { state, effect } = press(this.state, key, this.size);
+      const { state, effect } = handleKey(this.state, key, this.size);
       this.state = state;
-      if (effect !== undefined) this.carryOut(effect);
-      if (this.isOver) return;
+      if (effect !== undefined) this.applyEffect(effect);
+      if (this.hasEnded) return;
     }
     if (keys.length > 0) this.redraw();
   }
 
-  private carryOut(effect: Effect): void {
+  private applyEffect(effect: Effect): void {
     switch (effect.kind) {
       case 'quit':
         return this.end(0);
       case 'interrupt':
         return this.end(128 + constants.signals[effect.signal]);
       case 'suspend':
-        return this.takeover.suspend();
+        return this.terminalGuard.suspend();
       case 'redraw':
         return this.screen.clear();
       case 'look':
-        return void this.watching.look();
+        return void this.watcher.pollProcesses();
       case 'move':
-        return void this.move(effect.pid, effect.target);
+        return void this.migrate(effect.pid, effect.target);
     }
   }
 
   // Resolves whatever comes of it: what the agent says is a sentence, never an exception.
-  private async move(pid: number, target: string): Promise<void> {
+  private async migrate(pid: number, target: string): Promise<void> {
     const reason = `requested by ${process.pid} (mosmon)`;
     const reply = await this.agent.migrate({ pid, target, reason, automatic: false });
-    if (this.isOver) return;
-    this.show({ ...this.state, said: reply.ok ? this.success(pid, reply.value) : reply.error.sentence });
-    void this.watching.look();
+    if (this.hasEnded) return;
+    this.setState({
+      ...this.state,
+      statusMessage: reply.ok ? this.formatSuccess(pid, reply.value) : reply.error.message,
+    });
+    void this.watcher.pollProcesses();
   }
 
-  private success(
+  private formatSuccess(
     pid: number,
-    { node, totalMs, frozenMs, note }: { node: number; totalMs: number; frozenMs: number; note: string },
+    { node, totalMs, downtimeMs, note }: { node: number; totalMs: number; downtimeMs: number; note: string },
   ): string {
     const name = this.state.nodes.find(({ id }) => id === node)?.name ?? String(node);
     if (totalMs === 0) return `${pid} runs on ${name} already`;
-    return `${pid} runs on ${name}, frozen for ${frozenMs.toFixed(0)} ms of ${totalMs.toFixed(0)} ms${note === '' ? '' : `; ${note}`}`;
+    return `${pid} runs on ${name}, frozen for ${downtimeMs.toFixed(0)} ms of ${totalMs.toFixed(0)} ms${note === '' ? '' : `; ${note}`}`;
   }
 }

@@ -4,7 +4,7 @@ import type {
   NodeStatus__Output as NodeStatus,
   Process__Output as Process,
 } from '../../proto';
-import { remember, type Happening } from './events';
+import { appendEvents, type ClusterEvent } from './events';
 import type { View } from './view';
 
 /** A node that is shown with its processes in place of the bars. */
@@ -33,15 +33,15 @@ export interface State {
   readonly view: View;
   readonly nodes: readonly NodeStatus[];
   /** When the nodes were heard of last, on the monotonic clock, in milliseconds. */
-  readonly heardMs: number;
+  readonly lastUpdateMs: number;
   /** Why the agent gave no answer when it was asked last; empty: it did. */
-  readonly trouble: string;
+  readonly agentError: string;
   /** In order of time, the newest last. */
-  readonly happenings: readonly Happening[];
+  readonly events: readonly ClusterEvent[];
   readonly detail: Detail | undefined;
   readonly prompt: Prompt | undefined;
   /** What became of the last request; the next key takes it away. */
-  readonly said: string;
+  readonly statusMessage: string;
 }
 
 /** Of the terminal. */
@@ -55,23 +55,23 @@ export function createState(view: View, nodes: readonly NodeStatus[], nowMs: num
   return {
     view,
     nodes,
-    heardMs: nowMs,
-    trouble: '',
-    happenings: [],
+    lastUpdateMs: nowMs,
+    agentError: '',
+    events: [],
     detail: undefined,
     prompt: undefined,
-    said: '',
+    statusMessage: '',
   };
 }
 
 /** The nodes answered. */
 export function withNodes(state: State, nodes: readonly NodeStatus[], nowMs: number): State {
-  return { ...state, nodes, heardMs: nowMs, trouble: '' };
+  return { ...state, nodes, lastUpdateMs: nowMs, agentError: '' };
 }
 
 /** The log has something new. */
-export function withNews(state: State, entries: readonly LogEntry[], nowMs: number): State {
-  return { ...state, happenings: remember(state.happenings, entries, nowMs) };
+export function withLogEntries(state: State, entries: readonly LogEntry[], nowMs: number): State {
+  return { ...state, events: appendEvents(state.events, entries, nowMs) };
 }
 
 /**
@@ -86,11 +86,11 @@ export function withProcesses(
   const { detail } = state;
   if (detail?.nodeId !== nodeId) return state;
   if (processes === undefined) return { ...state, detail: { ...detail, source: 'silent' } };
-  return { ...state, detail: { ...detail, source: 'answered', processes: inOrder(processes) } };
+  return { ...state, detail: { ...detail, source: 'answered', processes: sortProcesses(processes) } };
 }
 
 /** The state with this node in detail; it is the selected one then. */
-export function atNode(state: State, nodeId: number): State {
+export function withNodeDetail(state: State, nodeId: number): State {
   const detail: Detail = { nodeId, processes: [], source: 'asked', cursorPid: 0, cursorIndex: 0, first: 0 };
   return { ...state, view: { ...state.view, selected: nodeId }, detail };
 }
@@ -101,13 +101,11 @@ export function cursorOf({ processes, cursorPid, cursorIndex }: Detail): number 
   return index >= 0 ? index : Math.min(cursorIndex, processes.length - 1);
 }
 
-const COMPUTES = 0.05; // of a CPU
+const MIN_BUSY_LOAD = 0.05; // of a CPU
 
 // Whoever computes comes first, then whoever used most: by load itself the list would never stand still under
 // the cursor.
-function inOrder(processes: readonly Process[]): Process[] {
-  const rank = ({ load }: Process): number => (load >= COMPUTES ? 0 : 1);
-  return [...processes].sort(
-    (one, other) => rank(one) - rank(other) || other.cpuMs - one.cpuMs || one.pid - other.pid,
-  );
+function sortProcesses(processes: readonly Process[]): Process[] {
+  const rank = ({ load }: Process): number => (load >= MIN_BUSY_LOAD ? 0 : 1);
+  return [...processes].sort((a, b) => rank(a) - rank(b) || b.cpuMs - a.cpuMs || a.pid - b.pid);
 }

@@ -8,21 +8,23 @@ export interface Handlers {
   input(text: string): void;
   redraw(): void;
   /** A signal wants the end, or the terminal has gone. */
-  end(signal: EndingSignal): void;
+  end(signal: ExitSignal): void;
 }
 
-type EndingSignal = 'SIGINT' | 'SIGTERM' | 'SIGHUP' | 'SIGQUIT';
-const ENDING: readonly EndingSignal[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
+type ExitSignal = 'SIGINT' | 'SIGTERM' | 'SIGHUP' | 'SIGQUIT';
+const EXIT_SIGNALS: readonly ExitSignal[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
 /**
  * A stop comes at once, or not at all where no shell could undo it (an orphaned process group): then we go
  * on.
  */
 const STOP_MS = 200;
 
-export class Takeover {
-  private isOurs = false;
+export class TerminalGuard {
+  private isActive = false;
   private readonly decoder = new StringDecoder('utf8');
-  private readonly ending = new Map(ENDING.map((signal) => [signal, (): void => this.handlers.end(signal)]));
+  private readonly exitHandlers = new Map(
+    EXIT_SIGNALS.map((signal) => [signal, (): void => this.handlers.end(signal)]),
+  );
 
   constructor(
     private readonly screen: Screen,
@@ -30,10 +32,10 @@ export class Takeover {
   ) {}
 
   /** Opens the screen and listens. `end` must follow. */
-  begin(): void {
+  start(): void {
     const { stdin, stdout } = process;
-    this.isOurs = true;
-    for (const [signal, handler] of this.ending) process.on(signal, handler);
+    this.isActive = true;
+    for (const [signal, handler] of this.exitHandlers) process.on(signal, handler);
     process.on('SIGTSTP', this.onStop).on('SIGCONT', this.resume);
     process.on('exit', this.onExit);
     // Before the handler that says what happened: it must not say so on the screen that vanishes.
@@ -47,9 +49,9 @@ export class Takeover {
   /** Gives the terminal back and lets the process end. May be called again. */
   end(): void {
     const { stdin, stdout } = process;
-    this.isOurs = false;
+    this.isActive = false;
     this.screen.close();
-    for (const [signal, handler] of this.ending) process.off(signal, handler);
+    for (const [signal, handler] of this.exitHandlers) process.off(signal, handler);
     process.off('SIGTSTP', this.onStop).off('SIGCONT', this.resume);
     process.off('exit', this.onExit).off('uncaughtException', this.onExit);
     stdin.off('data', this.onData).off('error', this.onHangup).off('end', this.onHangup);
@@ -66,12 +68,12 @@ export class Takeover {
 
   // The signal's own doing needs its handler gone. SIGSTOP would do without, but no shell might be there to
   // continue us.
-  private stop(whom: number): void {
+  private stop(pid: number): void {
     this.screen.close();
     process.off('SIGTSTP', this.onStop);
-    process.kill(whom, 'SIGTSTP');
+    process.kill(pid, 'SIGTSTP');
     setTimeout(() => {
-      if (this.isOurs && !this.screen.isOpen) this.resume();
+      if (this.isActive && !this.screen.isOpen) this.resume();
     }, STOP_MS).unref();
   }
 

@@ -27,7 +27,7 @@ export interface View {
   readonly smooth: boolean;
 }
 
-export const FIRST_VIEW: View = {
+export const INITIAL_VIEW: View = {
   metric: 'load',
   logarithmic: false,
   labels: 'auto',
@@ -64,7 +64,7 @@ export interface Window {
   /** How many of them are to the left of the screen. */
   readonly first: number;
   /** How many the screen holds. */
-  readonly room: number;
+  readonly capacity: number;
 }
 
 type Change = (view: View, window: Window) => Partial<View>;
@@ -86,10 +86,10 @@ const CHANGES: Readonly<Record<string, Change>> = {
   right: (view, window) => select(view, window, 1),
   '[': (view, window) => select(view, window, -1),
   ']': (view, window) => select(view, window, 1),
-  up: (view, window) => scroll(view, window, -window.room),
-  down: (view, window) => scroll(view, window, window.room),
-  pageup: (view, window) => scroll(view, window, -window.room),
-  pagedown: (view, window) => scroll(view, window, window.room),
+  up: (view, window) => scroll(view, window, -window.capacity),
+  down: (view, window) => scroll(view, window, window.capacity),
+  pageup: (view, window) => scroll(view, window, -window.capacity),
+  pagedown: (view, window) => scroll(view, window, window.capacity),
   home: (view, window) => scroll(view, window, -window.ids.length),
   end: (view, window) => scroll(view, window, window.ids.length),
   escape: () => ({ selected: 0 }),
@@ -104,21 +104,21 @@ export function changeView(view: View, key: string, window: Window): View {
 /**
  * The first thing shown of `count`, of which `room` fit, so that the one at `index` (-1: none) is among them.
  */
-export function firstShown(first: number, index: number, room: number, count: number): number {
-  const near = index < 0 ? first : Math.min(index, Math.max(first, index - room + 1));
-  return Math.max(0, Math.min(near, count - room));
+export function firstShown(first: number, index: number, capacity: number, count: number): number {
+  const near = index < 0 ? first : Math.min(index, Math.max(first, index - capacity + 1));
+  return Math.max(0, Math.min(near, count - capacity));
 }
 
 // The first press chooses the first node on the screen, or from the right the last one.
-function select(view: View, { ids, first, room }: Window, by: number): Partial<View> {
+function select(view: View, { ids, first, capacity }: Window, by: number): Partial<View> {
   const before = ids.indexOf(view.selected);
-  const onScreen = by > 0 ? first : Math.min(first + room, ids.length) - 1;
+  const onScreen = by > 0 ? first : Math.min(first + capacity, ids.length) - 1;
   const index = before < 0 ? onScreen : Math.max(0, Math.min(before + by, ids.length - 1));
-  return { selected: ids[index] ?? 0, first: firstShown(first, index, room, ids.length) };
+  return { selected: ids[index] ?? 0, first: firstShown(first, index, capacity, ids.length) };
 }
 
-function scroll(view: View, { ids, first, room }: Window, by: number): Partial<View> {
+function scroll(view: View, { ids, first, capacity }: Window, by: number): Partial<View> {
   const before = ids.indexOf(view.selected);
   const index = before < 0 ? -1 : Math.max(0, Math.min(before + by, ids.length - 1));
-  return { selected: ids[index] ?? 0, first: firstShown(first + by, index, room, ids.length) };
+  return { selected: ids[index] ?? 0, first: firstShown(first + by, index, capacity, ids.length) };
 }

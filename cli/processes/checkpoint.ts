@@ -4,10 +4,10 @@ import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
 import { parsePid } from '../../commands/arguments/pid-list';
 import { checkpointLines, checkpointText } from '../../text/checkpoint-table';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
-interface Wanted {
+interface CheckpointOptions {
   readonly dir?: string;
   readonly kill?: boolean;
   readonly list?: boolean;
@@ -34,28 +34,28 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
     .option('-r, --remove', 'remove what was saved of it, or one version of that');
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
-  const wanted = command.opts<Wanted>();
-  const directory = wanted.dir === undefined ? '' : resolve(wanted.dir);
-  if (wanted.list === true) return listCheckpoints(directory, terminal);
+  const options = command.opts<CheckpointOptions>();
+  const directory = options.dir === undefined ? '' : resolve(options.dir);
+  if (options.list === true) return listCheckpoints(directory, terminal);
   const [program, version] = command.args;
   if (program === undefined)
-    return report(
+    return reportRefusal(
       legacyRefuse('bad-input', 'no program was named; write its PID, or --list').error,
       terminal,
     );
   const pid = parsePid(program);
-  if (!pid.ok) return report(pid.error, terminal);
-  if (wanted.remove === true) return removeCheckpoints(pid.value, version, directory, terminal);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
+  if (options.remove === true) return removeCheckpoints(pid.value, version, directory, terminal);
   if (version !== undefined)
-    return report(legacyRefuse('bad-input', `a version, ${version}, is for --remove`).error, terminal);
+    return reportRefusal(legacyRefuse('bad-input', `a version, ${version}, is for --remove`).error, terminal);
   return withAgent(async (agent) => {
-    const reply = await agent.checkpoint({ pid: pid.value, directory, kill: wanted.kill === true });
-    if (!reply.ok) return report(reply.error, terminal);
-    if (wanted.quiet !== true && reply.value.checkpoint !== null)
+    const reply = await agent.checkpoint({ pid: pid.value, directory, kill: options.kill === true });
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    if (options.quiet !== true && reply.value.checkpoint !== null)
       terminal.print(checkpointText(reply.value.checkpoint));
-    if (wanted.quiet !== true && reply.value.heldWhy !== '')
-      terminal.complain(
-        `${pid.value} stood still for ${Math.round(reply.value.frozenMs)} ms, since its memory could not be copied while it ran: ${reply.value.heldWhy}`,
+    if (options.quiet !== true && reply.value.noPrecopyReason !== '')
+      terminal.printError(
+        `${pid.value} stood still for ${Math.round(reply.value.downtimeMs)} ms, since its memory could not be copied while it ran: ${reply.value.noPrecopyReason}`,
       );
     return 0;
   });
@@ -63,15 +63,15 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
 
 async function removeCheckpoints(
   pid: number,
-  wanted: string | undefined,
+  versionText: string | undefined,
   directory: string,
   terminal: Terminal,
 ): Promise<number> {
-  const version = parseVersion(wanted ?? '0');
-  if (!version.ok) return report(version.error, terminal);
+  const version = parseVersion(versionText ?? '0');
+  if (!version.ok) return reportRefusal(version.error, terminal);
   return withAgent(async (agent) => {
     const reply = await agent.removeCheckpoints({ pid, version: version.value, directory });
-    return reply.ok ? 0 : report(reply.error, terminal);
+    return reply.ok ? 0 : reportRefusal(reply.error, terminal);
   });
 }
 
@@ -89,7 +89,7 @@ export function parseVersion(text: string): Result<number> {
 export async function listCheckpoints(directory: string, terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
     const reply = await agent.checkpoints(directory);
-    if (!reply.ok) return report(reply.error, terminal);
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
     const lines = checkpointLines(reply.value.checkpoints, terminal.columns);
     terminal.print(lines.map((line) => `${line}\n`).join(''));
     return 0;

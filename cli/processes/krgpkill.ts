@@ -1,13 +1,13 @@
 // krgpkill: signals the processes of the cluster that fit a pattern, with the options of pkill(1).
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
-import { ask, isDone, whyNot } from '../../commands/act-results';
+import { requestControl, succeeded, describeFailure } from '../../commands/act-results';
 import type { LocalAgent } from '../../commands/agent-client';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
 import { parsePidList } from '../../commands/arguments/pid-list';
-import { choose, compile, isTooLong, type ProcessPattern } from './process-pattern';
+import { selectProcesses, compile, isTooLong, type ProcessPattern } from './process-pattern';
 import { parseSignal } from '../../commands/arguments/signal-names';
-import { report, type Terminal } from '../../commands/command';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { parseUsers } from '../arguments/user-names';
 import { printable } from '../../text/printable';
 
@@ -27,7 +27,7 @@ interface Options {
   readonly parent?: string;
 }
 
-interface Wanted {
+interface KillRequest {
   readonly signal: number;
   readonly pattern: ProcessPattern;
   readonly echo: boolean;
@@ -54,25 +54,23 @@ export async function krgpkill(argv: readonly string[], terminal: Terminal): Pro
     .option('-c, --count', 'print how many fit');
   const done = parseArguments(command, rest, terminal);
   if (done !== undefined) return done;
-  const wanted = read(command.args, {
+  const request = buildRequest(command.args, {
     ...command.opts<Options>(),
     ...(signal === undefined ? {} : { signal }),
   });
-  if (!wanted.ok) return report(wanted.error, terminal);
-  return withAgent((agent) => signalFitting(agent, wanted.value, terminal));
+  if (!request.ok) return reportRefusal(request.error, terminal);
+  return withAgent((agent) => signalMatching(agent, request.value, terminal));
 }
 
 // -TERM and -15 look like bundles of options to everybody else.
 function takeSignal(argv: readonly string[]): { signal: string | undefined; rest: readonly string[] } {
-  const at = argv.findIndex(
-    (word) => /^-(\d+|[A-Z][A-Z0-9+-]+)$/.test(word) && parseSignal(word.slice(1)).ok,
-  );
+  const at = argv.findIndex((arg) => /^-(\d+|[A-Z][A-Z0-9+-]+)$/.test(arg) && parseSignal(arg.slice(1)).ok);
   return at < 0
     ? { signal: undefined, rest: argv }
     : { signal: argv[at]?.slice(1), rest: argv.filter((_, index) => index !== at) };
 }
 
-function read(patterns: readonly string[], options: Options): Result<Wanted> {
+function buildRequest(patterns: readonly string[], options: Options): Result<KillRequest> {
   const signal = parseSignal(options.signal ?? 'TERM');
   const uids = parseUserLists([options.euid, options.uid]);
   const parents = options.parent === undefined ? ok([]) : parsePidList([options.parent]);
@@ -87,19 +85,20 @@ function read(patterns: readonly string[], options: Options): Result<Wanted> {
     uids: uids.value,
     parents: parents.value,
     inverted: options.inverse === true,
-    only: onlyOne(options),
+    only: ageSelector(options),
     olderMs: 1000 * Number(options.older ?? 0),
   };
-  const isAnybody =
+  const matchesEverything =
     pattern.name === undefined &&
     pattern.uids.length === 0 &&
     pattern.parents.length === 0 &&
     pattern.only === undefined;
-  if (isAnybody) return legacyRefuse('bad-input', 'nobody to signal: name a pattern, or -u, -P, -n or -o');
+  if (matchesEverything)
+    return legacyRefuse('bad-input', 'nobody to signal: name a pattern, or -u, -P, -n or -o');
   return ok({ signal: signal.value, pattern, echo: options.echo === true, count: options.count === true });
 }
 
-function onlyOne({ newest, oldest }: Options): 'newest' | 'oldest' | undefined {
+function ageSelector({ newest, oldest }: Options): 'newest' | 'oldest' | undefined {
   if (newest === true) return 'newest';
   return oldest === true ? 'oldest' : undefined;
 }
@@ -132,32 +131,36 @@ function parseUserLists(lists: readonly (string | undefined)[]): Result<readonly
   return given.length === 0 ? ok([]) : parseUsers(given.join(','));
 }
 
-async function signalFitting(
+async function signalMatching(
   agent: LocalAgent,
-  { signal, pattern, echo, count }: Wanted,
+  { signal, pattern, echo, count }: KillRequest,
   terminal: Terminal,
 ): Promise<number> {
   const listed = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
-  if (!listed.ok) return report(listed.error, terminal);
+  if (!listed.ok) return reportRefusal(listed.error, terminal);
   for (const name of listed.value.unreachable)
-    terminal.complain(`node ${name} did not answer; its processes are not among those signalled`);
-  const meant = choose(listed.value.processes, pattern, process.pid);
+    terminal.printError(`node ${name} did not answer; its processes are not among those signalled`);
+  const matched = selectProcesses(listed.value.processes, pattern, process.pid);
   const results =
-    meant.length === 0
+    matched.length === 0
       ? []
-      : await ask(
+      : await requestControl(
           agent,
-          { act: 'kill', value: signal, targets: meant.map(({ pid }) => ({ kind: 'process', id: pid })) },
+          {
+            action: 'kill',
+            value: signal,
+            targets: matched.map(({ pid }) => ({ kind: 'process', id: pid })),
+          },
           terminal,
         );
   if (typeof results === 'number') return results;
-  let signalled = 0;
+  let signaled = 0;
   results.forEach((result, index) => {
-    const { pid = 0, comm = '' } = meant[index] ?? {};
-    if (isDone(result)) signalled += 1;
-    else terminal.complain(`killing pid ${pid} failed: ${whyNot(result)}`);
-    if (isDone(result) && echo) terminal.print(`${printable(comm)} killed (pid ${pid})\n`);
+    const { pid = 0, comm = '' } = matched[index] ?? {};
+    if (succeeded(result)) signaled += 1;
+    else terminal.printError(`killing pid ${pid} failed: ${describeFailure(result)}`);
+    if (succeeded(result) && echo) terminal.print(`${printable(comm)} killed (pid ${pid})\n`);
   });
-  if (count) terminal.print(`${meant.length}\n`);
-  return signalled > 0 ? 0 : 1;
+  if (count) terminal.print(`${matched.length}\n`);
+  return signaled > 0 ? 0 : 1;
 }

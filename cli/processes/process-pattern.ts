@@ -18,23 +18,23 @@ export interface ProcessPattern {
 const NAME_LENGTH = 15; // what the kernel keeps of a name
 
 /** The processes that are meant, in the order given; never `own`. */
-export function choose(
+export function selectProcesses(
   processes: readonly Process__Output[],
   pattern: ProcessPattern,
-  own: number,
+  ownPid: number,
 ): readonly Process__Output[] {
-  const fitting = processes.filter(
-    (process) => process.pid !== own && fits(process, pattern) !== pattern.inverted,
+  const matching = processes.filter(
+    (process) => process.pid !== ownPid && matches(process, pattern) !== pattern.inverted,
   );
-  if (pattern.only === undefined || fitting.length === 0) return fitting;
+  if (pattern.only === undefined || matching.length === 0) return matching;
   const isBetter = (left: Process__Output, right: Process__Output): boolean =>
     pattern.only === 'newest' ? left.ageMs < right.ageMs : left.ageMs > right.ageMs;
-  return [fitting.reduce((best, process) => (isBetter(process, best) ? process : best))];
+  return [matching.reduce((best, process) => (isBetter(process, best) ? process : best))];
 }
 
-function fits(process: Process__Output, { name, full, uids, parents, olderMs }: ProcessPattern): boolean {
-  const among = (wanted: readonly number[], value: number): boolean =>
-    wanted.length === 0 || wanted.includes(value);
+function matches(process: Process__Output, { name, full, uids, parents, olderMs }: ProcessPattern): boolean {
+  const among = (allowed: readonly number[], value: number): boolean =>
+    allowed.length === 0 || allowed.includes(value);
   if (!among(uids, process.uid) || !among(parents, process.ppid) || process.ageMs < olderMs) return false;
   if (name === undefined) return true;
   return name.test(full && process.args.length > 0 ? process.args.join(' ') : process.comm);

@@ -7,8 +7,8 @@ import { listCheckpoints, parseVersion } from './checkpoint';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { withAgent } from '../connection';
 import { parsePid } from '../../commands/arguments/pid-list';
-import { become, printing } from '../shell-plan';
-import { report, type Terminal } from '../../commands/command';
+import { execCommand, printfCommand } from '../shell-plan';
+import { reportRefusal, type Terminal } from '../../commands/command';
 
 const PROGRAM = join(__dirname, '../../../native/build/krg-restart');
 
@@ -18,26 +18,29 @@ const PROGRAM = join(__dirname, '../../../native/build/krg-restart');
  */
 export async function restart(argv: readonly string[], terminal: Terminal): Promise<number> {
   // who prints speaks to a shell
-  const person: Terminal = { ...terminal, print: (text) => terminal.print(`${printing(text)}\n`) };
+  const quotingTerminal: Terminal = {
+    ...terminal,
+    print: (text) => terminal.print(`${printfCommand(text)}\n`),
+  };
   const command = newCommand(
     'restart',
     'Start a saved program again: it has its old PIDs, and the streams and the terminal of this command.',
-    person,
+    quotingTerminal,
   )
     .argument('[program]', 'the PID it had, or the directory it was saved in')
     .argument('[version]', 'which of its checkpoints; default the last')
     .option('-d, --dir <directory>', 'where it was saved, as for checkpoint')
     .option('-l, --list', 'show what was saved');
-  const done = parseArguments(command, argv, person);
+  const done = parseArguments(command, argv, quotingTerminal);
   if (done !== undefined) return done;
   const { dir, list } = command.opts<{ dir?: string; list?: boolean }>();
-  if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), person);
+  if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), quotingTerminal);
   const request = requestFor(command.args, dir);
-  if (!request.ok) return report(request.error, terminal);
+  if (!request.ok) return reportRefusal(request.error, terminal);
   return withAgent(async (agent) => {
     const reply = await agent.restart(request.value);
-    if (!reply.ok) return report(reply.error, terminal);
-    terminal.print(become([PROGRAM, ...reply.value.arguments]));
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    terminal.print(execCommand([PROGRAM, ...reply.value.arguments]));
     return 0;
   });
 }
@@ -52,12 +55,12 @@ export function requestFor(
       'bad-input',
       'no program was named; write its PID, the directory it was saved in, or --list',
     );
-  const which = parseVersion(version);
-  if (!which.ok) return which;
+  const parsedVersion = parseVersion(version);
+  if (!parsedVersion.ok) return parsedVersion;
   if (program.includes('/') || program.startsWith('.'))
-    return ok({ pid: 0, version: which.value, directory: resolve(program) });
+    return ok({ pid: 0, version: parsedVersion.value, directory: resolve(program) });
   const pid = parsePid(program);
   return pid.ok
-    ? ok({ pid: pid.value, version: which.value, directory: dir === undefined ? '' : resolve(dir) })
+    ? ok({ pid: pid.value, version: parsedVersion.value, directory: dir === undefined ? '' : resolve(dir) })
     : pid;
 }

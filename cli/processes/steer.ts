@@ -3,26 +3,30 @@
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { ask, isDone, type Act } from '../../commands/act-results';
+import { requestControl, succeeded, type ControlAction } from '../../commands/act-results';
 import type { LocalAgent } from '../../commands/agent-client';
 import { withAgent } from '../connection';
 import type { Terminal } from '../../commands/command';
 
 const { EHOSTUNREACH, EINVAL } = constants.errno;
-const QUESTION = /^(?<act>kill|renice) (?<pid>\d{1,10}) (?<value>-?\d{1,3})$/;
+const REQUEST_PATTERN = /^(?<act>kill|renice) (?<pid>\d{1,10}) (?<value>-?\d{1,3})$/;
 
 /** What `kill PID SIGNAL` or `renice PID PRIORITY` asks for; undefined for anything else. */
-export function parseQuestion(line: string): Act | undefined {
-  const { act, pid, value } = QUESTION.exec(line)?.groups ?? {};
+export function parseRequest(line: string): ControlAction | undefined {
+  const { act, pid, value } = REQUEST_PATTERN.exec(line)?.groups ?? {};
   if (act === undefined) return undefined;
-  return { act: act as Act['act'], value: Number(value), targets: [{ kind: 'process', id: Number(pid) }] };
+  return {
+    action: act as ControlAction['action'],
+    value: Number(value),
+    targets: [{ kind: 'process', id: Number(pid) }],
+  };
 }
 
 /** Answers until there are no more questions. */
-export function steer(questions: Readable, terminal: Terminal): Promise<number> {
+export function steer(requests: Readable, terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
-    for await (const line of createInterface({ input: questions }))
-      terminal.print(`${await answer(agent, line, terminal)}\n`);
+    for await (const line of createInterface({ input: requests }))
+      terminal.print(`${await handleRequest(agent, line, terminal)}\n`);
     return 0;
   });
 }
@@ -31,12 +35,12 @@ export function steer(questions: Readable, terminal: Terminal): Promise<number> 
  * The errno that the system call would have given, 0 when it is done. What could not be asked of a node is
  * EHOSTUNREACH.
  */
-async function answer(agent: LocalAgent, line: string, terminal: Terminal): Promise<number> {
-  const question = parseQuestion(line);
-  if (question === undefined) return EINVAL;
-  const results = await ask(agent, question, terminal);
+async function handleRequest(agent: LocalAgent, line: string, terminal: Terminal): Promise<number> {
+  const request = parseRequest(line);
+  if (request === undefined) return EINVAL;
+  const results = await requestControl(agent, request, terminal);
   const [result] = typeof results === 'number' ? [] : results;
   if (result === undefined) return EHOSTUNREACH;
-  if (isDone(result)) return 0;
+  if (succeeded(result)) return 0;
   return result.errno === 0 ? EHOSTUNREACH : result.errno;
 }

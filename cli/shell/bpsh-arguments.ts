@@ -4,33 +4,33 @@ import { ok, legacyRefuse, type Result } from '../../proto/errors';
 
 /** Arguments of krgsh for `bpsh [-nspdaAL] NODES COMMAND...`. */
 export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
-  const first = argv.findIndex((word) => !/^-[a-zA-Z]+$/.test(word));
-  const letters = argv.slice(0, first < 0 ? argv.length : first).flatMap((word) => [...word.slice(1)]);
-  const words = first < 0 ? [] : argv.slice(first);
-  const odd = letters.find((letter) => !'aApsnNLd'.includes(letter));
-  if (odd !== undefined)
+  const first = argv.findIndex((arg) => !/^-[a-zA-Z]+$/.test(arg));
+  const letters = argv.slice(0, first < 0 ? argv.length : first).flatMap((arg) => [...arg.slice(1)]);
+  const args = first < 0 ? [] : argv.slice(first);
+  const unsupported = letters.find((letter) => !'aApsnNLd'.includes(letter));
+  if (unsupported !== undefined)
     return legacyRefuse(
       'bad-input',
-      `-${odd}: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing`,
+      `-${unsupported}: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing`,
     );
-  if (words[0]?.startsWith('-') === true)
+  if (args[0]?.startsWith('-') === true)
     return legacyRefuse(
       'bad-input',
-      `${words[0]}: krg has no master node; name nodes such as 1,3-5, or -a for all`,
+      `${args[0]}: krg has no master node; name nodes such as 1,3-5, or -a for all`,
     );
   const isAll = letters.some((letter) => letter === 'a' || letter === 'A');
-  if (words.length < (isAll ? 1 : 2))
+  if (args.length < (isAll ? 1 : 2))
     return legacyRefuse('bad-input', 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...');
   return ok([
     ...letters.filter((letter) => letter === 'p' || letter === 's').map((letter) => `-${letter}`),
     ...(isAll ? ['-a'] : []),
-    ...words,
+    ...args,
   ]);
 }
 
 /** The table of bpstat: nodes of one state together, as it showed them. */
 export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'state'>[]): string {
-  const words: Readonly<Record<string, string>> = {
+  const stateNames: Readonly<Record<string, string>> = {
     online: 'up',
     suspect: 'up',
     left: 'down',
@@ -39,15 +39,17 @@ export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'sta
   };
   const byState = new Map<string, number[]>();
   for (const { id, state } of nodes) {
-    const word = words[state] ?? state;
-    byState.set(word, [...(byState.get(word) ?? []), id]);
+    const stateName = stateNames[state] ?? state;
+    byState.set(stateName, [...(byState.get(stateName) ?? []), id]);
   }
   const row = (...cells: readonly string[]): string =>
     cells
       .map((cell, index) => cell.padEnd([31, 11, 11, 11][index] ?? 0))
       .join('')
       .trimEnd();
-  const rows = [...byState].map(([word, ids]) => row(ranges(ids), word, '---x--x--x', 'root', 'root'));
+  const rows = [...byState].map(([stateName, ids]) =>
+    row(ranges(ids), stateName, '---x--x--x', 'root', 'root'),
+  );
   return [row('Node(s)', 'Status', 'Mode', 'User', 'Group'), ...rows].map((line) => `${line}\n`).join('');
 }
 

@@ -4,9 +4,9 @@ import type { NodeStatus__Output } from '../../proto';
 import type { Result } from '../../proto/errors';
 import { bpshArguments, bpstatTable } from './bpsh-arguments';
 import { withAgent } from '../connection';
-import { homeArguments, mosrunArguments, runonArguments, type StatedNode } from './mosrun-arguments';
-import { become, krgCommand, printing } from '../shell-plan';
-import { report, type Terminal, type Tool } from '../../commands/command';
+import { homeArguments, mosrunArguments, runonArguments, type NodeWithState } from './mosrun-arguments';
+import { execCommand, krgCommand, printfCommand } from '../shell-plan';
+import { reportRefusal, type Terminal, type Tool } from '../../commands/command';
 
 const MPS_COLUMNS = 'pid,tty,node=NODE,stat,time,args';
 
@@ -31,42 +31,42 @@ function runAs(args: Result<readonly string[]>, terminal: Terminal): number {
 }
 
 function plan(args: Result<readonly string[]>, command: string, terminal: Terminal): number {
-  if (!args.ok) return report(args.error, terminal);
-  terminal.print(become([krgCommand(command), ...args.value]));
+  if (!args.ok) return reportRefusal(args.error, terminal);
+  terminal.print(execCommand([krgCommand(command), ...args.value]));
   return 0;
 }
 
 function withNodes(
   terminal: Terminal,
-  act: (nodes: readonly (StatedNode & NodeStatus__Output)[]) => number,
+  callback: (nodes: readonly (NodeWithState & NodeStatus__Output)[]) => number,
 ): Promise<number> {
   return withAgent(async (agent) => {
     const reply = await agent.nodes();
     return reply.ok
-      ? act(reply.value.nodes.map((node) => ({ ...node, isUp: node.state === 'online' })))
-      : report(reply.error, terminal);
+      ? callback(reply.value.nodes.map((node) => ({ ...node, isUp: node.state === 'online' })))
+      : reportRefusal(reply.error, terminal);
   });
 }
 
 function bpstat(argv: readonly string[], terminal: Terminal): Promise<number> {
   if (argv.length > 0) {
-    terminal.complain(`${argv[0]}: bpstat takes no options here; krgadm nodes status --long says more`);
+    terminal.printError(`${argv[0]}: bpstat takes no options here; krgadm nodes status --long says more`);
     return Promise.resolve(2);
   }
   return withNodes(terminal, (nodes) => {
-    terminal.print(printing(bpstatTable(nodes)));
+    terminal.print(printfCommand(bpstatTable(nodes)));
     return 0;
   });
 }
 
 // ps's own options are krgps's business.
 function mps(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const options = argv.filter((word) => word !== '-');
-  terminal.print(become([krgCommand('krgps'), ...(options.length > 0 ? options : ['-o', MPS_COLUMNS])]));
+  const options = argv.filter((arg) => arg !== '-');
+  terminal.print(execCommand([krgCommand('krgps'), ...(options.length > 0 ? options : ['-o', MPS_COLUMNS])]));
   return Promise.resolve(0);
 }
 
 function mtop(argv: readonly string[], terminal: Terminal): Promise<number> {
-  terminal.print(become([krgCommand('krgtop'), ...argv]));
+  terminal.print(execCommand([krgCommand('krgtop'), ...argv]));
   return Promise.resolve(0);
 }

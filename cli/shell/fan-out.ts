@@ -8,7 +8,7 @@ import { shellStatusOf } from '../exit-status';
 import { krgCommand } from '../shell-plan';
 import type { Terminal } from '../../commands/command';
 
-interface Wanted {
+interface FanOutOptions {
   readonly files: string;
   readonly network: string;
   readonly isPrefixed: boolean;
@@ -20,25 +20,25 @@ interface Wanted {
  * has. The exit status is the highest of all.
  */
 export async function fanOut(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const words = [...argv];
-  const flags = { isPrefixed: takeFlag(words, '--prefix'), isSequential: takeFlag(words, '--sequential') };
-  const [files = '', network = '', nodes = '', ...command] = words;
-  const wanted = { ...flags, files, network };
-  let before: Promise<unknown> = Promise.resolve();
+  const args = [...argv];
+  const flags = { isPrefixed: takeFlag(args, '--prefix'), isSequential: takeFlag(args, '--sequential') };
+  const [files = '', network = '', nodes = '', ...command] = args;
+  const options = { ...flags, files, network };
+  let previous: Promise<unknown> = Promise.resolve();
   const runs = nodes
     .split(',')
     .filter((node) => node !== '')
     .map((node) => {
-      const run = runOn(node, command, wanted, terminal, before);
-      before = run;
+      const run = runOn(node, command, options, terminal, previous);
+      previous = run;
       return run;
     });
   return Math.max(0, ...(await Promise.all(runs)));
 }
 
-function takeFlag(words: string[], flag: string): boolean {
-  if (words[0] !== flag) return false;
-  words.shift();
+function takeFlag(args: string[], flag: string): boolean {
+  if (args[0] !== flag) return false;
+  args.shift();
   return true;
 }
 
@@ -46,39 +46,43 @@ function takeFlag(words: string[], flag: string): boolean {
 async function runOn(
   node: string,
   command: readonly string[],
-  { isPrefixed, isSequential, files, network }: Wanted,
+  { isPrefixed, isSequential, files, network }: FanOutOptions,
   terminal: Terminal,
-  before: Promise<unknown>,
+  previous: Promise<unknown>,
 ): Promise<number> {
-  const whose = ['--files', files, '--network', network];
-  const child = spawn(krgCommand('krgrun'), ['--node', node, ...whose, '--', ...command], {
+  const sourceOptions = ['--files', files, '--network', network];
+  const child = spawn(krgCommand('krgrun'), ['--node', node, ...sourceOptions, '--', ...command], {
     // the directory where this was typed may not be there
     cwd: files === 'node' ? homedir() : process.cwd(),
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  const turn = isSequential ? before : Promise.resolve();
+  const outputTurn = isSequential ? previous : Promise.resolve();
   const ended = new Promise<number>((resolve) => {
     child.once('error', () => resolve(127));
     child.once('close', (code, signal) => resolve(shellStatusOf(code, signal)));
   });
-  const shown = (line: string): string => `${isPrefixed ? `${node}: ` : ''}${line}\n`;
-  const out = show(child.stdout, turn, (line) => terminal.print(shown(line)));
-  const err = show(child.stderr, turn, (line) => terminal.warn(shown(line)));
+  const formatLine = (line: string): string => `${isPrefixed ? `${node}: ` : ''}${line}\n`;
+  const out = forwardLines(child.stdout, outputTurn, (line) => terminal.print(formatLine(line)));
+  const err = forwardLines(child.stderr, outputTurn, (line) => terminal.warn(formatLine(line)));
   const status = await ended;
   await Promise.all([out, err]);
   return status;
 }
 
-async function show(stream: Readable, turn: Promise<unknown>, write: (line: string) => void): Promise<void> {
+async function forwardLines(
+  stream: Readable,
+  outputTurn: Promise<unknown>,
+  write: (line: string) => void,
+): Promise<void> {
   const lines: string[] = [];
-  let isOurTurn = false;
+  let mayWrite = false;
   const reader = createInterface({ input: stream }).on(
     'line',
-    (line) => void (isOurTurn ? write(line) : lines.push(line)),
+    (line) => void (mayWrite ? write(line) : lines.push(line)),
   );
   const done = new Promise<void>((resolve) => reader.once('close', resolve));
-  await turn;
-  isOurTurn = true;
+  await outputTurn;
+  mayWrite = true;
   lines.splice(0).forEach(write);
   await done;
 }

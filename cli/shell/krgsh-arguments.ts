@@ -10,12 +10,12 @@ export interface AddressedNode extends NamedNode {
 }
 
 /** The node of the caller, or the one where a command runs. */
-type Owner = 'home' | 'node';
+type ResourceSource = 'home' | 'node';
 
 /** Whose files a command sees, and whose network it has. */
-export interface Whose {
-  readonly files: Owner;
-  readonly network: Owner;
+export interface ResourceSources {
+  readonly files: ResourceSource;
+  readonly network: ResourceSource;
 }
 
 export type KrgshRequest =
@@ -24,13 +24,13 @@ export type KrgshRequest =
    * A command, or a shell where it is empty, on one node or wherever there is room. `isRemote`: the words are
    * joined and a shell reads them, as rsh has it.
    */
-  | (Whose & {
+  | (ResourceSources & {
       readonly form: 'one';
       readonly node: AddressedNode | undefined;
       readonly isRemote: boolean;
       readonly command: readonly string[];
     })
-  | (Whose & {
+  | (ResourceSources & {
       readonly form: 'many';
       readonly nodes: readonly AddressedNode[] | 'all';
       readonly isPrefixed: boolean;
@@ -45,10 +45,10 @@ export type KrgshRequest =
 const IGNORED = /^-[xXqtTvfKCYaAGgkMNyV4612]+$/;
 const IGNORED_WITH_VALUE = /^-[lpoiFceEbBDIJLmOQRSwW]$/;
 
-interface Read {
+interface ParsedOptions {
   node?: string;
-  files?: Owner;
-  network?: Owner;
+  files?: ResourceSource;
+  network?: ResourceSource;
   isAll: boolean;
   isPrefixed: boolean;
   isSequential: boolean;
@@ -58,22 +58,22 @@ interface Read {
 export function parseKrgsh(argv: readonly string[], nodes: readonly AddressedNode[]): Result<KrgshRequest> {
   if (/^(-h|--help)$/.test(argv[0] ?? '')) return ok({ form: 'help' });
   if (argv[0] === '--version') return ok({ form: 'version' });
-  const words = [...argv];
-  const read: Read = { isAll: false, isPrefixed: false, isSequential: false };
-  const wrong = takeOptions(words, read, nodes);
-  if (wrong !== undefined) return wrong;
-  if (read.isAll) return many('all', read, words);
-  if (read.node !== undefined) return oneOrMany(read.node, read, words, nodes, false);
-  const [first = ''] = words;
-  if (!isNodes(first, nodes)) return anywhere(read, words);
-  words.shift();
-  read.node = first;
-  const after = takeOptions(words, read, nodes);
-  return after ?? oneOrMany(first, read, words, nodes, true);
+  const args = [...argv];
+  const parsed: ParsedOptions = { isAll: false, isPrefixed: false, isSequential: false };
+  const refusal = takeOptions(args, parsed, nodes);
+  if (refusal !== undefined) return refusal;
+  if (parsed.isAll) return multiNodeRequest('all', parsed, args);
+  if (parsed.node !== undefined) return nodeRequest(parsed.node, parsed, args, nodes, false);
+  const [first = ''] = args;
+  if (!isNodes(first, nodes)) return anyNodeRequest(parsed, args);
+  args.shift();
+  parsed.node = first;
+  const after = takeOptions(args, parsed, nodes);
+  return after ?? nodeRequest(first, parsed, args, nodes, true);
 }
 
-function anywhere(
-  { isPrefixed, isSequential, files, network }: Read,
+function anyNodeRequest(
+  { isPrefixed, isSequential, files, network }: ParsedOptions,
   command: readonly string[],
 ): Result<KrgshRequest> {
   if (isPrefixed || isSequential)
@@ -87,7 +87,7 @@ function anywhere(
 }
 
 // As with ssh: whatever files it sees, what is started on a node is heard there.
-function whoseOf({ files = 'node', network = 'node' }: Read): Result<Whose> {
+function resolveSources({ files = 'node', network = 'node' }: ParsedOptions): Result<ResourceSources> {
   return files === 'node' && network === 'home'
     ? legacyRefuse(
         'bad-input',
@@ -97,91 +97,103 @@ function whoseOf({ files = 'node', network = 'node' }: Read): Result<Whose> {
 }
 
 // Options before the node, and after it as rsh takes them.
-function takeOptions(words: string[], read: Read, nodes: readonly AddressedNode[]): Refused | undefined {
-  while (words[0]?.startsWith('-') === true && words[0] !== '-') {
-    const word = words.shift() ?? '';
-    if (word === '--') return undefined;
-    const refused = takeOption(word, words, read, nodes);
+function takeOptions(
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
+  while (args[0]?.startsWith('-') === true && args[0] !== '-') {
+    const arg = args.shift() ?? '';
+    if (arg === '--') return undefined;
+    const refused = takeOption(arg, args, parsed, nodes);
     if (refused !== undefined) return refused;
   }
   return undefined;
 }
 
 function takeOption(
-  word: string,
-  words: string[],
-  read: Read,
+  arg: string,
+  args: string[],
+  parsed: ParsedOptions,
   nodes: readonly AddressedNode[],
 ): Refused | undefined {
-  switch (word) {
+  switch (arg) {
     case '-a':
-      read.isAll = true;
+      parsed.isAll = true;
       break;
     case '-s':
-      read.isSequential = true;
+      parsed.isSequential = true;
       break;
     case '-p':
-      takePrefix(words, read, nodes);
+      takePrefix(args, parsed, nodes);
       break;
     case '-n':
-      return takeNode(words, read, nodes);
+      return takeNode(args, parsed, nodes);
     case '--files':
-      return takeOwner(words, read, 'files');
+      return takeSource(args, parsed, 'files');
     case '--network':
-      return takeOwner(words, read, 'network');
+      return takeSource(args, parsed, 'network');
     default:
-      return takeForeign(word, words);
+      return skipSshOption(arg, args);
   }
   return undefined;
 }
 
-function takeOwner(words: string[], read: Read, what: keyof Whose): Refused | undefined {
-  const owner = words.shift();
-  if (owner !== 'home' && owner !== 'node')
-    return legacyRefuse('bad-input', `--${what} wants home or node: whose ${what} the command has`);
-  read[what] = owner;
+function takeSource(
+  args: string[],
+  parsed: ParsedOptions,
+  resource: keyof ResourceSources,
+): Refused | undefined {
+  const source = args.shift();
+  if (source !== 'home' && source !== 'node')
+    return legacyRefuse('bad-input', `--${resource} wants home or node: whose ${resource} the command has`);
+  parsed[resource] = source;
   return undefined;
 }
 
 // ssh's -n has no value, and is followed by the node all the same.
-function takeNode(words: string[], read: Read, nodes: readonly AddressedNode[]): Refused | undefined {
-  const [next] = words;
-  if (read.node !== undefined || next === undefined || next.startsWith('-')) return undefined;
+function takeNode(
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
+  const [next] = args;
+  if (parsed.node !== undefined || next === undefined || next.startsWith('-')) return undefined;
   if (!isNodes(next, nodes))
     return legacyRefuse('bad-input', `-n ${next}: there is no such node; krgadm nodes lists them`);
-  read.node = words.shift() ?? '';
+  parsed.node = args.shift() ?? '';
   return undefined;
 }
 
-function takeForeign(word: string, words: string[]): Refused | undefined {
-  if (IGNORED_WITH_VALUE.test(word)) words.shift();
-  else if (!IGNORED.test(word) && !/^-[lpo]./.test(word))
-    return legacyRefuse('bad-input', `${word} is no option of krgsh; see krgsh --help`);
+function skipSshOption(arg: string, args: string[]): Refused | undefined {
+  if (IGNORED_WITH_VALUE.test(arg)) args.shift();
+  else if (!IGNORED.test(arg) && !/^-[lpo]./.test(arg))
+    return legacyRefuse('bad-input', `${arg} is no option of krgsh; see krgsh --help`);
   return undefined;
 }
 
 // ssh's -p names a port, behind which a node comes; ours has no value.
-function takePrefix(words: string[], read: Read, nodes: readonly AddressedNode[]): void {
-  const [first = '', second = ''] = words;
-  if (/^\d+$/.test(first) && (isNodes(second, nodes) || !isNodes(first, nodes))) words.shift();
-  else read.isPrefixed = true;
+function takePrefix(args: string[], parsed: ParsedOptions, nodes: readonly AddressedNode[]): void {
+  const [first = '', second = ''] = args;
+  if (/^\d+$/.test(first) && (isNodes(second, nodes) || !isNodes(first, nodes))) args.shift();
+  else parsed.isPrefixed = true;
 }
 
-function isNodes(word: string, nodes: readonly AddressedNode[]): boolean {
-  return word !== '' && findNodes(word, nodes).ok;
+function isNodes(arg: string, nodes: readonly AddressedNode[]): boolean {
+  return arg !== '' && findNodes(arg, nodes).ok;
 }
 
-function findNodes(word: string, nodes: readonly AddressedNode[]): Result<readonly AddressedNode[]> {
-  const plain = word.replace(/^[^@]+@/, ''); // user@node
+function findNodes(arg: string, nodes: readonly AddressedNode[]): Result<readonly AddressedNode[]> {
+  const plain = arg.replace(/^[^@]+@/, ''); // user@node
   const byAddress = nodes.find(({ address }) => address === plain);
   if (byAddress !== undefined) return ok([byAddress]);
-  const one = parseNode(plain, nodes);
-  return one.ok ? ok([one.value]) : parseNodeList(plain, nodes);
+  const single = parseNode(plain, nodes);
+  return single.ok ? ok([single.value]) : parseNodeList(plain, nodes);
 }
 
-function oneOrMany(
+function nodeRequest(
   text: string,
-  read: Read,
+  parsed: ParsedOptions,
   command: readonly string[],
   nodes: readonly AddressedNode[],
   isRemote: boolean,
@@ -189,24 +201,27 @@ function oneOrMany(
   const found = findNodes(text, nodes);
   if (!found.ok) return found;
   const [node] = found.value;
-  if (found.value.length > 1 || read.isPrefixed || read.isSequential) return many(found.value, read, command);
-  const whose = whoseOf(read);
-  return whose.ok
-    ? ok({ form: 'one', node, isRemote: isRemote || command.length === 1, ...whose.value, command })
-    : whose;
+  if (found.value.length > 1 || parsed.isPrefixed || parsed.isSequential)
+    return multiNodeRequest(found.value, parsed, command);
+  const sources = resolveSources(parsed);
+  return sources.ok
+    ? ok({ form: 'one', node, isRemote: isRemote || command.length === 1, ...sources.value, command })
+    : sources;
 }
 
-function many(
+function multiNodeRequest(
   nodes: readonly AddressedNode[] | 'all',
-  read: Read,
+  parsed: ParsedOptions,
   command: readonly string[],
 ): Result<KrgshRequest> {
-  const { isPrefixed, isSequential } = read;
+  const { isPrefixed, isSequential } = parsed;
   if (command.length === 0)
     return legacyRefuse(
       'bad-input',
       'a command is missing: on several nodes at once krgsh runs commands, not shells',
     );
-  const whose = whoseOf(read);
-  return whose.ok ? ok({ form: 'many', nodes, isPrefixed, isSequential, ...whose.value, command }) : whose;
+  const sources = resolveSources(parsed);
+  return sources.ok
+    ? ok({ form: 'many', nodes, isPrefixed, isSequential, ...sources.value, command })
+    : sources;
 }

@@ -5,9 +5,9 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { withAgent } from '../connection';
 import { parseKrgsh, type AddressedNode, type KrgshRequest } from './krgsh-arguments';
-import { hostsTasksOnly } from '../../text/node-table';
-import { become, krgCommand, printing, quote } from '../shell-plan';
-import { report, type Terminal } from '../../commands/command';
+import { isRootlessNode } from '../../text/node-table';
+import { execCommand, krgCommand, printfCommand, quote } from '../shell-plan';
+import { reportRefusal, type Terminal } from '../../commands/command';
 import { toolVersion } from '../version';
 
 const USAGE = `Usage: krgsh [-n NODE] [COMMAND [ARGUMENT]...]
@@ -26,7 +26,7 @@ options of rsh and ssh are accepted and have no meaning.
 `;
 
 // As ssh begins: launchers leave their listening sockets open, with which nothing can go elsewhere.
-const CLOSE_AND_BECOME =
+const CLOSE_FDS_AND_EXEC =
   'for fd in /proc/$$/fd/*; do fd=${fd##*/}; [ "$fd" -le 2 ] || eval "exec $fd>&-"; done; exec "$@"';
 
 // A remote command of this node is its parent's only child, as that of sshd is: only then has it the same parent
@@ -37,25 +37,25 @@ const PARENT = join(__dirname, '../../../native/build/krg-parent');
 export async function krgsh(argv: readonly string[], terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
     // Help must not need an agent.
-    const isAsked = !/^(-h|--help|--version)$/.test(argv[0] ?? '');
-    const reply = isAsked ? await agent.nodes() : undefined;
+    const needsAgent = !/^(-h|--help|--version)$/.test(argv[0] ?? '');
+    const reply = needsAgent ? await agent.nodes() : undefined;
     if (reply !== undefined && !reply.ok) {
-      const refused = report(reply.error, terminal);
+      const refused = reportRefusal(reply.error, terminal);
       if (argv.length > 0) return refused;
-      terminal.print(become([loginShell(), '-l'])); // who logs in with it must not be locked out
+      terminal.print(execCommand([loginShell(), '-l'])); // who logs in with it must not be locked out
       return 0;
     }
     const nodes = (reply?.value.nodes ?? []).map((node) => ({
       id: node.id,
       name: node.name,
       address: node.address.replace(/:\d+$/, ''),
-      runsCommands: node.state === 'online' && !hostsTasksOnly(node),
+      runsCommands: node.state === 'online' && !isRootlessNode(node),
     }));
     const request = parseKrgsh(argv, nodes);
-    if (!request.ok) return report(request.error, terminal);
+    if (!request.ok) return reportRefusal(request.error, terminal);
     const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-    const own = reply?.value.nodes.find((node) => node.bootId === bootId);
-    terminal.print(planFor(request.value, nodes, own?.id));
+    const localNode = reply?.value.nodes.find((node) => node.bootId === bootId);
+    terminal.print(planFor(request.value, nodes, localNode?.id));
     return 0;
   });
 }
@@ -63,32 +63,32 @@ export async function krgsh(argv: readonly string[], terminal: Terminal): Promis
 function planFor(
   request: KrgshRequest,
   nodes: readonly (AddressedNode & { readonly runsCommands: boolean })[],
-  own: number | undefined,
+  localNodeId: number | undefined,
 ): string {
   switch (request.form) {
     case 'help':
-      return printing(USAGE);
+      return printfCommand(USAGE);
     case 'version':
-      return printing(`krgsh ${toolVersion()}\n`);
+      return printfCommand(`krgsh ${toolVersion()}\n`);
     case 'many': {
-      const meant =
+      const targets =
         request.nodes === 'all' ? nodes.filter(({ runsCommands }) => runsCommands) : request.nodes;
       const flags = [
         ...(request.isPrefixed ? ['--prefix'] : []),
         ...(request.isSequential ? ['--sequential'] : []),
       ];
-      return become([
+      return execCommand([
         process.execPath,
         `${__dirname}/fan-out-main.js`,
         ...flags,
         request.files,
         request.network,
-        meant.map(({ name }) => name).join(','),
+        targets.map(({ name }) => name).join(','),
         ...request.command,
       ]);
     }
     case 'one':
-      return planOne(request, own);
+      return planSingleNode(request, localNodeId);
   }
 }
 
@@ -96,23 +96,24 @@ function loginShell(): string {
   return userInfo().shell ?? '/bin/sh';
 }
 
-function planOne(
+function planSingleNode(
   { node, isRemote, files, network, command }: Extract<KrgshRequest, { form: 'one' }>,
-  own: number | undefined,
+  localNodeId: number | undefined,
 ): string {
   const { homedir, username } = userInfo();
   const login = loginShell();
-  const place = node === undefined ? [] : ['--node', String(node.id), '--files', files, '--network', network];
-  const run = [krgCommand('krgrun'), ...place, '--'];
-  if (command.length > 0 && !isRemote) return become([...run, ...command]);
-  const parent = node !== undefined && node.id === own ? [PARENT] : [];
+  const placementArgs =
+    node === undefined ? [] : ['--node', String(node.id), '--files', files, '--network', network];
+  const run = [krgCommand('krgrun'), ...placementArgs, '--'];
+  if (command.length > 0 && !isRemote) return execCommand([...run, ...command]);
+  const parent = node !== undefined && node.id === localNodeId ? [PARENT] : [];
   if (command.length > 0)
-    return `cd ${quote(homedir)}; ${become(['bash', '-c', CLOSE_AND_BECOME, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...parent, ...run, login, '-c', command.join(' ')])}`;
+    return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...parent, ...run, login, '-c', command.join(' ')])}`;
   // The shell itself stays where its terminal is, unless it was sent somewhere: what it starts is what may
   // move.
   if (node === undefined)
-    return `${quote(krgCommand('krgcapset'))} -k $$ -d +CAN_MIGRATE || exit; ${become([login, '-l'])}`;
-  return become([...run, login, '-l']);
+    return `${quote(krgCommand('krgcapset'))} -k $$ -d +CAN_MIGRATE || exit; ${execCommand([login, '-l'])}`;
+  return execCommand([...run, login, '-l']);
 }
 
 // As rshd sets it, but with the caller's PATH: the nodes have the same programs.
@@ -122,8 +123,16 @@ function remoteEnvironment(shell: string, home: string, user: string): readonly 
     TERM,
     KRG_SOCKET,
   } = process.env;
-  const kept = Object.entries({ TERM, KRG_SOCKET }).flatMap(([name, value]) =>
+  const inherited = Object.entries({ TERM, KRG_SOCKET }).flatMap(([name, value]) =>
     value === undefined ? [] : [`${name}=${value}`],
   );
-  return ['-i', `HOME=${home}`, `SHELL=${shell}`, `USER=${user}`, `LOGNAME=${user}`, `PATH=${PATH}`, ...kept];
+  return [
+    '-i',
+    `HOME=${home}`,
+    `SHELL=${shell}`,
+    `USER=${user}`,
+    `LOGNAME=${user}`,
+    `PATH=${PATH}`,
+    ...inherited,
+  ];
 }

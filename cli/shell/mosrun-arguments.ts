@@ -2,14 +2,14 @@
 import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../proto/node-list';
 
-export interface StatedNode extends NamedNode {
+export interface NodeWithState extends NamedNode {
   readonly isUp: boolean;
 }
 
 /** What openMosix was advised about a program, which krg measures: accepted, without effect. */
 const ADVICE = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
 const ADVICE_WITH_VALUE = new Set(['-t', '-d']);
-const WITHOUT_ANSWER: ReadonlyMap<string, string> = new Map([
+const UNSUPPORTED_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['-k', '-k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)'],
   ['-e', '-e: krg needs no exception for system calls; all of them work'],
   ['-E', '-E: krg has no batch jobs; leave it out'],
@@ -23,10 +23,10 @@ const WITHOUT_ANSWER: ReadonlyMap<string, string> = new Map([
   ['-J', '-J: krg has no job numbers; use PIDs'],
 ]);
 
-interface Wanted {
+interface MosrunOptions {
   home: boolean;
   best: boolean;
-  nodes: readonly StatedNode[];
+  nodes: readonly NodeWithState[];
   force: boolean;
   lock: boolean | undefined;
 }
@@ -37,67 +37,74 @@ interface Wanted {
  */
 export function mosrunArguments(
   argv: readonly string[],
-  nodes: readonly StatedNode[],
+  nodes: readonly NodeWithState[],
   rng: () => number,
 ): Result<readonly string[]> {
-  const words = [...argv];
-  const wanted: Wanted = { home: false, best: false, nodes: [], force: false, lock: undefined };
-  while (words[0]?.startsWith('-') === true) {
-    const word = words.shift() ?? '';
-    if (word === '--') break;
-    const refused = take(word, words, wanted, nodes);
+  const args = [...argv];
+  const options: MosrunOptions = { home: false, best: false, nodes: [], force: false, lock: undefined };
+  while (args[0]?.startsWith('-') === true) {
+    const arg = args.shift() ?? '';
+    if (arg === '--') break;
+    const refused = takeOption(arg, args, options, nodes);
     if (refused !== undefined) return refused;
   }
-  if (words.length === 0)
+  if (args.length === 0)
     return legacyRefuse(
       'bad-input',
       'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...',
     );
-  const place = placeOf(wanted, rng);
-  if (!place.ok) return place;
+  const placement = placementArguments(options, rng);
+  if (!placement.ok) return placement;
   // As openMosix had it: who says where does not want it elsewhere.
-  const isLocked = wanted.lock ?? (wanted.home || wanted.nodes.length > 0);
-  return ok([...place.value, ...(isLocked ? ['--lock'] : []), '--', ...words]);
+  const isLocked = options.lock ?? (options.home || options.nodes.length > 0);
+  return ok([...placement.value, ...(isLocked ? ['--lock'] : []), '--', ...args]);
 }
 
-function take(
-  word: string,
-  words: string[],
-  wanted: Wanted,
-  nodes: readonly StatedNode[],
+function takeOption(
+  arg: string,
+  args: string[],
+  options: MosrunOptions,
+  nodes: readonly NodeWithState[],
 ): Refused | undefined {
-  const flags: Readonly<Record<string, Partial<Wanted>>> = {
+  const flags: Readonly<Record<string, Partial<MosrunOptions>>> = {
     '-h': { home: true },
     '-b': { best: true },
     '-F': { force: true },
     '-l': { lock: false },
     '-L': { lock: true },
   };
-  if (flags[word] !== undefined) Object.assign(wanted, flags[word]);
-  else if (/^-(j|\d)/.test(word))
+  if (flags[arg] !== undefined) Object.assign(options, flags[arg]);
+  else if (/^-(j|\d)/.test(arg))
     return takeNodes(
-      word.startsWith('-j') ? word.slice(2) || (words.shift() ?? '') : word.slice(1),
-      wanted,
+      arg.startsWith('-j') ? arg.slice(2) || (args.shift() ?? '') : arg.slice(1),
+      options,
       nodes,
     );
-  else if (ADVICE_WITH_VALUE.has(word)) words.shift();
-  else if (!ADVICE.has(word))
+  else if (ADVICE_WITH_VALUE.has(arg)) args.shift();
+  else if (!ADVICE.has(arg))
     return legacyRefuse(
       'bad-input',
-      WITHOUT_ANSWER.get(word.slice(0, 2)) ??
-        `${word} is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L`,
+      UNSUPPORTED_OPTIONS.get(arg.slice(0, 2)) ??
+        `${arg} is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L`,
     );
   return undefined;
 }
 
-function takeNodes(text: string, wanted: Wanted, nodes: readonly StatedNode[]): Refused | undefined {
+function takeNodes(
+  text: string,
+  options: MosrunOptions,
+  nodes: readonly NodeWithState[],
+): Refused | undefined {
   const found = parseNodeList(text, nodes);
   if (!found.ok) return found;
-  wanted.nodes = found.value;
+  options.nodes = found.value;
   return undefined;
 }
 
-function placeOf({ home, best, nodes, force }: Wanted, rng: () => number): Result<readonly string[]> {
+function placementArguments(
+  { home, best, nodes, force }: MosrunOptions,
+  rng: () => number,
+): Result<readonly string[]> {
   if ([home, best, nodes.length > 0].filter(Boolean).length > 1)
     return legacyRefuse('bad-input', '-h, -b and a node exclude each other: wanted one place to begin');
   if (home) return ok(['--home']);
@@ -117,7 +124,7 @@ function placeOf({ home, best, nodes, force }: Wanted, rng: () => number): Resul
 /** Arguments of krgrun for `runon NODE COMMAND...`. */
 export function runonArguments(
   [node = '', ...command]: readonly string[],
-  nodes: readonly StatedNode[],
+  nodes: readonly NodeWithState[],
 ): Result<readonly string[]> {
   const found = parseNode(node, nodes);
   if (!found.ok) return found;
@@ -130,7 +137,7 @@ export function runonArguments(
  * begins at home.
  */
 export function homeArguments(command: readonly string[]): Result<readonly string[]> {
-  if (command[0] === '-z') return legacyRefuse('bad-input', WITHOUT_ANSWER.get('-z') ?? '');
+  if (command[0] === '-z') return legacyRefuse('bad-input', UNSUPPORTED_OPTIONS.get('-z') ?? '');
   if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing');
   return ok(['--home', '--lock', '--', ...command]);
 }

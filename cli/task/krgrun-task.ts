@@ -7,24 +7,24 @@ import { legacyRefuse, ok, type Result } from '../../proto/errors';
 import { newCommand, parseArguments } from '../../commands/command-line';
 import { socketPath } from '../connection';
 import { TaskCheckpoints } from './task-checkpoints';
-import { keepCheckpoints, launchTask } from './task-client';
-import { standFor } from './task-stand-in';
+import { persistCheckpoints, launchTask } from './task-client';
+import { proxyTask } from './task-stand-in';
 import { TaskTitle } from './task-title';
-import { report, type Terminal } from '../../commands/command';
-import { parseSpan } from '../../text/time';
+import { reportRefusal, type Terminal } from '../../commands/command';
+import { parseDuration } from '../../text/time';
 
 const USAGE =
   'krgrun [--node NODE|--best|--home] [--checkpoint-every TIME] [--checkpoint-dir DIRECTORY [--restart]] --task FILE ARGS...';
-const LEAST_MS = 100; // more often a task would do little else
-const MOST_MS = 86_400_000;
-const USUAL = '10s'; // where a directory was named and no time
+const MIN_CHECKPOINT_MS = 100; // more often a task would do little else
+const MAX_CHECKPOINT_MS = 86_400_000;
+const DEFAULT_CHECKPOINT_INTERVAL = '10s'; // where a directory was named and no time
 
-interface Wish {
+interface TaskOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly node: string;
   /** Where it begins when no node is named. */
-  readonly wish: 'auto' | 'best' | 'home';
+  readonly placement: 'auto' | 'best' | 'home';
   /** 0: no state is kept but when it moves. */
   readonly checkpointMs: number;
   /** Where states are kept on disk, too. */
@@ -64,16 +64,16 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
     .option('--restart', 'go on from what is in that directory, if there is anything');
   const done = parseArguments(command, argv.slice(0, at), terminal);
   if (done !== undefined) return done;
-  const wish = readWish(command.opts(), argv.slice(at + 1));
-  if (!wish.ok) return report(wish.error, terminal);
-  const bundle = await bundleOf(wish.value.file);
-  if (!bundle.ok) return report(bundle.error, terminal);
-  const { file, args, node, wish: place, checkpointMs, directory } = wish.value;
-  const kept =
+  const options = parseTaskOptions(command.opts(), argv.slice(at + 1));
+  if (!options.ok) return reportRefusal(options.error, terminal);
+  const bundle = await bundleOf(options.value.file);
+  if (!bundle.ok) return reportRefusal(bundle.error, terminal);
+  const { file, args, node, placement, checkpointMs, directory } = options.value;
+  const checkpoints =
     directory === undefined
       ? ok(undefined)
-      : TaskCheckpoints.open(directory, basename(file), wish.value.isRestart);
-  if (!kept.ok) return report(kept.error, terminal);
+      : TaskCheckpoints.open(directory, basename(file), options.value.isRestart);
+  if (!checkpoints.ok) return reportRefusal(checkpoints.error, terminal);
   const title = new TaskTitle(file, args);
   const environment = Object.fromEntries(
     Object.entries(process.env).map(([name, value = '']) => [name, value]),
@@ -83,19 +83,23 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
     args: [...args],
     hash: bundle.value.hash,
     node,
-    wish: place,
+    placement,
     checkpointMs,
     environment,
     directory: process.cwd(),
-    key: kept.value?.key ?? '',
+    key: checkpoints.value?.key ?? '',
   };
-  const stream = launchTask(socketPath(), { start, code: bundle.value.code, state: kept.value?.read() });
-  if (kept.value !== undefined) keepCheckpoints(stream, kept.value, terminal);
-  stream.on('data', ({ kind, figure }: TaskChunk__Output) => kind === 'progress' && title.show(figure));
-  return standFor(stream, basename(file), terminal);
+  const stream = launchTask(socketPath(), {
+    start,
+    code: bundle.value.code,
+    state: checkpoints.value?.read(),
+  });
+  if (checkpoints.value !== undefined) persistCheckpoints(stream, checkpoints.value, terminal);
+  stream.on('data', ({ kind, value }: TaskChunk__Output) => kind === 'progress' && title.show(value));
+  return proxyTask(stream, basename(file), terminal);
 }
 
-interface Typed {
+interface TaskFlags {
   readonly node?: string;
   readonly best?: boolean;
   readonly home?: boolean;
@@ -104,19 +108,19 @@ interface Typed {
   readonly restart?: boolean;
 }
 
-function readWish(typed: Typed, [file, ...args]: readonly string[]): Result<Wish> {
-  const { node = '', best, home, checkpointDir: directory, restart: isRestart = false } = typed;
+function parseTaskOptions(flags: TaskFlags, [file, ...args]: readonly string[]): Result<TaskOptions> {
+  const { node = '', best, home, checkpointDir: directory, restart: isRestart = false } = flags;
   if (file === undefined || file.startsWith('-'))
     return legacyRefuse('bad-input', `--task wants the file of a task behind it: ${USAGE}`);
   if (isRestart && directory === undefined)
     return legacyRefuse('bad-input', '--restart wants to know from where: --checkpoint-dir DIRECTORY');
-  const checkpointMs = intervalOf(typed);
+  const checkpointMs = intervalOf(flags);
   return checkpointMs.ok
     ? ok({
         file,
         args,
         node,
-        wish: wishOf(best, home),
+        placement: placementOf(best, home),
         checkpointMs: checkpointMs.value,
         directory,
         isRestart,
@@ -126,11 +130,11 @@ function readWish(typed: Typed, [file, ...args]: readonly string[]): Result<Wish
 
 function intervalOf({
   checkpointDir,
-  checkpointEvery = checkpointDir === undefined ? undefined : USUAL,
-}: Typed): Result<number> {
+  checkpointEvery = checkpointDir === undefined ? undefined : DEFAULT_CHECKPOINT_INTERVAL,
+}: TaskFlags): Result<number> {
   if (checkpointEvery === undefined) return ok(0);
-  const ms = parseSpan(checkpointEvery) ?? 0;
-  return ms >= LEAST_MS && ms <= MOST_MS
+  const ms = parseDuration(checkpointEvery) ?? 0;
+  return ms >= MIN_CHECKPOINT_MS && ms <= MAX_CHECKPOINT_MS
     ? ok(ms)
     : legacyRefuse(
         'bad-input',
@@ -138,7 +142,7 @@ function intervalOf({
       );
 }
 
-function wishOf(best = false, home = false): Wish['wish'] {
+function placementOf(best = false, home = false): TaskOptions['placement'] {
   if (best) return 'best';
   return home ? 'home' : 'auto';
 }
@@ -153,6 +157,6 @@ async function bundleOf(file: string): Promise<Result<{ readonly code: Buffer; r
     if (error instanceof bundling.BundleError) return legacyRefuse('bad-input', error.message);
     throw error;
   } finally {
-    await bundling.endBundling();
+    await bundling.stopBundler();
   }
 }

@@ -1,7 +1,7 @@
 // How far a task is, as one line that is redrawn in place, where stderr is a terminal. Elsewhere it draws
 // nothing.
 const WIDTH = 30;
-const MOST_NAME = 24;
+const MAX_NAME_LENGTH = 24;
 
 /** A terminal, or a file that is none. */
 export interface Screen {
@@ -12,7 +12,7 @@ export interface Screen {
 /** The line at this fraction, 0..1. */
 export function barLine(name: string, fraction: number): string {
   const filled = Math.round(fraction * WIDTH);
-  return `${name.slice(0, MOST_NAME)} [${'#'.repeat(filled)}${'.'.repeat(WIDTH - filled)}] ${Math.floor(fraction * 100)} %`;
+  return `${name.slice(0, MAX_NAME_LENGTH)} [${'#'.repeat(filled)}${'.'.repeat(WIDTH - filled)}] ${Math.floor(fraction * 100)} %`;
 }
 
 export class ProgressBar {

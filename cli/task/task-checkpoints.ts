@@ -33,14 +33,14 @@ export class TaskCheckpoints {
     const path = join(directory, `${file}.checkpoint`);
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      if (!isOwn(directory, 0o022))
+      if (!isPrivate(directory, 0o022))
         return legacyRefuse('not-permitted', `${directory} has to be yours, and nobody else may write there`);
       if (!isRestart && existsSync(path))
         return legacyRefuse(
           'bad-input',
           `there is a checkpoint already: go on from it with --restart, or remove ${path}`,
         );
-      const key = keyIn(directory);
+      const key = loadOrCreateKey(directory);
       return key.ok ? ok(new TaskCheckpoints(directory, path, key.value)) : key;
     } catch (error) {
       return legacyRefuse(
@@ -71,14 +71,14 @@ export class TaskCheckpoints {
   }
 }
 
-function keyIn(directory: string): Result<Buffer> {
+function loadOrCreateKey(directory: string): Result<Buffer> {
   const path = join(directory, 'key');
   if (!existsSync(path)) {
     write(`${path}.new`, [randomBytes(KEY_BYTES)]);
     renameSync(`${path}.new`, path);
   }
   const key = readFileSync(path);
-  if (key.length !== KEY_BYTES || !isOwn(path, 0o077))
+  if (key.length !== KEY_BYTES || !isPrivate(path, 0o077))
     return legacyRefuse(
       'not-permitted',
       `${path} has to have ${KEY_BYTES} bytes, and nobody but you may read it`,
@@ -87,9 +87,9 @@ function keyIn(directory: string): Result<Buffer> {
 }
 
 /** Whether it is ours, and others lack these rights to it. */
-function isOwn(path: string, foreign: number): boolean {
+function isPrivate(path: string, forbiddenModeBits: number): boolean {
   const { uid, mode } = statSync(path);
-  return uid === process.geteuid?.() && (mode & foreign) === 0;
+  return uid === process.geteuid?.() && (mode & forbiddenModeBits) === 0;
 }
 
 function write(path: string, parts: readonly Buffer[]): void {

@@ -16,7 +16,7 @@ const PART_BYTES = 1 << 19; // half of what the agent's socket takes at once
 export type TaskStream = grpc.ClientDuplexStream<TaskChunk, TaskChunk__Output>;
 
 /** What is handed over; `state` is a sealed one to go on from. */
-export interface TaskParcel {
+export interface TaskLaunch {
   readonly start: TaskStart;
   readonly code: Buffer;
   readonly state: Buffer | undefined;
@@ -26,7 +26,7 @@ export interface TaskParcel {
  * Hands a task over; what becomes of it comes as messages of the stream, of which the last is done, failed,
  * ended or refused.
  */
-export function launchTask(socketPath: string, { start, code, state }: TaskParcel): TaskStream {
+export function launchTask(socketPath: string, { start, code, state }: TaskLaunch): TaskStream {
   const service = grpc.loadPackageDefinition(packageDefinition) as unknown as TaskPackage;
   const client = new service.krg.Tasks(`unix:${socketPath}`, grpc.credentials.createInsecure(), {
     'grpc.enable_http_proxy': 0,
@@ -40,7 +40,11 @@ export function launchTask(socketPath: string, { start, code, state }: TaskParce
 }
 
 /** Has the states that come written to disk, until the task has returned. */
-export function keepCheckpoints(stream: TaskStream, checkpoints: TaskCheckpoints, terminal: Terminal): void {
+export function persistCheckpoints(
+  stream: TaskStream,
+  checkpoints: TaskCheckpoints,
+  terminal: Terminal,
+): void {
   let parts: Buffer[] = [];
   let hasFailed = false;
   const save = (): void => {
@@ -50,7 +54,7 @@ export function keepCheckpoints(stream: TaskStream, checkpoints: TaskCheckpoints
     } catch (error) {
       if (!hasFailed)
         // once, for the next one comes soon
-        terminal.complain(`the last checkpoint on disk is an old one: ${(error as Error).message}`);
+        terminal.printError(`the last checkpoint on disk is an old one: ${(error as Error).message}`);
       hasFailed = true;
     }
   };
@@ -63,9 +67,9 @@ export function keepCheckpoints(stream: TaskStream, checkpoints: TaskCheckpoints
   });
 }
 
-function send(stream: TaskStream, word: TaskChunk, data: Buffer): void {
+function send(stream: TaskStream, chunk: TaskChunk, data: Buffer): void {
   let at = 0;
   for (; data.length - at > PART_BYTES; at += PART_BYTES)
     stream.write({ data: data.subarray(at, at + PART_BYTES), more: true });
-  stream.write({ ...word, data: data.subarray(at) });
+  stream.write({ ...chunk, data: data.subarray(at) });
 }

@@ -7,54 +7,54 @@ import { ProgressBar } from './progress-bar';
 import type { TaskStream } from './task-client';
 import type { Terminal } from '../../commands/command';
 
-const PASSED_ON = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 const BROKEN_PIPE = 141; // what a shell sees of a program that SIGPIPE has ended
 
 /** Resolves with the exit status when the task has ended. */
-export function standFor(stream: TaskStream, name: string, terminal: Terminal): Promise<number> {
+export function proxyTask(stream: TaskStream, name: string, terminal: Terminal): Promise<number> {
   const bar = new ProgressBar(name, process.stderr);
   return new Promise((resolve) => {
     let hasEnded = false;
-    const end = (status: number, sentence = ''): void => {
+    const end = (status: number, message = ''): void => {
       if (hasEnded) return;
       hasEnded = true;
       bar.clear();
-      if (sentence !== '') terminal.complain(sentence);
+      if (message !== '') terminal.printError(message);
       stream.end();
-      for (const signal of PASSED_ON) process.removeAllListeners(signal);
+      for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal);
       resolve(status);
     };
-    passOn(stream);
+    forwardSignals(stream);
     for (const target of [process.stdout, process.stderr])
       target.removeAllListeners('error').on('error', () => {
         stream.cancel();
         process.exit(BROKEN_PIPE);
       });
-    stream.on('data', (word: TaskChunk__Output) => {
-      if (word.kind === 'output' || word.kind === 'log') write(stream, bar, word);
-      else if (word.kind === 'progress') bar.show(word.figure);
-      else if (word.kind === 'done') end(0);
-      else if (word.kind === 'refused') {
+    stream.on('data', (chunk: TaskChunk__Output) => {
+      if (chunk.kind === 'output' || chunk.kind === 'log') write(stream, bar, chunk);
+      else if (chunk.kind === 'progress') bar.show(chunk.value);
+      else if (chunk.kind === 'done') end(0);
+      else if (chunk.kind === 'refused') {
         const received = decodeRefusal({
-          kind: word.refusalKind,
-          code: word.refusalCode,
-          sentence: word.text,
+          kind: chunk.refusalKind,
+          code: chunk.refusalCode,
+          message: chunk.text,
         });
         end(exitCodeOf(received), formatRefusal(received));
-      } else if (word.kind === 'failed') end(word.figure === 0 ? 1 : word.figure, word.text);
-      else if (word.kind === 'ended') {
+      } else if (chunk.kind === 'failed') end(chunk.value === 0 ? 1 : chunk.value, chunk.text);
+      else if (chunk.kind === 'ended') {
         end(1);
-        process.kill(process.pid, word.signal); // nobody listens any more, so that it ends this process too
+        process.kill(process.pid, chunk.signal); // nobody listens any more, so that it ends this process too
       }
     });
-    stream.on('error', (error: ServiceError) => end(1, sentenceOf(error)));
+    stream.on('error', (error: ServiceError) => end(1, describeError(error)));
     stream.on('end', () => end(1, 'the agent of this node has ended, and the task with it'));
   });
 }
 
 // The same signal a second time does not wait for the task.
-function passOn(stream: TaskStream): void {
-  for (const signal of PASSED_ON) {
+function forwardSignals(stream: TaskStream): void {
+  for (const signal of FORWARDED_SIGNALS) {
     process.once(signal, () => stream.write({ kind: 'end', signal }));
   }
 }
@@ -68,7 +68,7 @@ function write(stream: TaskStream, bar: ProgressBar, { kind, data }: TaskChunk__
   target.once('drain', () => stream.resume());
 }
 
-function sentenceOf({ code, details }: ServiceError): string {
+function describeError({ code, details }: ServiceError): string {
   if (/No connection established|ENOENT|ECONNREFUSED/.test(details))
     return 'no krg agent runs here: krgd --user starts one without root';
   if (code === status.UNIMPLEMENTED) return 'the agent of this node does not host tasks';

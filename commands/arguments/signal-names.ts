@@ -10,7 +10,7 @@ const NAMES: ReadonlyMap<number, string> = new Map(
     .concat([[29, 'POLL']])
     .sort(([left], [right]) => left - right),
 );
-const SECOND_NAMES: ReadonlyMap<string, number> = new Map([
+const ALIASES: ReadonlyMap<string, number> = new Map([
   ['IO', 29],
   ['IOT', 6],
   ['CLD', 17],
@@ -40,7 +40,7 @@ export function parseSignal(text: string): Result<number> {
 function numberOf(name: string): number | undefined {
   const realTime = /^RT(?<end>MIN|MAX)(?:(?<sign>[+-])(?<by>\d{1,2}))?$/.exec(name)?.groups;
   if (realTime === undefined)
-    return SECOND_NAMES.get(name) ?? [...NAMES].find(([, known]) => known === name)?.[0];
+    return ALIASES.get(name) ?? [...NAMES].find(([, signal]) => signal === name)?.[0];
   const number =
     (realTime['end'] === 'MIN' ? RTMIN : RTMAX) +
     (realTime['sign'] === '-' ? -1 : 1) * Number(realTime['by'] ?? 0);
@@ -64,7 +64,7 @@ export function listSignals(): string {
 }
 
 /** All numbers with their names, as `kill -L` prints them. */
-export function tableSignals(): string {
+export function formatSignalTable(): string {
   const cells = [...NAMES].map(([number, name]) => `${String(number).padStart(2)} ${name.padEnd(7)}`);
   return Array.from(
     { length: Math.ceil(cells.length / TABLE_COLUMNS) },
@@ -80,8 +80,8 @@ export function tableSignals(): string {
  * What `kill -l WORD` answers: the name of a number, the number of a name. Numbers above 128 are exit
  * statuses, as of `wait`.
  */
-export function translateSignal(word: string): Result<string> {
-  const plain = /^\d{1,3}$/.test(word) && Number(word) > 128 ? String(Number(word) - 128) : word;
+export function translateSignal(arg: string): Result<string> {
+  const plain = /^\d{1,3}$/.test(arg) && Number(arg) > 128 ? String(Number(arg) - 128) : arg;
   const number = parseSignal(plain);
   if (!number.ok) return number;
   return ok(/^\d+$/.test(plain) ? signalName(number.value) : String(number.value));

@@ -1,7 +1,7 @@
 // krgadm config show: what the agent of this node goes by, and where each value came from.
 import type { ConfigReply__Output as ConfigReply } from '../../proto';
 import { configLines } from '../../text/config-table';
-import { report, type Terminal } from '../command';
+import { reportRefusal, type Terminal } from '../command';
 
 export interface ConfigOptions {
   readonly json?: boolean;
@@ -13,16 +13,16 @@ export interface ConfigOptions {
  */
 export async function showConfig({ json }: ConfigOptions, terminal: Terminal): Promise<number> {
   const reply = await terminal.withAgent((agent) => agent.config());
-  if (!reply.ok) return report(reply.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   terminal.print(
     json === true
-      ? `${JSON.stringify(forPrograms(reply.value), null, 2)}\n`
+      ? `${JSON.stringify(toJson(reply.value), null, 2)}\n`
       : `${configLines(reply.value).join('\n')}\n`,
   );
   return 0;
 }
 
-function forPrograms({ file, values }: ConfigReply): unknown {
+function toJson({ file, values }: ConfigReply): unknown {
   return {
     file,
     values: values.map(({ key, value, source, line, reason, pending }) => ({

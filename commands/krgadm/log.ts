@@ -2,8 +2,8 @@
 import type { LogEntry__Output as LogEntry } from '../../proto';
 import type { LocalAgent } from '../agent-client';
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../text/log-lines';
-import { nameBookOf, type NameBook } from '../../text/name-book';
-import { report, type Terminal } from '../command';
+import { createNameResolver, type NameResolver } from '../../text/name-book';
+import { reportRefusal, type Terminal } from '../command';
 
 export interface LogOptions {
   readonly lines?: string;
@@ -11,7 +11,7 @@ export interface LogOptions {
   readonly json?: boolean;
 }
 
-type Show = (entries: readonly LogEntry[]) => void;
+type EntryPrinter = (entries: readonly LogEntry[]) => void;
 
 const POLL_MS = 1000;
 /** More than any node writes in a second; what is older was printed before. */
@@ -30,28 +30,30 @@ export async function showLog(
 ): Promise<number> {
   const lines = options.lines === undefined ? MAX_LINES : Number(options.lines);
   if (!(Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES)) {
-    terminal.complain(
+    terminal.printError(
       `${JSON.stringify(options.lines)} is not a number of lines; write a number from 1 to ${MAX_LINES}`,
     );
     return 2;
   }
   if (subject !== undefined && !/^(\d+|m[0-9a-z]+)$/.test(subject)) {
-    terminal.complain(`${JSON.stringify(subject)} is neither a PID nor the id of a move, such as m8kq2x0c1f`);
+    terminal.printError(
+      `${JSON.stringify(subject)} is neither a PID nor the id of a move, such as m8kq2x0c1f`,
+    );
     return 2;
   }
-  const wanted = options.lines === undefined || subject !== undefined ? 0 : lines;
-  const asked = options.follow === true && wanted > 0 ? Math.max(wanted, POLLED_ENTRIES) : wanted;
+  const limit = options.lines === undefined || subject !== undefined ? 0 : lines;
+  const fetchCount = options.follow === true && limit > 0 ? Math.max(limit, POLLED_ENTRIES) : limit;
   return terminal.withAgent(async (agent) => {
-    const [log, nodes] = await Promise.all([agent.log({ last: asked }), agent.nodes()]);
-    if (!log.ok) return report(log.error, terminal);
-    const names = nameBookOf(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
-    const show: Show = (entries) => print(entries, options.json === true, names, terminal);
-    const isMeant = (entry: LogEntry): boolean => subject === undefined || isAbout(subject, entry);
-    show(mergeEntries(log.value.entries).filter(isMeant).slice(-lines));
+    const [log, nodes] = await Promise.all([agent.log({ last: fetchCount }), agent.nodes()]);
+    if (!log.ok) return reportRefusal(log.error, terminal);
+    const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    const show: EntryPrinter = (entries) => print(entries, options.json === true, names, terminal);
+    const matchesSubject = (entry: LogEntry): boolean => subject === undefined || isAbout(subject, entry);
+    show(mergeEntries(log.value.entries).filter(matchesSubject).slice(-lines));
     if (options.follow !== true) return 0;
     const follower = new LogFollower();
-    follower.fresh(log.value.entries);
-    await follow(agent, follower, (entries) => show(entries.filter(isMeant)), terminal, polls);
+    follower.takeNew(log.value.entries);
+    await follow(agent, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
     return 0;
   });
 }
@@ -59,22 +61,22 @@ export async function showLog(
 async function follow(
   agent: LocalAgent,
   follower: LogFollower,
-  show: Show,
+  show: EntryPrinter,
   terminal: Terminal,
   polls: number,
 ): Promise<void> {
-  let silent = false;
+  let isUnreachable = false;
   for (let poll = 0; poll < polls; poll += 1) {
-    await terminal.ownProcess().pause(POLL_MS);
+    await terminal.standalone().pause(POLL_MS);
     const log = await agent.log({ last: POLLED_ENTRIES });
-    if (log.ok) show(follower.fresh(log.value.entries));
+    if (log.ok) show(follower.takeNew(log.value.entries));
     // Said once: the agent may be restarted at any moment, and the log goes on with the next one.
-    else if (!silent) terminal.complain(`${log.error.sentence} (trying again every second)`);
-    silent = !log.ok;
+    else if (!isUnreachable) terminal.printError(`${log.error.message} (trying again every second)`);
+    isUnreachable = !log.ok;
   }
 }
 
-function print(entries: readonly LogEntry[], isJson: boolean, names: NameBook, terminal: Terminal): void {
+function print(entries: readonly LogEntry[], isJson: boolean, names: NameResolver, terminal: Terminal): void {
   if (entries.length === 0) return;
   terminal.print(
     `${entries.map((entry) => (isJson ? JSON.stringify(entry) : formatEntry(entry, names))).join('\n')}\n`,

@@ -3,9 +3,9 @@ import type { NodeStatus__Output as NodeStatus } from '../../proto';
 import { parseNodeList } from '../../proto/node-list';
 import { ok } from '../../proto/errors';
 import type { LocalAgent } from '../agent-client';
-import { differingUsers, inventoryLines } from '../../text/inventory-table';
+import { userMismatchWarnings, inventoryLines } from '../../text/inventory-table';
 import { longStatus, shortStatus } from '../../text/node-table';
-import { report, type Terminal } from '../command';
+import { reportRefusal, type Terminal } from '../command';
 
 export interface NodesOptions {
   readonly nodes?: string;
@@ -23,17 +23,17 @@ export async function nodesStatus(options: NodesOptions, terminal: Terminal): Pr
 
 async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Terminal): Promise<number> {
   const reply = await agent.nodes();
-  if (!reply.ok) return report(reply.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   const all = reply.value.nodes;
-  const wanted = options.nodes === undefined ? ok(all) : parseNodeList(options.nodes, all);
-  if (!wanted.ok) return report(wanted.error, terminal);
+  const selected = options.nodes === undefined ? ok(all) : parseNodeList(options.nodes, all);
+  if (!selected.ok) return reportRefusal(selected.error, terminal);
   if (options.json === true) {
-    terminal.print(`${JSON.stringify(wanted.value, null, 2)}\n`);
+    terminal.print(`${JSON.stringify(selected.value, null, 2)}\n`);
     return 0;
   }
-  const lines = options.long === true ? longStatus(wanted.value) : shortStatus(wanted.value);
+  const lines = options.long === true ? longStatus(selected.value) : shortStatus(selected.value);
   if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
-  if (options.long === true) await printInventories(agent, wanted.value, terminal);
+  if (options.long === true) await printInventories(agent, selected.value, terminal);
   return 0;
 }
 
@@ -44,12 +44,14 @@ async function printInventories(
   terminal: Terminal,
 ): Promise<void> {
   const reply = await agent.inventories();
-  if (!reply.ok) return terminal.complain(`what the nodes are made of is not known: ${reply.error.sentence}`);
+  if (!reply.ok)
+    return terminal.printError(`what the nodes are made of is not known: ${reply.error.message}`);
   const names = new Map(nodes.map(({ id, name }) => [id, name]));
-  const wanted = reply.value.nodes.filter(({ node }) => names.has(node));
-  const lines = inventoryLines(wanted, (id) => names.get(id) ?? String(id));
+  const selected = reply.value.nodes.filter(({ node }) => names.has(node));
+  const lines = inventoryLines(selected, (id) => names.get(id) ?? String(id));
   if (lines.length > 0) terminal.print(`\n${lines.join('\n')}\n`);
-  for (const line of differingUsers(wanted, (id) => names.get(id) ?? String(id))) terminal.complain(line);
+  for (const line of userMismatchWarnings(selected, (id) => names.get(id) ?? String(id)))
+    terminal.printError(line);
   for (const name of reply.value.unreachable)
-    terminal.complain(`node ${name} did not say in time what it is made of; ask again`);
+    terminal.printError(`node ${name} did not say in time what it is made of; ask again`);
 }

@@ -12,9 +12,9 @@ import { scheduler, why, type SchedulerOptions, type SchedulerVerb } from './sch
 type Verb = () => Promise<number>;
 
 /** Takes what a word of the command line asks for, so that reading the arguments stays free of waiting. */
-export type Choose = (verb: Verb) => void;
+export type SelectVerb = (verb: Verb) => void;
 
-export type AddVerbs = (command: Command, choose: Choose) => void;
+export type AddVerbs = (command: Command, selectVerb: SelectVerb) => void;
 
 /** Runs one word of krgadm. Without arguments it prints the help and succeeds, as it always did. */
 export async function runVerb(
@@ -24,7 +24,7 @@ export async function runVerb(
 ): Promise<number> {
   let chosen: Verb | undefined;
   const command = newCommand('krgadm', 'Look after the cluster.', terminal);
-  command.hook('preAction', (_krgadm, word) => refuseOthersOptions(word));
+  command.hook('preAction', (_krgadm, subcommand) => rejectForeignOptions(subcommand));
   addVerbs(command, (verb) => {
     chosen = verb;
   });
@@ -34,36 +34,42 @@ export async function runVerb(
 
 // What another verb would do with it is not done: `cluster reboot --nodes 2` must not reboot all. The description of an
 // option begins with the verbs that it is for, if it is not for all.
-function refuseOthersOptions(word: Command): void {
-  const verbs = word.registeredArguments[0]?.argChoices ?? [];
-  const verb = String(word.processedArgs[0]);
-  for (const option of word.options) {
+function rejectForeignOptions(subcommand: Command): void {
+  const verbs = subcommand.registeredArguments[0]?.argChoices ?? [];
+  const verb = String(subcommand.processedArgs[0]);
+  for (const option of subcommand.options) {
     const parts = option.description.split('; ').map((part) => part.split(': ', 1)[0]?.split(', ') ?? []);
-    const its = parts.flat().filter((name) => verbs.includes(name));
-    if (its.length > 0 && !its.includes(verb) && word.getOptionValueSource(option.attributeName()) === 'cli')
-      word.error(`${option.long} is for ${word.name()} ${its.join(', ')}, not for ${verb}`);
+    const optionVerbs = parts.flat().filter((name) => verbs.includes(name));
+    if (
+      optionVerbs.length > 0 &&
+      !optionVerbs.includes(verb) &&
+      subcommand.getOptionValueSource(option.attributeName()) === 'cli'
+    )
+      subcommand.error(
+        `${option.long} is for ${subcommand.name()} ${optionVerbs.join(', ')}, not for ${verb}`,
+      );
   }
 }
 
 /** krgadm as the agent runs it: all other words need a process of their own. */
-export async function krgadmQuestion(argv: readonly string[], terminal: Terminal): Promise<number> {
-  if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs)$/.test(argv[0] ?? '')) terminal.ownProcess();
-  return runVerb(argv, terminal, (command, choose) => {
-    addNodesVerb(command, choose, (verb, _node, options) => {
-      if (verb !== 'status') terminal.ownProcess();
+export async function krgadmInAgent(argv: readonly string[], terminal: Terminal): Promise<number> {
+  if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs)$/.test(argv[0] ?? '')) terminal.standalone();
+  return runVerb(argv, terminal, (command, selectVerb) => {
+    addNodesVerb(command, selectVerb, (verb, _node, options) => {
+      if (verb !== 'status') terminal.standalone();
       return nodesStatus(options, terminal);
     });
-    addScheduler(command, terminal, choose);
-    addNodeSets(command, terminal, choose);
-    addConfig(command, terminal, choose);
-    addReasons(command, terminal, choose);
+    addScheduler(command, terminal, selectVerb);
+    addNodeSets(command, terminal, selectVerb);
+    addConfig(command, terminal, selectVerb);
+    addDiagnostics(command, terminal, selectVerb);
   });
 }
 
 /** `run`: with the node that was named in `options.nodes` too. */
 export function addNodesVerb<Options extends NodesOptions>(
   command: Command,
-  choose: Choose,
+  selectVerb: SelectVerb,
   run: (verb: string, node: string | undefined, options: Options) => Promise<number>,
 ): void {
   command
@@ -99,11 +105,11 @@ export function addNodesVerb<Options extends NodesOptions>(
     .option('--wait <seconds>', 'reboot: how long the machine may take to come back (default: 900)')
     .action((verb: string, names: readonly string[], options: Options) => {
       const node = names.length === 0 ? undefined : names.join(',');
-      choose(() => run(verb, node, node === undefined ? options : { nodes: node, ...options }));
+      selectVerb(() => run(verb, node, node === undefined ? options : { nodes: node, ...options }));
     });
 }
 
-export function addScheduler(command: Command, terminal: Terminal, choose: Choose): void {
+export function addScheduler(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('scheduler')
     .description(
@@ -119,42 +125,42 @@ export function addScheduler(command: Command, terminal: Terminal, choose: Choos
     .option('--group <name>', 'automatic: only what users of this group run')
     .option('--json', 'show: for programs')
     .action((verb: SchedulerVerb, settings: string[], options: SchedulerOptions) =>
-      choose(() => scheduler(verb, settings, options, terminal)),
+      selectVerb(() => scheduler(verb, settings, options, terminal)),
     );
 }
 
-export function addNodeSets(command: Command, terminal: Terminal, choose: Choose): void {
+export function addNodeSets(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('allow')
     .description('the only nodes a process, and what it starts from now on, may run on')
     .argument('<pid>', 'the process, by its PID in the cluster')
     .argument('<nodes>', 'such as 1,3-5,node7; all: any node')
-    .action((pid: string, nodes: string) => choose(() => setNodes('allow', pid, nodes, terminal)));
+    .action((pid: string, nodes: string) => selectVerb(() => setNodes('allow', pid, nodes, terminal)));
 
   command
     .command('deny')
     .description('nodes a process, and what it starts from now on, may not run on')
     .argument('<pid>', 'the process, by its PID in the cluster')
     .argument('<nodes>', 'such as 1,3-5,node7; none: takes it back')
-    .action((pid: string, nodes: string) => choose(() => setNodes('deny', pid, nodes, terminal)));
+    .action((pid: string, nodes: string) => selectVerb(() => setNodes('deny', pid, nodes, terminal)));
 }
 
-export function addConfig(command: Command, terminal: Terminal, choose: Choose): void {
+export function addConfig(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('config')
     .description('what the agent of this node goes by, and where each value came from')
     .addArgument(new Argument('[verb]', 'what to do').choices(['show']).default('show'))
     .option('--json', 'for programs')
-    .action((_verb: string, options: ConfigOptions) => choose(() => showConfig(options, terminal)));
+    .action((_verb: string, options: ConfigOptions) => selectVerb(() => showConfig(options, terminal)));
 }
 
 /** Why, the log, and what outlives its machine. */
-export function addReasons(command: Command, terminal: Terminal, choose: Choose): void {
+export function addDiagnostics(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('why')
     .description('why a process is where it is, and what would have to change for it to move')
     .argument('<pid>', 'the process, by its PID in the cluster')
-    .action((pid: string) => choose(() => why(pid, terminal)));
+    .action((pid: string) => selectVerb(() => why(pid, terminal)));
 
   command
     .command('jobs')
@@ -162,7 +168,7 @@ export function addReasons(command: Command, terminal: Terminal, choose: Choose)
       'programs that are saved while they run and begun again: where, when, how large, and what they wait for',
     )
     .option('--json', 'for programs')
-    .action((options: JobsOptions) => choose(() => showJobs(options, terminal)));
+    .action((options: JobsOptions) => selectVerb(() => showJobs(options, terminal)));
 
   command
     .command('log')
@@ -172,6 +178,6 @@ export function addReasons(command: Command, terminal: Terminal, choose: Choose)
     .option('--json', 'for programs: one object a line')
     .argument('[subject]', 'only what is about a process, by its PID, or about a move, by its id')
     .action((subject: string | undefined, options: LogOptions) =>
-      choose(() => showLog(options, terminal, Infinity, subject)),
+      selectVerb(() => showLog(options, terminal, Infinity, subject)),
     );
 }

@@ -5,7 +5,7 @@ import { AUTOMATIC, AUTOMATIC_MODES, automaticNameFor, isAutomaticName } from '.
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../text/printable';
 import { schedulerText } from '../../text/scheduler-table';
-import { report, type Terminal } from '../command';
+import { reportRefusal, type Terminal } from '../command';
 
 export interface SchedulerOptions {
   readonly node?: string;
@@ -23,50 +23,50 @@ export type SchedulerVerb = 'show' | 'set' | 'automatic';
  */
 export async function scheduler(
   verb: SchedulerVerb,
-  words: readonly string[],
+  args: readonly string[],
   options: SchedulerOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const settings = READERS[verb](words, options);
-  if (!settings.ok) return report(settings.error, terminal);
+  const settings = READERS[verb](args, options);
+  if (!settings.ok) return reportRefusal(settings.error, terminal);
   const reply = await terminal.withAgent((agent) =>
     agent.scheduler({ node: options.node ?? '', settings: settings.value }),
   );
-  if (!reply.ok) return report(reply.error, terminal);
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
   if (verb === 'show')
     terminal.print(
       options.json === true
         ? `${JSON.stringify(asJson(reply.value), undefined, 2)}\n`
         : schedulerText(reply.value.nodes),
     );
-  const trouble =
+  const problem =
     verb === 'show'
       ? 'did not answer'
       : 'did not answer and goes on as before, so repeat this when it is back';
-  for (const name of reply.value.unreachable) terminal.complain(`node ${name} ${trouble}`);
+  for (const name of reply.value.unreachable) terminal.printError(`node ${name} ${problem}`);
   return reply.value.unreachable.length > 0 ? 1 : 0;
 }
 
 /** Prints a line for each reason. */
 export async function why(text: string, terminal: Terminal): Promise<number> {
   const pid = parsePid(text);
-  if (!pid.ok) return report(pid.error, terminal);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
   const reply = await terminal.withAgent((agent) => agent.why(pid.value));
-  if (!reply.ok) return report(reply.error, terminal);
-  terminal.print(reply.value.sentences.map((sentence) => `${printable(sentence)}.\n`).join(''));
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  terminal.print(reply.value.reasons.map((message) => `${printable(message)}.\n`).join(''));
   return 0;
 }
 
 const READERS: Readonly<
-  Record<SchedulerVerb, (words: readonly string[], options: SchedulerOptions) => Result<SchedulerSetting[]>>
-> = { show: noWords, set: readSettings, automatic: readAutomatic };
+  Record<SchedulerVerb, (args: readonly string[], options: SchedulerOptions) => Result<SchedulerSetting[]>>
+> = { show: expectNoArguments, set: readSettings, automatic: readAutomatic };
 
 function readAutomatic(
-  words: readonly string[],
+  args: readonly string[],
   { user, group }: SchedulerOptions,
 ): Result<SchedulerSetting[]> {
-  const [value] = words;
-  if (value === undefined || words.length > 1)
+  const [value] = args;
+  if (value === undefined || args.length > 1)
     return legacyRefuse('bad-input', `wanted one of ${AUTOMATIC_MODES.join(', ')} or default`);
   if (user !== undefined && group !== undefined)
     return legacyRefuse('bad-input', 'only one of --user and --group can be given');
@@ -77,21 +77,21 @@ function readAutomatic(
     : legacyRefuse('bad-input', `${JSON.stringify(account)} is no name of a ${kind}`);
 }
 
-function noWords(words: readonly string[]): Result<SchedulerSetting[]> {
-  return words.length === 0
+function expectNoArguments(args: readonly string[]): Result<SchedulerSetting[]> {
+  return args.length === 0
     ? ok([])
-    : legacyRefuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${words.join(' ')}`);
+    : legacyRefuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${args.join(' ')}`);
 }
 
-function readSettings(words: readonly string[]): Result<SchedulerSetting[]> {
-  if (words.length === 0)
+function readSettings(args: readonly string[]): Result<SchedulerSetting[]> {
+  if (args.length === 0)
     return legacyRefuse('bad-input', 'nothing to set; wanted a name and a value such as policy=mosix');
-  const pairs = words.map((word) => /^([^=]+)=(.+)$/.exec(word));
-  const wrong = pairs.indexOf(null);
-  if (wrong >= 0)
+  const pairs = args.map((arg) => /^([^=]+)=(.+)$/.exec(arg));
+  const invalidIndex = pairs.indexOf(null);
+  if (invalidIndex >= 0)
     return legacyRefuse(
       'bad-input',
-      `${JSON.stringify(words[wrong])} sets nothing; wanted a name and a value such as policy=mosix`,
+      `${JSON.stringify(args[invalidIndex])} sets nothing; wanted a name and a value such as policy=mosix`,
     );
   return ok(pairs.map((pair) => ({ name: pair?.[1] ?? '', value: pair?.[2] ?? '' })));
 }

@@ -5,7 +5,7 @@ import { enterArguments } from '../exec';
 import { treeFile } from '../layout';
 import { legacyLabRefusal } from '../refusal';
 import type { Lab } from '../state';
-import type { ClusterView, Looker } from './cluster-view';
+import type { ClusterView, ClusterPoller } from './cluster-view';
 import { launchScript, LOOPS } from './loops';
 
 export interface LoopRecord {
@@ -14,7 +14,7 @@ export interface LoopRecord {
   readonly pid: number;
   /** Names of nodes in the order it was seen on them. */
   readonly visited: string[];
-  moves: number;
+  migrations: number;
   cpuMs: number;
   /** What the launching shell's wait said; undefined while it waits. */
   status: number | undefined;
@@ -28,29 +28,29 @@ export interface Batch {
 }
 
 /** Often enough to see every stop of a loop that is moved twice in a second. */
-const LOOK_INTERVAL_MS = 250;
+const POLL_INTERVAL_MS = 250;
 /** Something is wrong when even one after the other they would have been done three times over. */
-const PATIENCE = 3;
+const TIMEOUT_FACTOR = 3;
 
 /** Runs the loops of `rounds` rounds in a folder that the node sees too; `show` is called after each look. */
 export async function runBatch(
   lab: Lab,
-  looker: Looker,
+  poller: ClusterPoller,
   work: { rounds: number; folder: string; loopCpuMs: number },
   show: (batch: Batch) => void,
   signal: AbortSignal,
 ): Promise<Batch> {
   const batch: Batch = { loops: [], view: undefined, elapsedMs: 0 };
   const shell = startShell(lab, work.rounds, work.folder);
-  const teller = tellLines(shell, batch);
+  const monitor = monitorShell(shell, batch);
   try {
-    while (!teller.ended()) {
-      batch.elapsedMs = (teller.finishedMs ?? performance.now()) - teller.startedMs;
-      if (batch.elapsedMs > PATIENCE * LOOPS * work.loopCpuMs + 30_000)
+    while (!monitor.ended()) {
+      batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
+      if (batch.elapsedMs > TIMEOUT_FACTOR * LOOPS * work.loopCpuMs + 30_000)
         throw legacyLabRefusal('failed', 'the loops do not come to an end');
-      await observe(batch, looker);
+      await observe(batch, poller);
       show(batch);
-      await sleep(LOOK_INTERVAL_MS, undefined, { signal });
+      await sleep(POLL_INTERVAL_MS, undefined, { signal });
     }
   } finally {
     shell.kill('SIGKILL'); // what it started ends with the lab
@@ -58,88 +58,88 @@ export async function runBatch(
   if (batch.loops.length < LOOPS || batch.loops.some((loop) => loop.status === undefined)) {
     throw legacyLabRefusal(
       'failed',
-      `the shell on the first node did not start and await all loops: ${teller.complaint()}`,
+      `the shell on the first node did not start and await all loops: ${monitor.stderr()}`,
     );
   }
-  batch.elapsedMs = (teller.finishedMs ?? performance.now()) - teller.startedMs;
+  batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
   return batch;
 }
 
 function startShell(lab: Lab, rounds: number, folder: string): ChildProcess {
   const name = lab.nodes[0]?.name ?? '';
-  const entering = enterArguments(lab, name, ['sh', '-c', launchScript(rounds)], folder);
-  return spawn(treeFile('native/build/krg-enter'), entering, {
+  const args = enterArguments(lab, name, ['sh', '-c', launchScript(rounds)], folder);
+  return spawn(treeFile('native/build/krg-enter'), args, {
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });
 }
 
-interface Teller {
+interface ShellMonitor {
   /** When the shell had started its first loop, on performance.now's clock. */
   startedMs: number;
   finishedMs: number | undefined;
   readonly ended: () => boolean;
-  readonly complaint: () => string;
+  readonly stderr: () => string;
 }
 
 // Takes down what the shell says, the moment it says it.
-function tellLines(shell: ChildProcess, batch: Batch): Teller {
+function monitorShell(shell: ChildProcess, batch: Batch): ShellMonitor {
   let rest = '';
-  let complaint = '';
+  let stderr = '';
   let ended = false;
-  const teller: Teller = {
+  const monitor: ShellMonitor = {
     startedMs: performance.now(),
     finishedMs: undefined,
     ended: () => ended,
-    complaint: () => complaint.trim(),
+    stderr: () => stderr.trim(),
   };
   shell.stdout?.setEncoding('utf8').on('data', (text: string) => {
     const lines = (rest + text).split('\n');
     rest = lines.pop() ?? '';
-    if (batch.loops.length === 0) teller.startedMs = performance.now();
-    for (const line of lines) takeLine(batch, line);
+    if (batch.loops.length === 0) monitor.startedMs = performance.now();
+    for (const line of lines) parseLine(batch, line);
     if (batch.loops.length === LOOPS && batch.loops.every((loop) => loop.status !== undefined))
-      teller.finishedMs ??= performance.now();
+      monitor.finishedMs ??= performance.now();
   });
   shell.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    complaint += text;
+    stderr += text;
   });
   shell.on('error', (error) => {
-    complaint += error.message;
+    stderr += error.message;
     ended = true;
   });
   shell.on('close', () => {
     ended = true;
   });
-  return teller;
+  return monitor;
 }
 
-function takeLine(batch: Batch, line: string): void {
-  const [word, number, value] = line.split(' ');
-  if (word === 'pid') {
+function parseLine(batch: Batch, line: string): void {
+  const [keyword, number, value] = line.split(' ');
+  if (keyword === 'pid') {
     batch.loops.push({
       number: Number(number),
       pid: Number(value),
       visited: [],
-      moves: 0,
+      migrations: 0,
       cpuMs: 0,
       status: undefined,
     });
-  } else if (word === 'status') {
-    const loop = batch.loops.find((each) => each.number === Number(number));
+  } else if (keyword === 'status') {
+    const loop = batch.loops.find((candidate) => candidate.number === Number(number));
     if (loop !== undefined) loop.status = Number(value);
   }
 }
 
-async function observe(batch: Batch, looker: Looker): Promise<void> {
-  const view = await looker.look(batch.loops.map((loop) => loop.pid));
+async function observe(batch: Batch, poller: ClusterPoller): Promise<void> {
+  const view = await poller.poll(batch.loops.map((loop) => loop.pid));
   if (view === undefined) return;
   batch.view = view;
-  for (const seen of view.loops) {
-    const loop = batch.loops.find((each) => each.pid === seen.pid);
+  for (const observed of view.loops) {
+    const loop = batch.loops.find((candidate) => candidate.pid === observed.pid);
     if (loop === undefined) continue;
-    if (loop.visited.at(-1) !== seen.node) loop.visited.push(seen.node);
-    loop.moves = Math.max(loop.moves, seen.moves);
-    loop.cpuMs = Math.max(loop.cpuMs, seen.cpuMs);
+    if (loop.visited.at(-1) !== observed.node) loop.visited.push(observed.node);
+    loop.migrations = Math.max(loop.migrations, observed.migrations);
+    loop.cpuMs = Math.max(loop.cpuMs, observed.cpuMs);
   }
 }

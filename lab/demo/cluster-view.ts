@@ -19,7 +19,7 @@ export interface NodeView {
 export interface LoopView {
   readonly pid: number;
   readonly node: string;
-  readonly moves: number;
+  readonly migrations: number;
   readonly cpuMs: number;
 }
 
@@ -29,31 +29,31 @@ export interface ClusterView {
   readonly loops: readonly LoopView[];
 }
 
-export interface Looker {
+export interface ClusterPoller {
   /** One look, or undefined when the agent did not answer in time: the next one will. */
-  readonly look: (pids: readonly number[]) => Promise<ClusterView | undefined>;
+  readonly poll: (pids: readonly number[]) => Promise<ClusterView | undefined>;
   readonly close: () => void;
 }
 
-const ANSWER_TIMEOUT_MS = 2000;
+const RPC_TIMEOUT_MS = 2000;
 
 /** Looks at the cluster through the lab's first node. */
-export function openLooker(lab: Lab): Looker {
+export function openPoller(lab: Lab): ClusterPoller {
   const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
   const client = new definition.krg.Local(`unix:${socketOf(lab)}`, credentials.createInsecure());
   return {
-    look: async (pids) => look(client, pids),
+    poll: async (pids) => poll(client, pids),
     close: () => {
       client.close();
     },
   };
 }
 
-async function look(client: LocalClient, pids: readonly number[]): Promise<ClusterView | undefined> {
-  const deadline = Date.now() + ANSWER_TIMEOUT_MS;
+async function poll(client: LocalClient, pids: readonly number[]): Promise<ClusterView | undefined> {
+  const deadline = Date.now() + RPC_TIMEOUT_MS;
   const [nodes, processes] = await Promise.all([
-    answer<NodeList__Output>((done) => client.nodes({}, { deadline }, done)),
-    answer<ProcessList__Output>((done) =>
+    awaitReply<NodeList__Output>((done) => client.nodes({}, { deadline }, done)),
+    awaitReply<ProcessList__Output>((done) =>
       client.listProcesses({ pids: [...pids], withReasons: false }, { deadline }, done),
     ),
   ]);
@@ -66,17 +66,17 @@ async function look(client: LocalClient, pids: readonly number[]): Promise<Clust
       .map(({ pid, node, nmigs, cpuMs }) => ({
         pid,
         node: names.get(node) ?? String(node),
-        moves: nmigs,
+        migrations: nmigs,
         cpuMs: Number(cpuMs),
       })),
   };
 }
 
-async function answer<T>(
-  ask: (done: (error: ServiceError | null, reply?: T) => void) => unknown,
+async function awaitReply<T>(
+  call: (done: (error: ServiceError | null, reply?: T) => void) => unknown,
 ): Promise<T | undefined> {
   return new Promise((resolve) => {
-    ask((error, reply) => {
+    call((error, reply) => {
       resolve(error === null ? reply : undefined);
     });
   });

@@ -7,10 +7,10 @@ import { requireRoot, usableCpus } from '../machine';
 import { startLab } from '../start';
 import { stopLab } from '../stop';
 import { runBatch, type Batch } from './batch';
-import { openLooker } from './cluster-view';
+import { openPoller } from './cluster-view';
 import { calibrate, LOOPS, readOutput } from './loops';
 import { servePage } from './page';
-import { drawComparison, drawFrame, drawLine, drawOutcome, isSound, type Outcome } from './picture';
+import { drawComparison, drawFrame, drawLine, drawOutcome, isCorrect, type Outcome } from './picture';
 import type { Screen } from './screen';
 
 export interface DemoOptions {
@@ -18,7 +18,7 @@ export interface DemoOptions {
   readonly loopCpuMs: number;
 }
 
-interface Stage {
+interface DemoContext {
   readonly screen: Screen;
   readonly folder: string;
   readonly rounds: number;
@@ -37,15 +37,15 @@ export async function demonstrate(
   try {
     screen.print(`Measuring this machine: one loop shall take ${options.loopCpuMs / 1000} s of CPU time.`);
     const rounds = await calibrate(options.loopCpuMs, signal);
-    const stage: Stage = { screen, folder, rounds, loopCpuMs: options.loopCpuMs, signal };
-    const off = await perform(stage, false);
-    const on = await perform(stage, true);
+    const context: DemoContext = { screen, folder, rounds, loopCpuMs: options.loopCpuMs, signal };
+    const off = await runScenario(context, false);
+    const on = await runScenario(context, true);
     screen.print('', 'What became of the loops while balancing was on:', ...drawOutcome(on).map(indent));
-    if (on.batch.loops.every((loop) => loop.moves === 0))
+    if (on.batch.loops.every((loop) => loop.migrations === 0))
       screen.print('  None was moved: too short to be worth it, or refused.');
     screen.print('', ...drawComparison(off.batch, on.batch));
     screen.print('', 'In a browser, with programs that do not end: npm run view');
-    return isSound(off) && isSound(on);
+    return isCorrect(off) && isCorrect(on);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -56,52 +56,52 @@ function chooseNodes(): number {
   return Math.min(4, Math.max(2, usableCpus().length));
 }
 
-async function perform(stage: Stage, balance: boolean): Promise<Outcome> {
+async function runScenario(context: DemoContext, balance: boolean): Promise<Outcome> {
   const name = `demo${process.pid}`;
   const title = `balancing ${balance ? 'on ' : 'off'}`;
-  stage.screen.print('', `${LOOPS} loops started by a shell on n1, ${title.trim()}:`);
+  context.screen.print('', `${LOOPS} loops started by a shell on n1, ${title.trim()}:`);
   const lab = await startLab(
     name,
     {
       nodes: chooseNodes(),
       cpus: undefined,
       balance,
-      lostAfterS: undefined,
+      deadAfterS: undefined,
       mode: undefined,
       agent: true,
       bare: false,
       systemd: false,
       ownDisks: true,
       roots: [],
-      shares: [`n1=${stage.folder}`],
+      shares: [`n1=${context.folder}`],
       clockOffset: '0',
     },
-    stage.signal,
+    context.signal,
   );
   // Where nothing moves by itself a helping hand would spoil the comparison.
   const page = balance ? await servePage(lab) : undefined;
-  if (page?.address !== undefined) stage.screen.print(`  in a browser: ${page.address}`);
+  if (page?.address !== undefined) context.screen.print(`  in a browser: ${page.address}`);
   try {
-    const looker = openLooker(lab);
-    const folder = join(stage.folder, balance ? 'on' : 'off');
+    const poller = openPoller(lab);
+    const folder = join(context.folder, balance ? 'on' : 'off');
     mkdirSync(folder);
     const show = (batch: Batch, last?: boolean): void => {
-      stage.screen.draw(
-        () => drawFrame(title, batch, stage.loopCpuMs),
-        () => drawLine(title, batch, stage.loopCpuMs),
+      context.screen.draw(
+        () => drawFrame(title, batch, context.loopCpuMs),
+        () => drawLine(title, batch, context.loopCpuMs),
         last,
       );
     };
     try {
-      const batch = await runBatch(lab, looker, { ...stage, folder }, show, stage.signal);
+      const batch = await runBatch(lab, poller, { ...context, folder }, show, context.signal);
       show(batch, true);
       return {
         batch,
-        rounds: stage.rounds,
+        rounds: context.rounds,
         outputs: new Map(batch.loops.map(({ number }) => [number, readOutput(folder, number)])),
       };
     } finally {
-      looker.close();
+      poller.close();
     }
   } finally {
     page?.end();

@@ -12,10 +12,10 @@ const LOOP_SECONDS = 8;
 async function main(): Promise<void> {
   try {
     const loopCpuMs = readSeconds() * 1000;
-    const sound = await interruptible((signal) =>
+    const passed = await interruptible((signal) =>
       demonstrate({ loopCpuMs }, openScreen(process.stdout), signal),
     );
-    if (!sound) throw legacyLabRefusal('failed', 'a loop was harmed: see the table');
+    if (!passed) throw legacyLabRefusal('failed', 'a loop was harmed: see the table');
   } catch (error) {
     process.exitCode = report(error);
   }
@@ -42,9 +42,8 @@ function readOption(): string | undefined {
 function report(error: unknown): number {
   // What was interrupted in the middle reports it in its own words, with ours as the cause.
   const cause = error instanceof Error && error.cause instanceof Interrupted ? error.cause : error;
-  const sentence =
-    cause instanceof LabRefusal || cause instanceof Interrupted ? cause.message : String(cause);
-  process.stderr.write(`demo: ${sentence}\n`);
+  const message = cause instanceof LabRefusal || cause instanceof Interrupted ? cause.message : String(cause);
+  process.stderr.write(`demo: ${message}\n`);
   if (cause instanceof Interrupted) return cause.exitStatus;
   return cause instanceof LabRefusal ? exitCodeOf(cause.refusal) : 1;
 }

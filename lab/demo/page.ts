@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { treeFile } from '../layout';
 import { socketOf, type Lab } from '../state';
 
-const PATIENCE_MS = 5_000;
+const START_TIMEOUT_MS = 5_000;
 
 export interface DemoPage {
   /** Opens once, within a minute; undefined: there is none. */
@@ -25,6 +25,6 @@ export async function servePage(lab: Lab): Promise<DemoPage> {
   const lines = createInterface({ input: krgview.stdout });
   const first = once(lines, 'line').then(([line]) => String(line));
   const ended = once(lines, 'close').then(() => undefined);
-  const address = await Promise.race([first, ended, pause(PATIENCE_MS, undefined, { ref: false })]);
+  const address = await Promise.race([first, ended, pause(START_TIMEOUT_MS, undefined, { ref: false })]);
   return { address, end: () => void krgview.kill('SIGINT') };
 }

@@ -51,8 +51,8 @@ export function drawLine(title: string, batch: Batch, loopCpuMs: number): string
 }
 
 /** True when every loop ended with 0 and wrote what it should, and not a byte more. */
-export function isSound(outcome: Outcome): boolean {
-  return outcome.batch.loops.every((loop) => loop.status === 0 && hasSoundOutput(outcome, loop));
+export function isCorrect(outcome: Outcome): boolean {
+  return outcome.batch.loops.every((loop) => loop.status === 0 && hasCorrectOutput(outcome, loop));
 }
 
 /** The table at the end: where each loop has been, what its shell was told, what it wrote. */
@@ -60,9 +60,9 @@ export function drawOutcome(outcome: Outcome): string[] {
   const rows = outcome.batch.loops.map((loop) => [
     String(loop.pid),
     loop.visited.join(' > ') || '-',
-    String(loop.moves),
+    String(loop.migrations),
     String(loop.status ?? '-'),
-    hasSoundOutput(outcome, loop)
+    hasCorrectOutput(outcome, loop)
       ? `done ${outcome.rounds}: as it should be`
       : `WRONG: ${JSON.stringify(outcome.outputs.get(loop.number))}`,
   ]);
@@ -95,7 +95,7 @@ function pidsOn(batch: Batch, node: string): number[] {
     .sort((a, b) => a - b);
 }
 
-function hasSoundOutput({ outputs, rounds }: Outcome, loop: LoopRecord): boolean {
+function hasCorrectOutput({ outputs, rounds }: Outcome, loop: LoopRecord): boolean {
   return outputs.get(loop.number) === expectedOutput(rounds);
 }
 

@@ -259,7 +259,8 @@ export const MIGRATION_REFUSALS = {
   },
   'cpu-features-missing': {
     kind: 'cannot-move',
-    message: ({ lacking }: { lacking: string }) => `the node's ${lacking}, which the program may use`,
+    message: ({ missingFeatures }: { missingFeatures: string }) =>
+      `the node's ${missingFeatures}, which the program may use`,
     summary: "The target's CPU lacks features that the program may use.",
     remedy: 'Choose a node with a compatible CPU.',
   },
@@ -407,13 +408,13 @@ export const MIGRATION_REFUSALS = {
     message: ({
       subject,
       mode,
-      obstacle,
+      blocker,
     }: {
       subject: string;
       mode: string;
-      obstacle: string;
-      alternative: string;
-    }) => `${subject} cannot migrate by ${mode}: ${obstacle}`,
+      blocker: string;
+      listAlternatives: string;
+    }) => `${subject} cannot migrate by ${mode}: ${blocker}`,
     advice: ({ alternative }: { alternative: string }) => `Use ${alternative} instead.`,
     summary: 'The requested memory transfer mode is unavailable.',
     remedy: 'Use another mode.',

@@ -41,7 +41,7 @@ export interface PolicyConfig {
    * News older than this, in ms, makes a node no target: ten times the gossip interval, by when it is gone,
    * or busy.
    */
-  readonly freshForMs: number;
+  readonly maxReportAgeMs: number;
   /** mosix: a process that was moved stays at least this long, in ms: a move must have time to pay. */
   readonly minResidencyMs: number;
   /**
@@ -53,14 +53,14 @@ export interface PolicyConfig {
    * balance: births are placed here when one was asked for, by a launcher or another node, no longer ago than
    * this, in ms.
    */
-  readonly birthsLatelyMs: number;
+  readonly placementWindowMs: number;
   /**
    * balance: a process that was moved m times stays at least this many times 2^(m-1) as long as its move cost
    * it.
    */
   readonly residencyFactor: number;
   /** balance: but never longer than this, in ms: then its past moves are forgotten. */
-  readonly forgetMovesMs: number;
+  readonly maxResidencyMs: number;
   /**
    * balance: exponent of the Pareto law of lifetimes. 1: what a process has used is what it is expected to
    * use still (Harchol-Balter and Downey).
@@ -79,14 +79,14 @@ export interface PolicyConfig {
   /**
    * Memory is short with less than this part of it free, or less than so many bytes, whichever is more ...
    */
-  readonly leastFreeShare: number;
-  readonly leastFreeBytes: number;
+  readonly minFreeShare: number;
+  readonly minFreeBytes: number;
   /**
    * ... or when tasks waited for memory for more than this part of the last ten seconds, in percent (PSI).
    */
-  readonly mostPressure: number;
+  readonly maxMemoryPressure: number;
   /** A node where a person sits counts as this many times slower than it is; 1: people are no reason. */
-  readonly personFactor: number;
+  readonly interactiveFactor: number;
   /** How many candidates or targets are tried in one decision. A bound on work, not a tuning knob. */
   readonly maxCandidates: number;
   /**
@@ -100,27 +100,27 @@ export interface PolicyConfig {
   /**
    * A node that has not answered by then, in ms, is taken for unreachable. The agent's own limit is shorter.
    */
-  readonly answerLimitMs: number;
+  readonly replyTimeoutMs: number;
   /** Nodes asked in a row for one move, and for one birth. */
-  readonly moveTries: number;
-  readonly birthTries: number;
+  readonly migrationAttempts: number;
+  readonly placementAttempts: number;
   /** An idle node asks for work this often, in ms; twice as long after each refusal, up to the longer one. */
-  readonly pullEveryMs: number;
-  readonly longestPullMs: number;
+  readonly pullIntervalMs: number;
+  readonly maxPullIntervalMs: number;
   /** News alone makes a node decide anew at most this often, in ms. */
-  readonly lookEveryMs: number;
+  readonly minDecisionIntervalMs: number;
   /**
    * A move that has not finished by then, in ms, is taken for failed: a lost report must not stop balancing.
    */
-  readonly moveTimeoutMs: number;
+  readonly migrationTimeoutMs: number;
   /**
    * How long after an arrival, in ms, a target's load shows it: its load is an average over one sample
    * period.
    */
   readonly settleMs: number;
   /** First and longest pause after a refused move, in ms; it doubles from one to the other. */
-  readonly firstBackoffMs: number;
-  readonly longestBackoffMs: number;
+  readonly initialBackoffMs: number;
+  readonly maxBackoffMs: number;
   /**
    * Parts of `balance` that can be taken out, to measure what they are worth: a target judged with the
    * process there; targets asked first; residency; pulls.
@@ -142,7 +142,7 @@ export interface GossipConfig {
    */
   readonly windowSize: number;
   /** Entries remembered. 64 holds every node of the largest cluster the PID layout allows. */
-  readonly boardSize: number;
+  readonly tableSize: number;
   /**
    * A node that becomes idle or busy tells so many peers at once, in messages of so many entries, no more
    * often than this, in ms. Who looks for an idle node wants hardly any other news.
@@ -153,7 +153,7 @@ export interface GossipConfig {
   /**
    * Older entries are dropped, in ms: also how long news from before a node's clock was set back can linger.
    */
-  readonly forgetAfterMs: number;
+  readonly entryTtlMs: number;
 }
 
 export interface SchedulerConfig {
@@ -179,34 +179,34 @@ export const DEFAULT_POLICY: PolicyConfig = {
   minIntervalMs: 2_000,
   urgentIntervalMs: 250,
   urgentRatio: 2,
-  freshForMs: 2_000,
+  maxReportAgeMs: 2_000,
   minResidencyMs: 10_000,
   costFactor: 8,
-  birthsLatelyMs: 30_000,
+  placementWindowMs: 30_000,
   residencyFactor: 32,
-  forgetMovesMs: 300_000,
+  maxResidencyMs: 300_000,
   lifetimeExponent: 1,
   minAgeMs: 1_000,
   minFairShare: 0.25,
   memoryMargin: 1.1,
-  leastFreeShare: 0.05,
-  leastFreeBytes: 256 << 20,
-  mostPressure: 10,
-  personFactor: 1.5,
+  minFreeShare: 0.05,
+  minFreeBytes: 256 << 20,
+  maxMemoryPressure: 10,
+  interactiveFactor: 1.5,
   maxCandidates: 8,
   maxOutbound: 4,
   maxInbound: 2,
   reservationMs: 5_000,
-  answerLimitMs: 2_000,
-  moveTries: 3,
-  birthTries: 5,
-  pullEveryMs: 500,
-  longestPullMs: 4_000,
-  lookEveryMs: 500,
-  moveTimeoutMs: 120_000,
+  replyTimeoutMs: 2_000,
+  migrationAttempts: 3,
+  placementAttempts: 5,
+  pullIntervalMs: 500,
+  maxPullIntervalMs: 4_000,
+  minDecisionIntervalMs: 500,
+  migrationTimeoutMs: 120_000,
   settleMs: 1_000,
-  firstBackoffMs: 5_000,
-  longestBackoffMs: 160_000,
+  initialBackoffMs: 5_000,
+  maxBackoffMs: 160_000,
   strictHysteresis: true,
   reserve: true,
   backoff: true,
@@ -216,9 +216,9 @@ export const DEFAULT_POLICY: PolicyConfig = {
 export const DEFAULT_GOSSIP: GossipConfig = {
   fanout: 1,
   windowSize: 31,
-  boardSize: 64,
+  tableSize: 64,
   urgentFanout: 12,
   urgentWindow: 4,
   urgentSpacingMs: 100,
-  forgetAfterMs: 60_000,
+  entryTtlMs: 60_000,
 };

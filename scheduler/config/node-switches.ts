@@ -19,7 +19,7 @@ export type SwitchName = keyof NodeSwitches;
 export const ALL_OFF: NodeSwitches = { stay: false, lstay: false, block: false, quiet: false };
 
 /** What each does when it is on, for people. */
-export const SWITCH_MEANINGS: Readonly<Record<SwitchName, string>> = {
+export const SWITCH_DESCRIPTIONS: Readonly<Record<SwitchName, string>> = {
   stay: 'no process leaves the node by itself',
   lstay: 'no process that was born on the node leaves it by itself; guests may',
   block: 'the node takes in no guests, whoever sends them; its own come home',
@@ -33,7 +33,7 @@ export function isSwitchName(name: string): name is SwitchName {
 }
 
 /** The switch that keeps a process on this node; undefined: none does. */
-export function keptBy(
+export function pinningSwitch(
   { stay, lstay }: NodeSwitches,
   nodeId: number,
   pid: number,

@@ -1,94 +1,98 @@
 // The bulletin board: the newest report that this node has of every other, as MOSIX's windowed gossip keeps
 // it.
 import { MAX_NODE_ID } from '../swim/config';
-import { MAX_ENTRIES_READ, Merge } from './merge';
-import { entryOf, NewsBoard } from './news-board';
-import { Window } from './window';
+import { MAX_ENTRIES_READ, TableMerge } from './merge';
+import { toLoadEntry, SortedLoadTable } from './news-board';
+import { GossipWindow } from './window';
 import type { GossipConfig } from '../config/config';
-import type { Board, News, NodeReport, BoardEntry, WireEntry } from './news';
+import type { LoadTable, LoadUpdates, NodeReport, LoadEntry, WireEntry } from './news';
 
 /**
  * The board after a message. Per node the newest report by (bootEpoch, seq) stays, so that merging in any
  * order, or twice, gives the same board. News about ourselves is not kept, for we know better.
  */
-export function mergeBoard(
-  board: Board,
-  news: News,
+export function mergeLoadTable(
+  loadTable: LoadTable,
+  updates: LoadUpdates,
   selfId: number,
   now: number,
   config: GossipConfig,
-): Board {
-  const merge = new Merge(NewsBoard.of(board), Math.min(news.length, MAX_ENTRIES_READ));
-  if (news instanceof Window) takeWindow(merge, news, selfId, now);
-  else takeEntries(merge, news, selfId, now);
-  return merge.end(now - config.forgetAfterMs, config.boardSize);
+): LoadTable {
+  const merge = new TableMerge(SortedLoadTable.of(loadTable), Math.min(updates.length, MAX_ENTRIES_READ));
+  if (updates instanceof GossipWindow) mergeWindow(merge, updates, selfId, now);
+  else mergeEntries(merge, updates, selfId, now);
+  return merge.finish(now - config.entryTtlMs, config.tableSize);
 }
 
 // Nothing in it came from a wire without having been looked at.
-function takeWindow(merge: Merge, window: Window, selfId: number, now: number): void {
+function mergeWindow(merge: TableMerge, window: GossipWindow, selfId: number, now: number): void {
   const {
-    own,
-    others,
-    board: { reports, nodeIds, sampledAtMs, mostSpeed },
+    selfEntry,
+    otherCount,
+    loadTable: { reports, nodeIds, sampledAtMs, maxSpeed },
   } = window;
-  merge.mostSpeed = Math.max(merge.mostSpeed, mostSpeed, own?.speed ?? 0);
-  if (own !== undefined && own.nodeId !== selfId)
-    merge.add(own, own.nodeId, now - window.ageMs(own.sampledAtMs));
-  for (let position = 0; position < others; position += 1) {
+  merge.maxSpeed = Math.max(merge.maxSpeed, maxSpeed, selfEntry?.speed ?? 0);
+  if (selfEntry !== undefined && selfEntry.nodeId !== selfId)
+    merge.add(selfEntry, selfEntry.nodeId, now - window.ageMs(selfEntry.sampledAtMs));
+  for (let position = 0; position < otherCount; position += 1) {
     const nodeId = nodeIds[position] as number;
     if (nodeId !== selfId)
       merge.add(reports[position] as NodeReport, nodeId, now - window.ageMs(sampledAtMs[position] as number));
   }
 }
 
-function takeEntries(merge: Merge, entries: News, selfId: number, now: number): void {
-  let read = 0;
+function mergeEntries(merge: TableMerge, entries: LoadUpdates, selfId: number, now: number): void {
+  let readCount = 0;
   for (const entry of entries) {
-    if (read === MAX_ENTRIES_READ) return;
-    read += 1;
-    if (entry.nodeId === selfId || !isSane(entry)) continue;
-    merge.mostSpeed = Math.max(merge.mostSpeed, entry.speed);
+    if (readCount === MAX_ENTRIES_READ) return;
+    readCount += 1;
+    if (entry.nodeId === selfId || !isValidEntry(entry)) continue;
+    merge.maxSpeed = Math.max(merge.maxSpeed, entry.speed);
     const sampledAtMs = now - entry.ageMs;
-    merge.add(entryOf(entry, sampledAtMs), entry.nodeId, sampledAtMs);
+    merge.add(toLoadEntry(entry, sampledAtMs), entry.nodeId, sampledAtMs);
   }
 }
 
 /** What to tell a peer: our own report first, then the freshest others, at most `windowSize` in all. */
 export function selectEntries(
-  board: Board,
-  own: BoardEntry | undefined,
+  loadTable: LoadTable,
+  selfEntry: LoadEntry | undefined,
   now: number,
   config: GossipConfig,
-): News {
-  const news = NewsBoard.of(board);
-  let others = Math.max(0, Math.min(news.size, config.windowSize - (own === undefined ? 0 : 1)));
+): LoadUpdates {
+  const sorted = SortedLoadTable.of(loadTable);
+  let otherCount = Math.max(0, Math.min(sorted.size, config.windowSize - (selfEntry === undefined ? 0 : 1)));
   // The freshest are first, so that what is too old is at the end.
-  while (others > 0 && now - (news.sampledAtMs[others - 1] as number) > config.forgetAfterMs) others -= 1;
-  return new Window(own, news, others, now);
+  while (otherCount > 0 && now - (sorted.sampledAtMs[otherCount - 1] as number) > config.entryTtlMs)
+    otherCount -= 1;
+  return new GossipWindow(selfEntry, sorted, otherCount, now);
 }
 
 /** The board without the nodes that are not in `members`: who left the cluster is no longer talked about. */
-export function withoutStrangers(board: Board, members: Pick<ReadonlyMap<number, unknown>, 'has'>): Board {
-  return NewsBoard.of(board).filter((nodeId) => members.has(nodeId));
+export function withoutNonMembers(
+  loadTable: LoadTable,
+  members: Pick<ReadonlyMap<number, unknown>, 'has'>,
+): LoadTable {
+  return SortedLoadTable.of(loadTable).filter((nodeId) => members.has(nodeId));
 }
 
 // A report that would poison arithmetic is dropped here, once, instead of being guarded against everywhere.
-function isSane(entry: WireEntry): boolean {
+function isValidEntry(entry: WireEntry): boolean {
   return (
     Number.isInteger(entry.nodeId) &&
     entry.nodeId < MAX_NODE_ID &&
-    isAmount(entry.nodeId) &&
-    isAmount(entry.ageMs) &&
-    isAmount(entry.bootEpoch) &&
-    isAmount(entry.seq) &&
-    isAmount(entry.upperRunnable) &&
-    areAmounts(entry) &&
+    isFiniteNonNegative(entry.nodeId) &&
+    isFiniteNonNegative(entry.ageMs) &&
+    isFiniteNonNegative(entry.bootEpoch) &&
+    isFiniteNonNegative(entry.seq) &&
+    isFiniteNonNegative(entry.upperRunnable) &&
+    hasValidAmounts(entry) &&
     entry.cpus > 0 &&
     entry.speed > 0
   );
 }
 
-function areAmounts({
+function hasValidAmounts({
   runnable,
   reserved,
   exportAgeMs,
@@ -98,16 +102,16 @@ function areAmounts({
   speed,
 }: NodeReport): boolean {
   return (
-    isAmount(runnable) &&
-    isAmount(reserved) &&
-    isAmount(exportAgeMs) &&
-    isAmount(freeMemoryBytes) &&
-    isAmount(totalMemoryBytes) &&
-    isAmount(cpus) &&
-    isAmount(speed)
+    isFiniteNonNegative(runnable) &&
+    isFiniteNonNegative(reserved) &&
+    isFiniteNonNegative(exportAgeMs) &&
+    isFiniteNonNegative(freeMemoryBytes) &&
+    isFiniteNonNegative(totalMemoryBytes) &&
+    isFiniteNonNegative(cpus) &&
+    isFiniteNonNegative(speed)
   );
 }
 
-function isAmount(figure: number): boolean {
-  return figure >= 0 && figure < Infinity;
+function isFiniteNonNegative(value: number): boolean {
+  return value >= 0 && value < Infinity;
 }

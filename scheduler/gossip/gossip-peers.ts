@@ -12,7 +12,7 @@ export interface MemberLookup {
 }
 
 /** With fewer live peers than this, a silent one is still tried only every fifth time (MOSIX infod). */
-const SILENT_EVERY = 5;
+const ANY_MEMBER_PERIOD = 5;
 
 /**
  * Up to `count` different peers to gossip with. Usually living ones; now and then (one time in max(5,
@@ -21,8 +21,8 @@ const SILENT_EVERY = 5;
 export function choosePeers(members: Members, count: number, rng: Rng): readonly number[] {
   const all = [...members.keys()];
   const alive = all.filter((nodeId) => members.get(nodeId) === 'alive');
-  const tryAnyone = rng() < 1 / Math.max(SILENT_EVERY, alive.length);
-  return pickDistinct(tryAnyone || alive.length === 0 ? all : alive, count, rng);
+  const includeUnreachable = rng() < 1 / Math.max(ANY_MEMBER_PERIOD, alive.length);
+  return pickDistinct(includeUnreachable || alive.length === 0 ? all : alive, count, rng);
 }
 
 /** Up to `count` different items, every choice equally likely: the first steps of a Fisher-Yates shuffle. */

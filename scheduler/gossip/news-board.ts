@@ -1,9 +1,9 @@
 // The board as it is kept: columns in step, freshest first, so that a merge is one pass that seldom looks
 // into a report. Boards share their reports.
-import type { Board, BoardEntry, NodeReport } from './news';
+import type { LoadTable, LoadEntry, NodeReport } from './news';
 
 /** News of the nodes, freshest first. Immutable. */
-export class NewsBoard implements Board {
+export class SortedLoadTable implements LoadTable {
   constructor(
     readonly reports: readonly NodeReport[],
     /** Whose each is. */
@@ -14,25 +14,25 @@ export class NewsBoard implements Board {
      * No node on the board is faster, so that who looks for a faster one seldom looks through the reports. It
      * may be of a node that has been forgotten: then looking is in vain, and nothing is missed.
      */
-    readonly mostSpeed: number,
+    readonly maxSpeed: number,
   ) {}
 
   /** A board as it is kept, made of one in any other form. */
-  static of(board: Board): NewsBoard {
-    if (board instanceof NewsBoard) return board;
-    const entries = [...board.values()].sort(
+  static of(loadTable: LoadTable): SortedLoadTable {
+    if (loadTable instanceof SortedLoadTable) return loadTable;
+    const entries = [...loadTable.values()].sort(
       (left, right) => right.sampledAtMs - left.sampledAtMs || left.nodeId - right.nodeId,
     );
-    return NewsBoard.inOrder(entries);
+    return SortedLoadTable.fromSorted(entries);
   }
 
-  private static inOrder(entries: readonly BoardEntry[]): NewsBoard {
-    const mostSpeed = entries.reduce((most, { speed }) => Math.max(most, speed), 0);
-    return new NewsBoard(
+  private static fromSorted(entries: readonly LoadEntry[]): SortedLoadTable {
+    const maxSpeed = entries.reduce((fastest, { speed }) => Math.max(fastest, speed), 0);
+    return new SortedLoadTable(
       entries,
       entries.map(({ nodeId }) => nodeId),
       entries.map(({ sampledAtMs }) => sampledAtMs),
-      mostSpeed,
+      maxSpeed,
     );
   }
 
@@ -40,7 +40,7 @@ export class NewsBoard implements Board {
     return this.reports.length;
   }
 
-  get(nodeId: number): BoardEntry | undefined {
+  get(nodeId: number): LoadEntry | undefined {
     const position = this.nodeIds.indexOf(nodeId);
     return position < 0 ? undefined : this.entries(position, position + 1)[0];
   }
@@ -53,35 +53,35 @@ export class NewsBoard implements Board {
     return [...this.nodeIds].values();
   }
 
-  values(): MapIterator<BoardEntry> {
+  values(): MapIterator<LoadEntry> {
     return this.entries(0, this.size).values();
   }
 
-  [Symbol.iterator](): MapIterator<[number, BoardEntry]> {
+  [Symbol.iterator](): MapIterator<[number, LoadEntry]> {
     return this.entries(0, this.size)
-      .map((entry): [number, BoardEntry] => [entry.nodeId, entry])
+      .map((entry): [number, LoadEntry] => [entry.nodeId, entry])
       .values();
   }
 
   /** Whether something holds for any news; makes nothing, where the whole board is looked at all the time. */
-  some(holds: (report: NodeReport, sampledAtMs: number) => boolean): boolean {
+  some(predicate: (report: NodeReport, sampledAtMs: number) => boolean): boolean {
     const { reports, sampledAtMs } = this;
     for (let position = 0; position < reports.length; position += 1) {
-      if (holds(reports[position] as NodeReport, sampledAtMs[position] as number)) return true;
+      if (predicate(reports[position] as NodeReport, sampledAtMs[position] as number)) return true;
     }
     return false;
   }
 
   /** The board without the nodes for which `keeps` says no. */
-  filter(keeps: (nodeId: number) => boolean): NewsBoard {
-    if (this.nodeIds.every((nodeId) => keeps(nodeId))) return this;
-    return NewsBoard.inOrder(this.entries(0, this.size).filter(({ nodeId }) => keeps(nodeId)));
+  filter(predicate: (nodeId: number) => boolean): SortedLoadTable {
+    if (this.nodeIds.every((nodeId) => predicate(nodeId))) return this;
+    return SortedLoadTable.fromSorted(this.entries(0, this.size).filter(({ nodeId }) => predicate(nodeId)));
   }
 
-  private entries(from: number, to: number): BoardEntry[] {
+  private entries(from: number, to: number): LoadEntry[] {
     return this.reports
       .slice(from, to)
-      .map((report, index) => entryOf(report, this.sampledAtMs[from + index] ?? 0));
+      .map((report, index) => toLoadEntry(report, this.sampledAtMs[from + index] ?? 0));
   }
 }
 
@@ -89,7 +89,7 @@ export class NewsBoard implements Board {
  * A report with its time. Field by field and in the order of `ownEntry`: V8 looks each field up by name once
  * a merge has met reports of more than four hidden classes.
  */
-export function entryOf(report: NodeReport, sampledAtMs: number): BoardEntry {
+export function toLoadEntry(report: NodeReport, sampledAtMs: number): LoadEntry {
   return {
     nodeId: report.nodeId,
     name: report.name,
@@ -105,7 +105,7 @@ export function entryOf(report: NodeReport, sampledAtMs: number): BoardEntry {
     totalMemoryBytes: report.totalMemoryBytes,
     admission: report.admission,
     degraded: report.degraded,
-    person: report.person,
+    interactive: report.interactive,
     sampledAtMs,
   };
 }

@@ -28,7 +28,7 @@ export interface NodeReport extends Capacity {
   /** Its agent has reason to doubt itself (Lifeguard): it was late lately. */
   readonly degraded: boolean;
   /** Somebody sits at it. */
-  readonly person: boolean;
+  readonly interactive: boolean;
   readonly admission: Admission;
 }
 
@@ -42,15 +42,15 @@ export interface WireEntry extends NodeReport {
  * What is told at once: the entries of a message as it came, or a part of a board that ten thousand nodes of
  * a simulation pass on without copying it.
  */
-export type News = Pick<readonly WireEntry[], 'length' | typeof Symbol.iterator>;
+export type LoadUpdates = Pick<readonly WireEntry[], 'length' | typeof Symbol.iterator>;
 
 /** A report on the board, with the time it was sampled on this node's own clock, in ms. */
-export interface BoardEntry extends NodeReport {
+export interface LoadEntry extends NodeReport {
   readonly sampledAtMs: number;
 }
 
 /** News by node, the freshest first. */
-export type Board = Pick<
-  ReadonlyMap<number, BoardEntry>,
+export type LoadTable = Pick<
+  ReadonlyMap<number, LoadEntry>,
   'get' | 'has' | 'size' | 'keys' | 'values' | typeof Symbol.iterator
 >;

@@ -2,10 +2,10 @@
 // itself (stopped, starved, suspended) it heard nobody, and what they said waits unread.
 
 /** Time as whoever looks at it regularly has lived it. Times are in ms. */
-export interface Awake {
+export interface AwakeTime {
   /** Goes on like the clock, but not while nobody looked. */
   readonly ms: number;
-  readonly lookedMs: number;
+  readonly lastTickMs: number;
   readonly wasLate: boolean;
 }
 
@@ -13,10 +13,10 @@ export interface Awake {
  * The agent looks every second, the model every four while its home has somebody away; two of the longer are
  * no stall yet. Body and host may count less, never more.
  */
-export const LATE_MS = 8_000;
+export const STALL_THRESHOLD_MS = 8_000;
 
-export function wake(now: number): Awake {
-  return { ms: now, lookedMs: now, wasLate: false };
+export function startAwakeTime(now: number): AwakeTime {
+  return { ms: now, lastTickMs: now, wasLate: false };
 }
 
 /**
@@ -24,9 +24,9 @@ export function wake(now: number): Awake {
  * `LATE_MS` nothing does, so that nobody is given up at the moment of waking; but where one look after the
  * other is late, that much of each, so that somebody starved gives up at last.
  */
-export function look({ ms, lookedMs, wasLate }: Awake, now: number): Awake {
-  const passedMs = Math.max(0, now - lookedMs);
-  const isLate = passedMs > LATE_MS;
-  const countedMs = !isLate ? passedMs : wasLate ? LATE_MS : 0;
-  return { ms: ms + countedMs, lookedMs: now, wasLate: isLate };
+export function tickAwakeTime({ ms, lastTickMs, wasLate }: AwakeTime, now: number): AwakeTime {
+  const elapsedMs = Math.max(0, now - lastTickMs);
+  const isLate = elapsedMs > STALL_THRESHOLD_MS;
+  const countedMs = !isLate ? elapsedMs : wasLate ? STALL_THRESHOLD_MS : 0;
+  return { ms: ms + countedMs, lastTickMs: now, wasLate: isLate };
 }

@@ -1,27 +1,27 @@
 // What a node does with a unit whose move it lost sight of, given what the home says: pure, and a table in
 // its test. Two rules make it safe: only the home's record decides, and who has no answer lets nothing run.
-import type { Copy, HomeAnswer } from './unit';
+import type { TreeCopy, HomeAnswer } from './unit';
 
 export type FrozenVerdict = 'wait' | 'thaw' | 'end';
-export type HeldVerdict = 'wait' | 'go' | 'abort';
+export type PausedVerdict = 'wait' | 'go' | 'abort';
 /** `wait`: it goes on running, or standing still, as it does. */
-export type BodyVerdict = 'wait' | 'run' | 'stand-still' | 'end-unknown' | 'end-silent';
+export type GuestVerdict = 'wait' | 'run' | 'stand-still' | 'end-unknown' | 'end-silent';
 
 /**
  * A node that was silent for so long is taken for gone for good, with all that could wait for the program, or
  * with the program. A busy one, a stopped agent, a cable that is out for the night are not.
  */
-export const GONE_MS = 24 * 3_600_000;
+export const PERMANENT_FAILURE_MS = 24 * 3_600_000;
 
 /**
  * The source's copy, frozen and dumped. `answer` undefined: the home could not be asked.
  * A unit that was never away has no record at its home: that reads as incarnation 0, which is then its own.
  */
-export function judgeFrozen(copy: Copy, answer: HomeAnswer | undefined): FrozenVerdict {
-  if (answer === undefined || answer.moving) return 'wait';
+export function decideFrozen(copy: TreeCopy, answer: HomeAnswer | undefined): FrozenVerdict {
+  if (answer === undefined || answer.migrating) return 'wait';
   // committed elsewhere, or the home has forgotten it
-  if (answer.incarnation !== copy.incarnation) return 'end';
-  return copy.incarnation === 0 || answer.node === copy.node ? 'thaw' : 'end';
+  if (answer.generation !== copy.generation) return 'end';
+  return copy.generation === 0 || answer.node === copy.node ? 'thaw' : 'end';
 }
 
 /**
@@ -29,17 +29,19 @@ export function judgeFrozen(copy: Copy, answer: HomeAnswer | undefined): FrozenV
  * that is not held cannot be what the home has committed to: that one ran already and is gone. One that is may
  * be the only copy.
  */
-export function judgeHeld(
-  copy: Copy & { readonly isHeld: boolean },
+export function decidePaused(
+  copy: TreeCopy & { readonly isPaused: boolean },
   answer: HomeAnswer | undefined,
   silentMs: number,
-  homeLostMs: number,
-): HeldVerdict {
+  homeTimeoutMs: number,
+): PausedVerdict {
   if (answer === undefined)
-    return silentMs > (copy.isHeld ? Math.max(GONE_MS, homeLostMs) : homeLostMs) ? 'abort' : 'wait';
-  if (answer.node === copy.node && answer.incarnation === copy.incarnation)
-    return copy.isHeld ? 'go' : 'abort'; // committed: a later move begins only when this one runs
-  return answer.moving ? 'wait' : 'abort';
+    return silentMs > (copy.isPaused ? Math.max(PERMANENT_FAILURE_MS, homeTimeoutMs) : homeTimeoutMs)
+      ? 'abort'
+      : 'wait';
+  if (answer.node === copy.node && answer.generation === copy.generation)
+    return copy.isPaused ? 'go' : 'abort'; // committed: a later move begins only when this one runs
+  return answer.migrating ? 'wait' : 'abort';
 }
 
 /**
@@ -48,18 +50,18 @@ export function judgeHeld(
  * move is `judgeFrozen`'s, which knows that others may still need its memory; only the end of its home ends it
  * here. One that is being saved nobody needs but the home that has asked for that.
  */
-export function judgeBody(
-  copy: Copy & { readonly isFrozen: boolean; readonly isSaved?: boolean },
+export function decideGuest(
+  copy: TreeCopy & { readonly isFrozen: boolean; readonly isCheckpointing?: boolean },
   answer: HomeAnswer | undefined,
-  aloneMs: number,
-  homeLostMs: number,
-): BodyVerdict {
+  detachedMs: number,
+  homeTimeoutMs: number,
+): GuestVerdict {
   if (answer === undefined) {
-    if (aloneMs > Math.max(GONE_MS, homeLostMs)) return 'end-silent';
-    return aloneMs > homeLostMs && !copy.isFrozen ? 'stand-still' : 'wait';
+    if (detachedMs > Math.max(PERMANENT_FAILURE_MS, homeTimeoutMs)) return 'end-silent';
+    return detachedMs > homeTimeoutMs && !copy.isFrozen ? 'stand-still' : 'wait';
   }
-  const isHere = answer.node === copy.node && answer.incarnation === copy.incarnation;
-  if (answer.moving || (copy.isFrozen && (isHere || copy.isSaved !== true))) return 'wait';
+  const isHere = answer.node === copy.node && answer.generation === copy.generation;
+  if (answer.migrating || (copy.isFrozen && (isHere || copy.isCheckpointing !== true))) return 'wait';
   return isHere ? 'run' : 'end-unknown';
 }
 
@@ -68,17 +70,20 @@ export function judgeBody(
  * run on without an agent, so one that is stopped or busy is waited for while its machine still takes
  * connections, which it did last `unseenMs` ago.
  */
-export function isHostLost(silentMs: number, unseenMs: number, hostLostMs: number): boolean {
-  return Math.min(silentMs, unseenMs) > hostLostMs || silentMs > Math.max(GONE_MS, hostLostMs);
+export function isRemoteNodeDead(silentMs: number, unreachableMs: number, remoteTimeoutMs: number): boolean {
+  return (
+    Math.min(silentMs, unreachableMs) > remoteTimeoutMs ||
+    silentMs > Math.max(PERMANENT_FAILURE_MS, remoteTimeoutMs)
+  );
 }
 
 /**
  * Whether the memory that is left of `copy` here is of use to nobody: the program is not where, and what,
  * needed it any more.
  */
-export function isMemoryForgotten(
-  copy: { readonly target: number; readonly incarnation: number },
+export function isRetainedMemoryObsolete(
+  copy: { readonly target: number; readonly generation: number },
   answer: HomeAnswer,
 ): boolean {
-  return answer.node !== copy.target || answer.incarnation !== copy.incarnation + 1;
+  return answer.node !== copy.target || answer.generation !== copy.generation + 1;
 }

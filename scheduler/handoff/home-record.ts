@@ -1,44 +1,48 @@
 // The home's record of a unit as an automaton: incarnation n on a node, a move under way or not,
 // compare-and-set to n + 1 elsewhere. This record alone decides where a unit is.
-import type { Copy, HomeAnswer, UnitRef } from './unit';
+import type { TreeCopy, HomeAnswer, TreeRef } from './unit';
 
 /** A move of a unit: what it is before and what it will be after, if it is committed. */
-export interface MovePlan {
+export interface MigrationPlan {
   readonly source: number;
   readonly target: number;
-  readonly before: UnitRef;
-  readonly after: UnitRef;
+  readonly before: TreeRef;
+  readonly after: TreeRef;
 }
 
 // so many attempts a millisecond can be told apart; 2^53 then lasts until the year 2248
-const NUMBERS_PER_MS = 1024;
+const IDS_PER_MS = 1024;
 
 /**
  * Number of the next attempt to move anything from this home: higher than `last`, and higher than those of an
  * earlier agent as long as the wall clock (`wallMs`) does not go backwards. `chance`, in [0, 1), keeps them
  * apart even then.
  */
-export function nextMoveNumber(last: number, wallMs: number, chance: number): number {
-  return Math.max(last + 1, Math.floor(wallMs) * NUMBERS_PER_MS + Math.floor(chance * NUMBERS_PER_MS));
+export function nextMigrationId(last: number, wallMs: number, random: number): number {
+  return Math.max(last + 1, Math.floor(wallMs) * IDS_PER_MS + Math.floor(random * IDS_PER_MS));
 }
 
 /** Where the home says a unit is: the last commit, and whether a move is under way. */
-export function locate(record: Copy | undefined, isMoving: boolean): HomeAnswer {
-  return { node: record?.node ?? 0, incarnation: record?.incarnation ?? 0, moving: isMoving };
+export function locate(record: TreeCopy | undefined, isMigrating: boolean): HomeAnswer {
+  return { node: record?.node ?? 0, generation: record?.generation ?? 0, migrating: isMigrating };
 }
 
 /** A move from where the record says it is; one that was never away is at `self` in incarnation 0. */
-export function planMove(
+export function planMigration(
   self: number,
-  record: Copy | undefined,
-  { pid, target, move }: { readonly pid: number; readonly target: number; readonly move: number },
-): MovePlan {
-  const incarnation = record?.incarnation ?? 0;
+  record: TreeCopy | undefined,
+  {
+    pid,
+    target,
+    migrationId,
+  }: { readonly pid: number; readonly target: number; readonly migrationId: number },
+): MigrationPlan {
+  const generation = record?.generation ?? 0;
   return {
     source: record?.node ?? self,
     target,
-    before: { pid, incarnation, move },
-    after: { pid, incarnation: incarnation + 1, move },
+    before: { pid, generation, migrationId },
+    after: { pid, generation: generation + 1, migrationId },
   };
 }
 
@@ -47,26 +51,26 @@ export function planMove(
  * it must not be committed.
  */
 export function mayCommit(
-  record: Copy | undefined,
-  { before, source }: Pick<MovePlan, 'before' | 'source'>,
+  record: TreeCopy | undefined,
+  { before, source }: Pick<MigrationPlan, 'before' | 'source'>,
 ): boolean {
-  if (before.incarnation === 0) return record === undefined;
-  return record?.incarnation === before.incarnation && record.node === source;
+  if (before.generation === 0) return record === undefined;
+  return record?.generation === before.generation && record.node === source;
 }
 
 /**
  * What becomes of the source's copy after the commit: the first one was born here and leaves deputies, of a
  * body nothing stays.
  */
-export function endOfSource({ before }: Pick<MovePlan, 'before'>): 'deputies' | 'discard' {
-  return before.incarnation === 0 ? 'deputies' : 'discard';
+export function sourceCleanupKind({ before }: Pick<MigrationPlan, 'before'>): 'deputies' | 'discard' {
+  return before.generation === 0 ? 'deputies' : 'discard';
 }
 
 /**
  * The node that may still hold a frozen copy of the incarnation before, to be told once more by a home that
  * was started again.
  */
-export function sourceToTell(node: number, visited: readonly number[]): number | undefined {
+export function previousSourceNode(node: number, visited: readonly number[]): number | undefined {
   const source = visited.at(-2);
   return source === node ? undefined : source;
 }

@@ -6,36 +6,39 @@
  * answer. No clocks are compared, only how fast they go, and an answer that was long under way counts from its question.
  */
 export const LEASE = {
-  askMs: 5_000,
-  hostMs: 20_000,
+  renewIntervalMs: 5_000,
+  remoteExpiryMs: 20_000,
   /** More by what clocks drift apart in that time (10 ms) and by how long a busy host takes to freeze a program. */
-  homeMs: 26_000,
+  homeExpiryMs: 26_000,
 } as const;
 
 /** What the home knows of a host that has a lease. Times in ms, of its own clock. */
 export interface LeaseView {
   /** Its last answer to the host. */
-  readonly answeredMs: number;
+  readonly leaseRenewedMs: number;
   /** For so long the host's agent has not answered. */
   readonly silentMs: number;
   /** For so long its machine has taken no connection. */
-  readonly unseenMs: number;
+  readonly unreachableMs: number;
 }
 
 /**
  * In how many ms the home may begin the program again, if nothing is heard until then. One whose agent alone is silent
  * has stopped sooner, but is waited for: what it has done since it was saved would be lost.
  */
-export function msUntilBegun(
-  { answeredMs, silentMs, unseenMs }: LeaseView,
+export function msUntilRestart(
+  { leaseRenewedMs, silentMs, unreachableMs }: LeaseView,
   nowMs: number,
-  hostLostMs: number,
+  remoteTimeoutMs: number,
 ): number {
-  const untilGoneMs = unseenMs === 0 ? Infinity : LEASE.homeMs - unseenMs;
-  return Math.max(answeredMs + LEASE.homeMs - nowMs, Math.min(untilGoneMs, hostLostMs - silentMs));
+  const untilDeadMs = unreachableMs === 0 ? Infinity : LEASE.homeExpiryMs - unreachableMs;
+  return Math.max(
+    leaseRenewedMs + LEASE.homeExpiryMs - nowMs,
+    Math.min(untilDeadMs, remoteTimeoutMs - silentMs),
+  );
 }
 
 /** Whether it may do so now. */
-export function mayBeginAgain(view: LeaseView, nowMs: number, hostLostMs: number): boolean {
-  return msUntilBegun(view, nowMs, hostLostMs) < 0;
+export function mayRestart(view: LeaseView, nowMs: number, remoteTimeoutMs: number): boolean {
+  return msUntilRestart(view, nowMs, remoteTimeoutMs) < 0;
 }

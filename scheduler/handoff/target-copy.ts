@@ -1,22 +1,22 @@
 // Which words about a unit on its way here the target listens to, and what it makes of them. Asking when
 // nobody says anything is doubt.ts.
-import type { UnitRef } from './unit';
+import type { TreeRef } from './unit';
 
 /** A unit on its way here, from Prepare until it runs or is given up. */
-export interface PendingRef extends UnitRef {
+export interface PendingRef extends TreeRef {
   /** It is complete, on record, and what holds it lives. */
-  readonly isHeld: boolean;
+  readonly isPaused: boolean;
   /** It is being taken back. */
-  readonly isUndone: boolean;
+  readonly isRolledBack: boolean;
 }
 
 /** Whether what is said of `asked` is meant for this unit. */
-export function isMeant(pending: PendingRef | undefined, asked: UnitRef): boolean {
+export function matchesPending(pending: PendingRef | undefined, requested: TreeRef): boolean {
   return (
     pending !== undefined &&
-    !pending.isUndone &&
-    pending.incarnation === asked.incarnation &&
-    (asked.move === 0 || pending.move === asked.move)
+    !pending.isRolledBack &&
+    pending.generation === requested.generation &&
+    (requested.migrationId === 0 || pending.migrationId === requested.migrationId)
   );
 }
 
@@ -25,24 +25,27 @@ export function isMeant(pending: PendingRef | undefined, asked: UnitRef): boolea
  * the earlier one was not committed; `stale` when the announcement is the older one, held up by the network:
  * the other may be committed already.
  */
-export function judgePrepare(earlier: UnitRef | undefined, asked: UnitRef): 'take' | 'replace' | 'stale' {
+export function decidePrepare(
+  earlier: TreeRef | undefined,
+  requested: TreeRef,
+): 'take' | 'replace' | 'stale' {
   if (earlier === undefined) return 'take';
-  if (earlier.incarnation !== asked.incarnation)
-    return earlier.incarnation < asked.incarnation ? 'replace' : 'stale';
-  return earlier.move < asked.move ? 'replace' : 'stale';
+  if (earlier.generation !== requested.generation)
+    return earlier.generation < requested.generation ? 'replace' : 'stale';
+  return earlier.migrationId < requested.migrationId ? 'replace' : 'stale';
 }
 
 /**
  * After the commit: whether a held body is to run now. Asked again for one that runs already (`running`: its
  * incarnation), it does.
  */
-export function judgeGo(
+export function decideResume(
   running: number | undefined,
   pending: PendingRef | undefined,
-  asked: UnitRef,
+  requested: TreeRef,
 ): 'runs' | 'go' | 'not-held' {
-  if (running === asked.incarnation) return 'runs';
-  return isMeant(pending, asked) && pending?.isHeld === true ? 'go' : 'not-held';
+  if (running === requested.generation) return 'runs';
+  return matchesPending(pending, requested) && pending?.isPaused === true ? 'go' : 'not-held';
 }
 
 /**
@@ -50,11 +53,11 @@ export function judgeGo(
  * it may have asked before it froze the unit, so that says nothing about the move. `gone`: there is no such
  * body here, for good.
  */
-export function judgeJoin(
+export function decideJoin(
   frozen: number | undefined,
-  go: ReturnType<typeof judgeGo>,
-  asked: UnitRef,
+  resumeVerdict: ReturnType<typeof decideResume>,
+  requested: TreeRef,
 ): 'frozen' | 'join' | 'gone' {
-  if (frozen === asked.incarnation) return 'frozen';
-  return go === 'not-held' ? 'gone' : 'join';
+  if (frozen === requested.generation) return 'frozen';
+  return resumeVerdict === 'not-held' ? 'gone' : 'join';
 }

@@ -6,29 +6,29 @@ export interface FileWaits {
   /** In all its life, in ms. */
   readonly waitedMs: number;
   /** Part of the last seconds in which its programs waited, 0 to 1. */
-  readonly part: number;
+  readonly share: number;
 }
 
 /** So long, in ms, the past counts. */
-const MEMORY_MS = 4_000;
+const SMOOTHING_WINDOW_MS = 4_000;
 /** Less is not worth a move. */
-const LEAST_PART = 0.2;
+const MIN_WAIT_SHARE = 0.2;
 
 /** After another look at the count; `last` undefined: the first. */
-export function countFileWaits(last: FileWaits | undefined, waitedMs: number, nowMs: number): FileWaits {
-  if (last === undefined || nowMs <= last.atMs) return { atMs: nowMs, waitedMs, part: last?.part ?? 0 };
-  const passedMs = nowMs - last.atMs;
-  const part = Math.min(1, Math.max(0, waitedMs - last.waitedMs) / passedMs);
-  const weight = Math.min(1, passedMs / MEMORY_MS);
-  return { atMs: nowMs, waitedMs, part: last.part + (part - last.part) * weight };
+export function updateFileWaits(last: FileWaits | undefined, waitedMs: number, nowMs: number): FileWaits {
+  if (last === undefined || nowMs <= last.atMs) return { atMs: nowMs, waitedMs, share: last?.share ?? 0 };
+  const elapsedMs = nowMs - last.atMs;
+  const share = Math.min(1, Math.max(0, waitedMs - last.waitedMs) / elapsedMs);
+  const weight = Math.min(1, elapsedMs / SMOOTHING_WINDOW_MS);
+  return { atMs: nowMs, waitedMs, share: last.share + (share - last.share) * weight };
 }
 
 /**
  * Whether a program that computes for `load` of its time waits for longer than that. What was read ahead while it
  * computed it has not waited for.
  */
-export function waitsMoreThanComputes(part: number | undefined, load: number): boolean {
-  if (part === undefined) return false;
-  const waited = Math.min(part, 1 - load);
-  return waited >= LEAST_PART && waited > load;
+export function isFileBound(share: number | undefined, load: number): boolean {
+  if (share === undefined) return false;
+  const waited = Math.min(share, 1 - load);
+  return waited >= MIN_WAIT_SHARE && waited > load;
 }

@@ -21,7 +21,7 @@ export function upperLoad(old: number, sampled: number): number {
  * The load by which `balance` sheds: of a rise since the last sample half counts at once and all of it when
  * it lasts, a fall at once.
  */
-export function lastingLoad(before: number, sampled: number): number {
+export function sustainedLoad(before: number, sampled: number): number {
   return sampled > before ? (before + sampled) / 2 : sampled;
 }
 
@@ -68,6 +68,6 @@ export function demandOf(load: number, runnable: number, capacity: Capacity): nu
  * The part a process had in the node's sampled runnable tasks: as it was counted, else what it used, undone
  * by the share it got.
  */
-export function partOf(process: ProcessSample, runnable: number, capacity: Capacity): number {
+export function runnableShareOf(process: ProcessSample, runnable: number, capacity: Capacity): number {
   return process.runnable ?? process.load / fairShare(runnable, capacity);
 }

@@ -1,16 +1,16 @@
 // This node's own load: as last sampled, and as it must be by now.
-import { demandOf, meanLoad, partOf, upperLoad } from './load';
+import { demandOf, meanLoad, runnableShareOf, upperLoad } from './load';
 import type { NodeSample, ProcessSample } from './samples';
 
 /** This node as last sampled, with its filters. All loads are in runnable tasks. */
-export interface OwnLoad {
+export interface LocalLoad {
   /** Undefined until the first sample. */
   readonly sample: NodeSample | undefined;
   readonly sampledAtMs: number;
   /** As sampled, less what has left since. */
-  readonly presentRunnable: number;
+  readonly currentRunnable: number;
   /** What stayed by the sample before: pressure counts in full only when it lasts for two. */
-  readonly beforeRunnable: number;
+  readonly previousRunnable: number;
   /** Rises slowly, falls at once: what MOSIX decides by. */
   readonly meanRunnable: number;
   /** Rises at once, falls slowly: what MOSIX tells others. */
@@ -22,12 +22,12 @@ export interface OwnLoad {
 }
 
 /** Before the first sample. */
-export function createOwnLoad(): OwnLoad {
+export function createLocalLoad(): LocalLoad {
   return {
     sample: undefined,
     sampledAtMs: -Infinity,
-    presentRunnable: 0,
-    beforeRunnable: 0,
+    currentRunnable: 0,
+    previousRunnable: 0,
     meanRunnable: 0,
     upperRunnable: 0,
     exportAgeMs: 0,
@@ -39,39 +39,39 @@ export function createOwnLoad(): OwnLoad {
  * After a sample; `staying` is what stayed by what was known until now, `exportAgeMs` what may leave by the
  * new sample.
  */
-export function sampledLoad(
-  own: OwnLoad,
+export function withLoadSample(
+  localLoad: LocalLoad,
   sample: NodeSample,
   staying: number,
   exportAgeMs: number,
   now: number,
-): OwnLoad {
+): LocalLoad {
   return {
     sample,
     sampledAtMs: now,
-    presentRunnable: sample.runnable,
-    beforeRunnable: staying,
-    meanRunnable: meanLoad(own.meanRunnable, sample.runnable),
-    upperRunnable: upperLoad(own.upperRunnable, sample.runnable),
+    currentRunnable: sample.runnable,
+    previousRunnable: staying,
+    meanRunnable: meanLoad(localLoad.meanRunnable, sample.runnable),
+    upperRunnable: upperLoad(localLoad.upperRunnable, sample.runnable),
     exportAgeMs,
-    seq: own.seq + 1,
+    seq: localLoad.seq + 1,
   };
 }
 
 /** The same load with other figures; field by field, as in state.ts. */
-export function withFigures(own: OwnLoad, changes: Partial<OwnLoad>): OwnLoad {
+export function withLoadChanges(localLoad: LocalLoad, changes: Partial<LocalLoad>): LocalLoad {
   const {
     sample,
     sampledAtMs,
-    presentRunnable,
-    beforeRunnable,
+    currentRunnable,
+    previousRunnable,
     meanRunnable,
     upperRunnable,
     exportAgeMs,
     seq,
-  } = own;
+  } = localLoad;
   return Object.assign(
-    { sample, sampledAtMs, presentRunnable, beforeRunnable, meanRunnable, upperRunnable, exportAgeMs, seq },
+    { sample, sampledAtMs, currentRunnable, previousRunnable, meanRunnable, upperRunnable, exportAgeMs, seq },
     changes,
   );
 }
@@ -80,57 +80,66 @@ export function withFigures(own: OwnLoad, changes: Partial<OwnLoad>): OwnLoad {
  * After something we tell others has changed, such as a promise of `moreRunnable`. Before the first sample
  * nothing is told.
  */
-export function retold(own: OwnLoad, moreRunnable = 0): OwnLoad {
-  return own.sample === undefined
-    ? own
-    : withFigures(own, { upperRunnable: Math.max(0, own.upperRunnable + moreRunnable), seq: own.seq + 1 });
+export function withNextSeq(localLoad: LocalLoad, extraRunnable = 0): LocalLoad {
+  return localLoad.sample === undefined
+    ? localLoad
+    : withLoadChanges(localLoad, {
+        upperRunnable: Math.max(0, localLoad.upperRunnable + extraRunnable),
+        seq: localLoad.seq + 1,
+      });
 }
 
 /**
  * After deciding that something leaves: MOSIX's mean shall not ask for the next before the effect shows.
  * Lowered from the last sample, for a mean that still climbs is below the truth anyway.
  */
-export function lighterMean(own: OwnLoad, demand: number): OwnLoad {
-  return withFigures(own, {
-    meanRunnable: Math.min(own.meanRunnable, Math.max(0, own.presentRunnable - demand)),
+export function withReducedMean(localLoad: LocalLoad, demand: number): LocalLoad {
+  return withLoadChanges(localLoad, {
+    meanRunnable: Math.min(localLoad.meanRunnable, Math.max(0, localLoad.currentRunnable - demand)),
   });
 }
 
 /** After deciding that a process leaves: what lasted until now lasts without it. */
-export function withoutPart(own: OwnLoad, process: ProcessSample | undefined): OwnLoad {
-  if (own.sample === undefined || process === undefined) return own;
-  return withFigures(own, {
-    beforeRunnable: Math.max(0, own.beforeRunnable - partOf(process, own.sample.runnable, own.sample)),
+export function withDepartureDecided(localLoad: LocalLoad, process: ProcessSample | undefined): LocalLoad {
+  if (localLoad.sample === undefined || process === undefined) return localLoad;
+  return withLoadChanges(localLoad, {
+    previousRunnable: Math.max(
+      0,
+      localLoad.previousRunnable - runnableShareOf(process, localLoad.sample.runnable, localLoad.sample),
+    ),
   });
 }
 
 /** After a process has left. */
-export function withoutProcess(own: OwnLoad, process: ProcessSample | undefined): OwnLoad {
-  if (own.sample === undefined || process === undefined) return own;
-  const part = partOf(process, own.sample.runnable, own.sample);
-  return withFigures(own, { presentRunnable: Math.max(0, own.presentRunnable - part), seq: own.seq + 1 });
+export function withoutProcess(localLoad: LocalLoad, process: ProcessSample | undefined): LocalLoad {
+  if (localLoad.sample === undefined || process === undefined) return localLoad;
+  const share = runnableShareOf(process, localLoad.sample.runnable, localLoad.sample);
+  return withLoadChanges(localLoad, {
+    currentRunnable: Math.max(0, localLoad.currentRunnable - share),
+    seq: localLoad.seq + 1,
+  });
 }
 
 /** The runnable tasks that stay when these processes have left. */
 export function stayingRunnable(
-  own: OwnLoad,
+  localLoad: LocalLoad,
   processes: readonly ProcessSample[],
   isLeaving: (pid: number) => boolean,
 ): number {
-  const { sample } = own;
+  const { sample } = localLoad;
   if (sample === undefined) return 0;
   const leaving = processes.reduce(
-    (sum, process) => sum + (isLeaving(process.pid) ? partOf(process, sample.runnable, sample) : 0),
+    (sum, process) => sum + (isLeaving(process.pid) ? runnableShareOf(process, sample.runnable, sample) : 0),
     0,
   );
-  return Math.max(0, own.presentRunnable - leaving);
+  return Math.max(0, localLoad.currentRunnable - leaving);
 }
 
 /**
  * How many runnable tasks a process takes along when it leaves, at least 1. As they were counted, where others have a part
  * of the node's CPUs, such as other virtual machines: what it used says too little then.
  */
-export function demandHere(process: ProcessSample, smoothedLoad: number, node: NodeSample): number {
+export function estimateDemand(process: ProcessSample, smoothedLoad: number, node: NodeSample): number {
   const used = demandOf(Math.max(smoothedLoad, process.load), node.runnable, node);
   return Math.max(used, process.runnable ?? 0);
 }

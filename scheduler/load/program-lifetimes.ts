@@ -2,27 +2,27 @@
 // name is that of the executed file; of a shell or interpreter with what it runs ("dash:gcc").
 
 /** What one has computed moves the mean by a quarter: a name means something else in the next directory. */
-const WEIGHT = 1 / 4;
+const CPU_TIME_WEIGHT = 1 / 4;
 /** Until a birth elsewhere was measured, in ms. */
-const FIRST_COST_MS = 100;
+const INITIAL_LAUNCH_COST_MS = 100;
 /**
  * A dearer birth than before moves the cost by this part only: it was the machine that was busy. A cheaper
  * one counts at once.
  */
 const COST_WEIGHT = 1 / 16;
 /** Each program that ends takes this part off what a birth costs more than at first: else none might be tried again. */
-const FORGOTTEN = 1 / 64;
+const COST_DECAY = 1 / 64;
 /** What cannot be born elsewhere is left alone for so long, in ms: trying costs a detour every time. */
-const UNFIT_MS = 10_000;
+const REFUSAL_BACKOFF_MS = 10_000;
 /** A program that computes no longer has ended before anybody could want it back at its home, in ms. */
-const SOON_MS = 60_000;
-const MOST_NAMES = 2_000; // half of what native/exec/agent.c keeps
+const SHORT_LIVED_MS = 60_000;
+const MAX_NAMES = 2_000; // half of what native/exec/agent.c keeps
 
 /**
  * They start others, which find places of their own; or they are krg's, or look at their own node; or a
  * person sits before them.
  */
-const STARTERS = [
+const LAUNCHERS = [
   'make',
   'gmake',
   'ninja',
@@ -43,7 +43,7 @@ const STARTERS = [
   'mpirun',
   'mpiexec',
 ];
-const LOCAL = [
+const NODE_LOCAL_PROGRAMS = [
   'migrate',
   'mosctl',
   'mosmon',
@@ -71,7 +71,7 @@ const LOCAL = [
   'docker',
   'podman',
 ];
-const PEOPLE = [
+const INTERACTIVE_PROGRAMS = [
   'ssh',
   'sshd',
   'sudo',
@@ -90,14 +90,19 @@ const PEOPLE = [
   'man',
   'mc',
 ];
-const STARTER_NAMES: ReadonlySet<string> = new Set(STARTERS);
-const NEVER: ReadonlySet<string> = new Set([...STARTERS, ...LOCAL, ...PEOPLE]);
-const KRG =
+const LAUNCHER_NAMES: ReadonlySet<string> = new Set(LAUNCHERS);
+const ALWAYS_LOCAL: ReadonlySet<string> = new Set([
+  ...LAUNCHERS,
+  ...NODE_LOCAL_PROGRAMS,
+  ...INTERACTIVE_PROGRAMS,
+]);
+const KRG_PROGRAM =
   /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|enter|inject|deputy|shim|files|criu|exec|pages|view|procfs))$/;
 /**
  * Parts of a compiler hand each other files in /tmp, which nodes need not share: they go with their driver.
  */
-const PART = /^(?:.*-)?(?:as|ld|ld\.\w+|gold|cc1|cc1plus|cc1obj|f951|gnat1|lto1|lto-wrapper|collect2)$/;
+const COMPILER_STAGE =
+  /^(?:.*-)?(?:as|ld|ld\.\w+|gold|cc1|cc1plus|cc1obj|f951|gnat1|lto1|lto-wrapper|collect2)$/;
 /** A shell that nothing was given to run reads from a person or a pipe. */
 const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
 
@@ -105,73 +110,74 @@ const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
  * never: it stays, whatever is learnt. brief: it computes less than a birth elsewhere costs. unfit: it could
  * not be born elsewhere lately. long: it pays where no CPU is free. unknown: none has ended yet.
  */
-export type Verdict = 'never' | 'brief' | 'unfit' | 'long' | 'unknown';
+export type ProgramClass = 'never' | 'brief' | 'unfit' | 'long' | 'unknown';
 
-export class ProgramNames {
-  private readonly works = new Map<string, number>();
-  private readonly unfit = new Map<string, number>();
-  private cost: number | undefined;
+export class ProgramLifetimes {
+  private readonly meanCpuMs = new Map<string, number>();
+  private readonly refusedUntilMs = new Map<string, number>();
+  private launchCostMs: number | undefined;
 
   /** What a birth elsewhere costs while the machines are not busy, in ms. */
   get costMs(): number {
-    return this.cost ?? FIRST_COST_MS;
+    return this.launchCostMs ?? INITIAL_LAUNCH_COST_MS;
   }
 
   /** `runningMs`: what one that has not ended yet has computed. */
-  verdict(name: string, runningMs: number, nowMs: number): Verdict {
-    if (isNever(name)) return 'never';
-    const meanMs = this.works.get(name);
+  classify(name: string, runningMs: number, nowMs: number): ProgramClass {
+    if (isAlwaysLocal(name)) return 'never';
+    const meanMs = this.meanCpuMs.get(name);
     if (Math.max(meanMs ?? 0, runningMs) <= this.costMs) return meanMs === undefined ? 'unknown' : 'brief';
-    return nowMs < (this.unfit.get(name) ?? 0) ? 'unfit' : 'long';
+    return nowMs < (this.refusedUntilMs.get(name) ?? 0) ? 'unfit' : 'long';
   }
 
   /** Whether those of this name have ended soon so far, as compilers do. */
-  endsSoon(name: string): boolean {
-    return (this.works.get(name) ?? Infinity) <= SOON_MS;
+  isShortLived(name: string): boolean {
+    return (this.meanCpuMs.get(name) ?? Infinity) <= SHORT_LIVED_MS;
   }
 
   /** One has ended that computed for so many ms. */
-  lived(name: string, workMs: number): void {
-    if (this.costMs > FIRST_COST_MS) this.cost = this.costMs - (this.costMs - FIRST_COST_MS) * FORGOTTEN;
-    const before = this.works.get(name);
-    this.works.delete(name); // the first of the map is the one nobody has used for longest
-    this.works.set(name, before === undefined ? workMs : before + (workMs - before) * WEIGHT);
-    const [oldest] = this.works.keys();
-    if (this.works.size > MOST_NAMES && oldest !== undefined) this.works.delete(oldest);
+  recordExit(name: string, cpuMs: number): void {
+    if (this.costMs > INITIAL_LAUNCH_COST_MS)
+      this.launchCostMs = this.costMs - (this.costMs - INITIAL_LAUNCH_COST_MS) * COST_DECAY;
+    const before = this.meanCpuMs.get(name);
+    this.meanCpuMs.delete(name); // the first of the map is the one nobody has used for longest
+    this.meanCpuMs.set(name, before === undefined ? cpuMs : before + (cpuMs - before) * CPU_TIME_WEIGHT);
+    const [oldest] = this.meanCpuMs.keys();
+    if (this.meanCpuMs.size > MAX_NAMES && oldest !== undefined) this.meanCpuMs.delete(oldest);
   }
 
   /** One was born elsewhere, which took so many ms. */
-  born(costMs: number): void {
-    this.cost = costMs < this.costMs ? costMs : this.costMs + (costMs - this.costMs) * COST_WEIGHT;
+  recordLaunch(costMs: number): void {
+    this.launchCostMs = costMs < this.costMs ? costMs : this.costMs + (costMs - this.costMs) * COST_WEIGHT;
   }
 
   /** One could not be born elsewhere. */
-  refused(name: string, nowMs: number): void {
-    if (this.unfit.size >= MOST_NAMES) this.unfit.clear();
-    this.unfit.set(name, nowMs + UNFIT_MS);
+  recordRefusal(name: string, nowMs: number): void {
+    if (this.refusedUntilMs.size >= MAX_NAMES) this.refusedUntilMs.clear();
+    this.refusedUntilMs.set(name, nowMs + REFUSAL_BACKOFF_MS);
   }
 }
 
 /** Whether a program of this name is there to start others. */
-export function isStarter(name: string): boolean {
-  return STARTER_NAMES.has(name);
+export function isLauncher(name: string): boolean {
+  return LAUNCHER_NAMES.has(name);
 }
 
 /**
  * Whether a unit whose root has DISTANT_FORK spreads: then its parts find places of their own, which they
  * would not any more if it went as a whole. `running` of its processes run at once.
  */
-export function spreads(names: readonly string[], running: number): boolean {
-  return names.length > 1 && (running > 1 || names.some(isStarter));
+export function distributesChildren(names: readonly string[], running: number): boolean {
+  return names.length > 1 && (running > 1 || names.some(isLauncher));
 }
 
-function isNever(name: string): boolean {
+function isAlwaysLocal(name: string): boolean {
   const [program = '', command = ''] = name.split(':');
   return (
-    NEVER.has(program) ||
-    KRG.test(program) ||
-    PART.test(program) ||
+    ALWAYS_LOCAL.has(program) ||
+    KRG_PROGRAM.test(program) ||
+    COMPILER_STAGE.test(program) ||
     BARE_SHELL.test(name) ||
-    (program === 'node' && (NEVER.has(command) || KRG.test(command)))
+    (program === 'node' && (ALWAYS_LOCAL.has(command) || KRG_PROGRAM.test(command)))
   );
 }

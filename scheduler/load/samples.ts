@@ -25,7 +25,7 @@ export interface NodeSample extends Capacity {
    */
   readonly memoryPressure?: number | undefined;
   /** Somebody sits at this node and shall not notice the others' work. */
-  readonly personPresent: boolean;
+  readonly hasInteractiveUser: boolean;
   /** Bodies running here, and how many there may be at most. */
   readonly guests: number;
   readonly maxGuests: number;
@@ -39,9 +39,9 @@ export interface ProcessSample {
   readonly name: string;
   /** CPUs it used over the last second: 1 is one whole CPU. */
   readonly load: number;
-  readonly movable: boolean;
+  readonly migratable: boolean;
   /** Why it is not movable, in one sentence. */
-  readonly cantMove?: string | undefined;
+  readonly blockedReason?: string | undefined;
   readonly rssBytes: number;
   /**
    * Its part in the node's `runnable` over the same second: less than what it will be when it came in the
@@ -49,21 +49,21 @@ export interface ProcessSample {
    */
   readonly runnable?: number | undefined;
   /** When it was born, wherever that was, on the clock of `now`, in milliseconds. */
-  readonly bornAtMs: number;
+  readonly startedAtMs: number;
   /**
    * CPU time it has used in all its life, wherever that was, in milliseconds; undefined: reckoned from its
    * age and `load`.
    */
   readonly cpuMs?: number | undefined;
   /** How often it has moved, births away not counted. */
-  readonly moves: number;
+  readonly migrationCount: number;
   /**
    * What moving it to an average target costs it, in milliseconds: the freeze, fixed costs and the memory it
    * waits for.
    */
-  readonly moveCostMs: number;
+  readonly migrationCostMs: number;
   /** Part of its time, 0 to 1, in which it waited for its home's files lately; undefined: it has them here. */
-  readonly fileWaits?: number | undefined;
+  readonly fileWaitShare?: number | undefined;
   /** Bytes read and written a second. */
   readonly ioBytesPerS?: number | undefined;
   /** The only nodes it may go to, by id; undefined: any. */
@@ -75,7 +75,7 @@ export interface ProcessSample {
   /** When it was born here or came here, on the clock of `now`, in milliseconds. */
   readonly arrivedAtMs: number;
   /** When a move last brought it here; undefined when none did. */
-  readonly lastMovedAtMs?: number | undefined;
+  readonly lastMigratedAtMs?: number | undefined;
 }
 
 /** One process over the last period: CPUs used, and threads that ran or wanted to. */

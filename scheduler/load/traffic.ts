@@ -7,7 +7,7 @@ export interface Traffic {
 }
 
 /** At that rate the way home costs the home a tenth of a CPU (native/network, TLS included). */
-const MOST_BYTES_PER_S = 20_000_000;
+const MAX_BYTES_PER_S = 20_000_000;
 
 /** Bytes a second since the last look; 0 where connections were closed since. */
 export function trafficRate(last: Traffic, { atMs, bytes }: Traffic): number {
@@ -15,6 +15,6 @@ export function trafficRate(last: Traffic, { atMs, bytes }: Traffic): number {
 }
 
 /** Whether a program with so much traffic is better off at home, whatever it computes. */
-export function talksTooMuch(bytesPerS: number): boolean {
-  return bytesPerS > MOST_BYTES_PER_S;
+export function isNetworkBound(bytesPerS: number): boolean {
+  return bytesPerS > MAX_BYTES_PER_S;
 }

@@ -1,71 +1,79 @@
 // Targets as `balance` weighs them: by what they have and have promised, with the newcomer, per CPU, by
 // speed, and slower where a person sits.
-import type { BoardEntry } from '../gossip/news';
+import type { LoadEntry } from '../gossip/news';
 import type { PolicyConfig } from '../config/config';
-import { seenCapacity } from './gain';
+import { effectiveCapacity } from './gain';
 import { stretch } from '../load/load';
-import { leastFreeBytes } from '../load/memory';
+import { memoryReserveBytes } from '../load/memory';
 import type { Rng } from '../gossip/gossip-peers';
-import { findTargets, toldNow, type Target, type TargetInput } from './targets';
+import { findTargets, reportedCurrent, type Target, type TargetInput } from './targets';
 
 /** A gain no larger is one of rounding. */
-export const ROUNDING = 1e-9;
+export const EPSILON = 1e-9;
 
 /** Nodes that take processes now; those whose agents doubt themselves only when there are no others. */
 export function balanceTargets(input: TargetInput, now: number, config: PolicyConfig): readonly Target[] {
-  const all = findTargets(input, now, config, toldNow);
-  const sound = all.filter(({ entry }) => !entry.degraded);
-  return sound.length > 0 ? sound : all;
+  const all = findTargets(input, now, config, reportedCurrent);
+  const healthy = all.filter(({ entry }) => !entry.degraded);
+  return healthy.length > 0 ? healthy : all;
 }
 
 /**
  * The runnable tasks a target is judged by: with the newcomer, and with what daemons may make its figure
  * differ by. That is the hysteresis: what moved would not gain by moving back.
  */
-export function runnableWithNewcomer(runnable: number, demand: number, config: PolicyConfig): number {
+export function runnableAfterArrival(runnable: number, demand: number, config: PolicyConfig): number {
   return config.strictHysteresis ? runnable + demand + config.noiseRunnable : runnable;
 }
 
 /** How stretched a newcomer of this demand would be there. */
-export function stretchThere({ entry, runnable }: Target, demand: number, config: PolicyConfig): number {
-  return stretch(runnableWithNewcomer(runnable, demand, config), seenCapacity(entry, entry.person, config));
+export function targetStretch({ entry, runnable }: Target, demand: number, config: PolicyConfig): number {
+  return stretch(
+    runnableAfterArrival(runnable, demand, config),
+    effectiveCapacity(entry, entry.interactive, config),
+  );
 }
 
 /** The runnable tasks a node may have at most for a newcomer to be stretched no more than `most`. */
-export function limitFor(entry: BoardEntry, demand: number, most: number, config: PolicyConfig): number {
-  const { cpus, speed } = seenCapacity(entry, entry.person, config);
-  return most * cpus * speed - (config.strictHysteresis ? demand + config.noiseRunnable : 0);
+export function runnableLimitFor(
+  entry: LoadEntry,
+  demand: number,
+  maxStretch: number,
+  config: PolicyConfig,
+): number {
+  const { cpus, speed } = effectiveCapacity(entry, entry.interactive, config);
+  return maxStretch * cpus * speed - (config.strictHysteresis ? demand + config.noiseRunnable : 0);
 }
 
 /** Whether a node has the memory for a newcomer and stays clear of a shortage itself. */
 export function hasMemoryFor(
-  { freeMemoryBytes, totalMemoryBytes }: BoardEntry,
+  { freeMemoryBytes, totalMemoryBytes }: LoadEntry,
   rssBytes: number,
   config: PolicyConfig,
 ): boolean {
-  return freeMemoryBytes - leastFreeBytes(totalMemoryBytes, config) >= rssBytes * config.memoryMargin;
+  return freeMemoryBytes - memoryReserveBytes(totalMemoryBytes, config) >= rssBytes * config.memoryMargin;
 }
 
 /** Of so many equals, drawn at random, the one with the freshest news is taken. */
-const DRAWS = 3;
+const RANDOM_CHOICES = 3;
 
 /**
  * One of the least loaded, at random, for many nodes read the same news and would all choose the same one. Of
  * several drawn it is the one last heard of: an idle node is not idle for long.
  */
 export function leastLoaded(targets: readonly Target[], config: PolicyConfig, rng: Rng): Target | undefined {
-  const stretched = nearLeast(targets, (target) => stretchThere(target, 1, config), config);
-  const emptiest = nearLeast(
-    stretched,
+  const leastStretched = nearMinimum(targets, (target) => targetStretch(target, 1, config), config);
+  const emptiest = nearMinimum(
+    leastStretched,
     ({ entry, runnable }) => runnable / (entry.cpus * entry.speed),
     config,
   );
-  return freshestDrawn(emptiest, rng);
+  return pickFreshestOfRandom(emptiest, rng);
 }
 
-function freshestDrawn(targets: readonly Target[], rng: Rng): Target | undefined {
+function pickFreshestOfRandom(targets: readonly Target[], rng: Rng): Target | undefined {
   let freshest = targets[Math.floor(rng() * targets.length)];
-  for (let drawn = 1; drawn < Math.min(DRAWS, targets.length); drawn += 1) {
+  for (let drawn = 1; drawn < Math.min(RANDOM_CHOICES, targets.length); drawn += 1) {
     const other = targets[Math.floor(rng() * targets.length)];
     if (other !== undefined && other.entry.sampledAtMs > (freshest?.entry.sampledAtMs ?? -Infinity))
       freshest = other;
@@ -73,14 +81,15 @@ function freshestDrawn(targets: readonly Target[], rng: Rng): Target | undefined
   return freshest;
 }
 
-function nearLeast(
+function nearMinimum(
   targets: readonly Target[],
   measure: (target: Target) => number,
   config: PolicyConfig,
 ): readonly Target[] {
-  let least = Infinity;
-  for (const target of targets) least = Math.min(least, measure(target));
+  let minimum = Infinity;
+  for (const target of targets) minimum = Math.min(minimum, measure(target));
   return targets.filter(
-    (target) => (measure(target) - least) * target.entry.cpus * target.entry.speed <= config.nearTieRunnable,
+    (target) =>
+      (measure(target) - minimum) * target.entry.cpus * target.entry.speed <= config.nearTieRunnable,
   );
 }

@@ -1,28 +1,28 @@
 // The default policy: the age rule of Harchol-Balter and Downey for nodes of any speed. Of the least loaded
 // nodes one is drawn, and the process that gains most by going there goes, if that is more than it costs.
-import { balanceTargets, leastLoaded, ROUNDING, stretchThere } from './balance-targets';
-import { chooseBirth } from './birth-choice';
+import { balanceTargets, leastLoaded, EPSILON, targetStretch } from './balance-targets';
+import { choosePlacement } from './birth-choice';
 import type { NodeReport } from '../gossip/news';
-import { NewsBoard } from '../gossip/news-board';
-import type { Choice, Policy } from './policy';
+import { SortedLoadTable } from '../gossip/news-board';
+import type { MigrationChoice, Policy } from './policy';
 import type { PolicyConfig } from '../config/config';
-import { residencyMs, seenCapacity, seenSpeed } from './gain';
-import { bestLeaver, mayLeave, type Leaver } from './best-leaver';
+import { residencyMs, effectiveCapacity, effectiveSpeed } from './gain';
+import { findBestCandidate, eligibleProcesses, type ScoredCandidate } from './best-leaver';
 import { stretch } from '../load/load';
 import type { Rng } from '../gossip/gossip-peers';
-import { gainReason, noGainReason, obstacle, stayReason, type Here } from './reasons';
+import { gainReason, noGainReason, describeBusiestBlocked, stayReason, type LocalSummary } from './reasons';
 import type { ProcessSample } from '../load/samples';
 import type { Target } from './targets';
 import type { ClusterView } from './view';
 
 export const BALANCE: Policy = {
   name: 'balance',
-  chooseMove,
-  chooseBirth,
-  bearsAway: true,
-  asksFirst: true,
-  pulls: true,
-  looksAtNews: true,
+  chooseMigration,
+  choosePlacement,
+  placesRemotely: true,
+  reservesFirst: true,
+  stealsWork: true,
+  reactsToGossip: true,
   maxOutbound: (config) => config.maxOutbound,
   spacingMs: () => 0,
 };
@@ -34,33 +34,39 @@ export const BALANCE: Policy = {
  *
  * R is the CPU time it is expected to use still, C the cost of its move.
  */
-export function chooseMove(view: ClusterView, now: number, config: PolicyConfig, rng: Rng): Choice {
-  const loaded = isPressed(view, config);
-  if (!loaded && !fasterKnown(view, config))
-    return { kind: 'stay', cause: 'not-loaded', reason: stayReason('not-loaded', lasting(view)) };
+export function chooseMigration(
+  view: ClusterView,
+  now: number,
+  config: PolicyConfig,
+  rng: Rng,
+): MigrationChoice {
+  const loaded = isOverloaded(view, config);
+  if (!loaded && !hasFasterNode(view, config))
+    return { kind: 'stay', cause: 'not-loaded', reason: stayReason('not-loaded', sustainedSummary(view)) };
   const targets = balanceTargets(view, now, config);
   if (targets.length === 0)
-    return { kind: 'stay', cause: 'no-news', reason: stayReason('no-news', lasting(view)) };
-  const here = stretchHere(view, config) * (1 - ROUNDING);
+    return { kind: 'stay', cause: 'no-news', reason: stayReason('no-news', sustainedSummary(view)) };
+  const currentStretch = localStretch(view, config) * (1 - EPSILON);
   const better = targets.filter(
-    (target) => stretchThere(target, 1, config) < here && (loaded || isFaster(target.entry, view, config)),
+    (target) =>
+      targetStretch(target, 1, config) < currentStretch && (loaded || isFaster(target.entry, view, config)),
   );
-  const noGain = (): Choice => ({
+  const noGain = (): MigrationChoice => ({
     kind: 'stay',
     cause: 'no-better-node',
-    reason: noGainReason(lasting(view), targets, config),
+    reason: noGainReason(sustainedSummary(view), targets, config),
   });
   if (better.length === 0) return noGain();
-  const processes = mayLeave(view, now, config);
+  const processes = eligibleProcesses(view, now, config);
   if (processes.length === 0) {
-    const why = obstacle(view, now, config, (process) => residencyMs(process, config));
+    const detail = describeBusiestBlocked(view, now, config, (process) => residencyMs(process, config));
     return {
       kind: 'stay',
       cause: 'nothing-movable',
-      reason: stayReason('nothing-movable', lasting(view), why),
+      reason: stayReason('nothing-movable', sustainedSummary(view), detail),
     };
   }
-  const best = bestMove(processes, better, here, view, now, config, rng);
+  const best = findBestMigration(processes, better, currentStretch, view, now, config, rng);
   if (best === undefined) return noGain();
   const { candidate, offer, limitRunnable } = best;
   return {
@@ -69,7 +75,7 @@ export function chooseMove(view: ClusterView, now: number, config: PolicyConfig,
     offer,
     limitRunnable,
     urgent: true,
-    reason: gainReason(lasting(view), best),
+    reason: gainReason(sustainedSummary(view), best),
   };
 }
 
@@ -77,54 +83,57 @@ export function chooseMove(view: ClusterView, now: number, config: PolicyConfig,
  * What a process of this node lives with: the stretch it has, or that of a CPU of its own while the excess
  * may be noise.
  */
-export function stretchHere(view: ClusterView, config: PolicyConfig): number {
-  const seen = seenCapacity(view.node, view.node.personPresent, config);
-  return isPressed(view, config) ? stretch(view.lastingRunnable, seen) : 1 / seen.speed;
+export function localStretch(view: ClusterView, config: PolicyConfig): number {
+  const capacity = effectiveCapacity(view.node, view.node.hasInteractiveUser, config);
+  return isOverloaded(view, config) ? stretch(view.sustainedRunnable, capacity) : 1 / capacity.speed;
 }
 
 /** True when tasks wait for a CPU here, by more than the threshold. */
-export function isPressed({ node, lastingRunnable }: ClusterView, config: PolicyConfig): boolean {
-  return lastingRunnable >= node.cpus + config.excessRunnable;
+export function isOverloaded({ node, sustainedRunnable }: ClusterView, config: PolicyConfig): boolean {
+  return sustainedRunnable >= node.cpus + config.excessRunnable;
 }
 
-function bestMove(
+function findBestMigration(
   processes: readonly ProcessSample[],
   targets: readonly Target[],
-  here: number,
+  currentStretch: number,
   view: ClusterView,
   now: number,
   config: PolicyConfig,
   rng: Rng,
-): Leaver | undefined {
-  let rest = targets;
+): ScoredCandidate | undefined {
+  let remaining = targets;
   for (let tried = 0; tried < config.maxCandidates; tried += 1) {
-    const target = leastLoaded(rest, config, rng);
+    const target = leastLoaded(remaining, config, rng);
     if (target === undefined) return undefined;
-    const best = bestLeaver(processes, target, here, view, now, config);
+    const best = findBestCandidate(processes, target, currentStretch, view, now, config);
     if (best !== undefined) return best;
-    rest = rest.filter((other) => other !== target);
+    remaining = remaining.filter((other) => other !== target);
   }
   return undefined;
 }
 
-function isFaster({ speed, person }: NodeReport, { node }: ClusterView, config: PolicyConfig): boolean {
+function isFaster({ speed, interactive }: NodeReport, { node }: ClusterView, config: PolicyConfig): boolean {
   return (
-    seenSpeed(speed, person, config) >
-    seenSpeed(node.speed, node.personPresent, config) * config.stabilityMargin
+    effectiveSpeed(speed, interactive, config) >
+    effectiveSpeed(node.speed, node.hasInteractiveUser, config) * config.stabilityMargin
   );
 }
 
 // Looked at before anything else, at every node and every time: no lists are made for it.
-function fasterKnown(view: ClusterView, config: PolicyConfig): boolean {
+function hasFasterNode(view: ClusterView, config: PolicyConfig): boolean {
   if (view.processes.length === 0) return false;
   const { node } = view;
-  const least = seenSpeed(node.speed, node.personPresent, config) * config.stabilityMargin;
-  const news = NewsBoard.of(view.board);
+  const minSpeed = effectiveSpeed(node.speed, node.hasInteractiveUser, config) * config.stabilityMargin;
+  const sorted = SortedLoadTable.of(view.loadTable);
   // A person makes a node slower, never faster.
-  return news.mostSpeed > least && news.some(({ speed, person }) => seenSpeed(speed, person, config) > least);
+  return (
+    sorted.maxSpeed > minSpeed &&
+    sorted.some(({ speed, interactive }) => effectiveSpeed(speed, interactive, config) > minSpeed)
+  );
 }
 
 // The sentences name what was compared.
-function lasting({ nodeName, node, lastingRunnable }: ClusterView): Here {
-  return { nodeName, node, meanRunnable: lastingRunnable };
+function sustainedSummary({ nodeName, node, sustainedRunnable }: ClusterView): LocalSummary {
+  return { nodeName, node, meanRunnable: sustainedRunnable };
 }

@@ -1,16 +1,16 @@
 // Which process of this node gains most by going to a given node.
 import { mayRunOn } from '../../proto/node-sets';
-import { hindranceOf, type Candidate, type CandidateInput } from './candidates';
+import { ineligibilityOf, type Candidate, type CandidateInput } from './candidates';
 import type { PolicyConfig } from '../config/config';
-import { hasMemoryFor, limitFor, stretchThere } from './balance-targets';
-import { costFactor, gainMs, payingStretch, residencyMs, residualMs, usedCpuMs } from './gain';
-import { demandHere } from '../load/own-load';
+import { hasMemoryFor, runnableLimitFor, targetStretch } from './balance-targets';
+import { costFactor, gainMs, breakEvenStretch, residencyMs, expectedRemainingMs, usedCpuMs } from './gain';
+import { estimateDemand } from '../load/own-load';
 import type { ProcessSample } from '../load/samples';
 import type { Offer, Target } from './targets';
 import type { ClusterView } from './view';
 
 /** A process that would gain by a move, and what. */
-export interface Leaver {
+export interface ScoredCandidate {
   readonly candidate: Candidate;
   readonly offer: Offer;
   readonly gainMs: number;
@@ -18,12 +18,16 @@ export interface Leaver {
 }
 
 /** Of gains that differ by no more than this part of the greatest, the nicest process's is taken. */
-const LIKE_GAINS = 0.1;
+const GAIN_TIE_FRACTION = 0.1;
 
 /** The processes that may leave now, by everything that has nothing to do with where to. */
-export function mayLeave(view: CandidateInput, now: number, config: PolicyConfig): readonly ProcessSample[] {
+export function eligibleProcesses(
+  view: CandidateInput,
+  now: number,
+  config: PolicyConfig,
+): readonly ProcessSample[] {
   return view.processes.filter(
-    (process) => hindranceOf(process, view, now, config, residencyMs(process, config)) === undefined,
+    (process) => ineligibilityOf(process, view, now, config, residencyMs(process, config)) === undefined,
   );
 }
 
@@ -32,13 +36,16 @@ export function mayLeave(view: CandidateInput, now: number, config: PolicyConfig
  * reckon with.
  */
 export function exportAgeMs(view: CandidateInput, now: number, config: PolicyConfig): number {
-  let most = 0;
+  let maximum = 0;
   for (const process of view.processes) {
     const used = usedCpuMs(process, now);
-    if (used > most && hindranceOf(process, view, now, config, residencyMs(process, config)) === undefined)
-      most = used;
+    if (
+      used > maximum &&
+      ineligibilityOf(process, view, now, config, residencyMs(process, config)) === undefined
+    )
+      maximum = used;
   }
-  return most;
+  return maximum;
 }
 
 /**
@@ -46,59 +53,63 @@ export function exportAgeMs(view: CandidateInput, now: number, config: PolicyCon
  * within a tenth of the greatest the nicest process goes, for its user minds least. A family that has gone whole can be
  * parted no more: it goes where it would not find CPUs for all only when nobody else gains who would find one.
  */
-export function bestLeaver(
+export function findBestCandidate(
   processes: readonly ProcessSample[],
   target: Target,
-  here: number,
+  currentStretch: number,
   view: ClusterView,
   now: number,
   config: PolicyConfig,
-): Leaver | undefined {
-  const all = processes.flatMap((process) => leaverFor(process, target, here, view, now, config) ?? []);
-  const most = target.entry.cpus + config.excessRunnable;
-  const roomy = all.filter(({ offer }) => offer.reckonedRunnable <= most);
-  const leavers = roomy.length > 0 ? roomy : all;
-  const greatestMs = leavers.reduce((greatest, one) => Math.max(greatest, one.gainMs), 0);
+): ScoredCandidate | undefined {
+  const all = processes.flatMap(
+    (process) => scoreCandidate(process, target, currentStretch, view, now, config) ?? [],
+  );
+  const maximum = target.entry.cpus + config.excessRunnable;
+  const fitting = all.filter(({ offer }) => offer.estimatedRunnable <= maximum);
+  const scored = fitting.length > 0 ? fitting : all;
+  const greatestMs = scored.reduce((greatest, candidateA) => Math.max(greatest, candidateA.gainMs), 0);
   if (greatestMs <= 0) return undefined;
-  const alike = leavers.filter((one) => one.gainMs >= greatestMs * (1 - LIKE_GAINS));
-  return alike.reduce((best, one) => (goesFirst(one, best) ? one : best));
+  const tied = scored.filter((candidateA) => candidateA.gainMs >= greatestMs * (1 - GAIN_TIE_FRACTION));
+  return tied.reduce((best, candidateA) => (isPreferred(candidateA, best) ? candidateA : best));
 }
 
-function leaverFor(
+function scoreCandidate(
   process: ProcessSample,
   target: Target,
-  here: number,
+  currentStretch: number,
   view: ClusterView,
   now: number,
   config: PolicyConfig,
-): Leaver | undefined {
+): ScoredCandidate | undefined {
   const { entry } = target;
-  const wasRefused = view.refusals.get(process.pid)?.refusedBy === entry.nodeId;
+  const wasRefused = view.processBackoffs.get(process.pid)?.refusedBy === entry.nodeId;
   if (wasRefused || !mayRunOn(process, entry.nodeId) || !hasMemoryFor(entry, process.rssBytes, config))
     return undefined;
   const smoothedLoad = view.smoothedLoads.get(process.pid) ?? 0;
-  const demand = demandHere(process, smoothedLoad, view.node);
-  const cost = stretchThere(target, demand, config);
-  const residual = residualMs(process, now, config);
-  const gain = gainMs(residual, here, cost, process.moveCostMs);
-  const factor = costFactor(view.lastBirthAtMs, now, config);
-  if (gain <= (factor - 1) * process.moveCostMs) return undefined;
+  const demand = estimateDemand(process, smoothedLoad, view.node);
+  const cost = targetStretch(target, demand, config);
+  const residual = expectedRemainingMs(process, now, config);
+  const gain = gainMs(residual, currentStretch, cost, process.migrationCostMs);
+  const factor = costFactor(view.lastPlacementAtMs, now, config);
+  if (gain <= (factor - 1) * process.migrationCostMs) return undefined;
   return {
     candidate: { process, smoothedLoad, demand, rank: 1 },
-    offer: { target, reckonedRunnable: target.runnable + demand, cost, pressure: 0 },
+    offer: { target, estimatedRunnable: target.runnable + demand, cost, pressure: 0 },
     gainMs: gain,
-    limitRunnable: limitFor(
+    limitRunnable: runnableLimitFor(
       entry,
       demand,
-      payingStretch(residual, here, factor * process.moveCostMs),
+      breakEvenStretch(residual, currentStretch, factor * process.migrationCostMs),
       config,
     ),
   };
 }
 
-function goesFirst(one: Leaver, other: Leaver): boolean {
-  const [left, right] = [one.candidate.process, other.candidate.process];
-  const nicer = (left.priority ?? 0) - (right.priority ?? 0);
-  if (nicer !== 0) return nicer > 0;
-  return one.gainMs > other.gainMs || (one.gainMs === other.gainMs && left.pid < right.pid);
+function isPreferred(candidateA: ScoredCandidate, candidateB: ScoredCandidate): boolean {
+  const [left, right] = [candidateA.candidate.process, candidateB.candidate.process];
+  const niceDifference = (left.priority ?? 0) - (right.priority ?? 0);
+  if (niceDifference !== 0) return niceDifference > 0;
+  return (
+    candidateA.gainMs > candidateB.gainMs || (candidateA.gainMs === candidateB.gainMs && left.pid < right.pid)
+  );
 }

@@ -9,12 +9,16 @@ import { ROUND_ROBIN } from './round-robin';
 /** Nothing moves by itself and every program is born at home: what the others are measured against. */
 const NONE: Policy = {
   name: 'none',
-  chooseMove: (view) => ({ kind: 'stay', cause: 'policy-none', reason: stayReason('policy-none', view) }),
-  chooseBirth: () => ({ kind: 'home', reason: 'the policy is none, by which programs are born at home' }),
-  bearsAway: false,
-  asksFirst: false,
-  pulls: false,
-  looksAtNews: false,
+  chooseMigration: (view) => ({
+    kind: 'stay',
+    cause: 'policy-none',
+    reason: stayReason('policy-none', view),
+  }),
+  choosePlacement: () => ({ kind: 'home', reason: 'the policy is none, by which programs are born at home' }),
+  placesRemotely: false,
+  reservesFirst: false,
+  stealsWork: false,
+  reactsToGossip: false,
   maxOutbound: () => Infinity,
   spacingMs: () => 0,
 };
@@ -26,6 +30,6 @@ const POLICIES: Readonly<Record<PolicyName, Policy>> = {
   none: NONE,
 };
 
-export function policyNamed(name: PolicyName): Policy {
+export function getPolicy(name: PolicyName): Policy {
   return POLICIES[name];
 }

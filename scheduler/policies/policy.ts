@@ -3,11 +3,11 @@
 import type { Candidate } from './candidates';
 import type { PolicyConfig, PolicyName } from '../config/config';
 import type { Rng } from '../gossip/gossip-peers';
-import type { BirthSpec } from '../state/requests';
+import type { PlacementSpec } from '../state/requests';
 import type { Offer } from './targets';
 import type { ClusterView, StayCause } from './view';
 
-export interface MoveChoice {
+export interface MigrateChoice {
   readonly kind: 'move';
   readonly candidate: Candidate;
   readonly offer: Offer;
@@ -27,10 +27,10 @@ export interface StayChoice {
   readonly reason: string;
 }
 
-export type Choice = MoveChoice | StayChoice;
+export type MigrationChoice = MigrateChoice | StayChoice;
 
 /** A node to ask whether a program may be born there. */
-export interface AwayChoice {
+export interface RemoteChoice {
   readonly kind: 'away';
   readonly target: number;
   readonly limitRunnable: number;
@@ -42,30 +42,35 @@ export interface HomeChoice {
   readonly reason: string;
 }
 
-export type BirthChoice = AwayChoice | HomeChoice;
+export type PlacementChoice = RemoteChoice | HomeChoice;
 
 /** A way of spreading processes: pure functions over one node's view of the cluster. */
 export interface Policy {
   readonly name: PolicyName;
   /** Which process moves where now, or why none. */
-  readonly chooseMove: (view: ClusterView, now: number, config: PolicyConfig, rng: Rng) => Choice;
-  /** Where a program is born; `asked` are the nodes that did not take it. */
-  readonly chooseBirth: (
+  readonly chooseMigration: (
     view: ClusterView,
-    spec: BirthSpec,
-    asked: readonly number[],
     now: number,
     config: PolicyConfig,
     rng: Rng,
-  ) => BirthChoice;
+  ) => MigrationChoice;
+  /** Where a program is born; `asked` are the nodes that did not take it. */
+  readonly choosePlacement: (
+    view: ClusterView,
+    spec: PlacementSpec,
+    triedNodes: readonly number[],
+    now: number,
+    config: PolicyConfig,
+    rng: Rng,
+  ) => PlacementChoice;
   /** Programs may be born elsewhere without anybody asking for that. */
-  readonly bearsAway: boolean;
+  readonly placesRemotely: boolean;
   /** Targets are asked for a reservation before anything moves. */
-  readonly asksFirst: boolean;
+  readonly reservesFirst: boolean;
   /** Idle nodes ask for work, and are given it. */
-  readonly pulls: boolean;
+  readonly stealsWork: boolean;
   /** News is a reason to decide anew; else only a sample and the end of a move are. */
-  readonly looksAtNews: boolean;
+  readonly reactsToGossip: boolean;
   /** Moves out of a node under way at once. */
   readonly maxOutbound: (config: PolicyConfig) => number;
   /** Least time between two decisions to move, in ms. */

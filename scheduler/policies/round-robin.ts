@@ -3,36 +3,36 @@
 import { mayRunOn } from '../../proto/node-sets';
 import { balanceTargets, hasMemoryFor } from './balance-targets';
 import { chooseCandidates } from './candidates';
-import type { BirthChoice, Choice, Policy } from './policy';
+import type { PlacementChoice, MigrationChoice, Policy } from './policy';
 import type { PolicyConfig } from '../config/config';
-import { obstacle, stayReason } from './reasons';
-import type { BirthSpec } from '../state/requests';
+import { describeBusiestBlocked, stayReason } from './reasons';
+import type { PlacementSpec } from '../state/requests';
 import type { Target } from './targets';
 import type { ClusterView } from './view';
 
 export const ROUND_ROBIN: Policy = {
   name: 'round-robin',
-  chooseMove,
-  chooseBirth,
-  bearsAway: true,
-  asksFirst: true,
-  pulls: false,
-  looksAtNews: false,
+  chooseMigration,
+  choosePlacement,
+  placesRemotely: true,
+  reservesFirst: true,
+  stealsWork: false,
+  reactsToGossip: false,
   maxOutbound: () => 1,
   spacingMs: (_, config) => config.minIntervalMs,
 };
 
-function chooseMove(view: ClusterView, now: number, config: PolicyConfig): Choice {
-  if (view.lastingRunnable < view.node.cpus + config.excessRunnable)
+function chooseMigration(view: ClusterView, now: number, config: PolicyConfig): MigrationChoice {
+  if (view.sustainedRunnable < view.node.cpus + config.excessRunnable)
     return { kind: 'stay', cause: 'not-loaded', reason: stayReason('not-loaded', view) };
   const candidates = chooseCandidates(view, now, config);
   if (candidates.length === 0)
     return {
       kind: 'stay',
       cause: 'nothing-movable',
-      reason: stayReason('nothing-movable', view, obstacle(view, now, config)),
+      reason: stayReason('nothing-movable', view, describeBusiestBlocked(view, now, config)),
     };
-  const targets = inTurn(balanceTargets(view, now, config), view.turn);
+  const targets = inRotationOrder(balanceTargets(view, now, config), view.lastChosenNode);
   for (const target of targets) {
     const { entry, runnable } = target;
     const candidate = candidates.find(
@@ -40,11 +40,11 @@ function chooseMove(view: ClusterView, now: number, config: PolicyConfig): Choic
     );
     if (candidate === undefined) continue;
     const { process, demand } = candidate;
-    const reason = `${view.nodeName} has ${(view.lastingRunnable / view.node.cpus).toFixed(1)} runnable per CPU, and it is the turn of ${entry.name}: moving ${process.pid} (${process.name})`;
+    const reason = `${view.nodeName} has ${(view.sustainedRunnable / view.node.cpus).toFixed(1)} runnable per CPU, and it is the turn of ${entry.name}: moving ${process.pid} (${process.name})`;
     return {
       kind: 'move',
       candidate,
-      offer: { target, reckonedRunnable: runnable + demand, cost: 0, pressure: 0 },
+      offer: { target, estimatedRunnable: runnable + demand, cost: 0, pressure: 0 },
       limitRunnable: Infinity,
       urgent: false,
       reason,
@@ -54,27 +54,32 @@ function chooseMove(view: ClusterView, now: number, config: PolicyConfig): Choic
 }
 
 // The home has its turn like everybody else.
-function chooseBirth(
+function choosePlacement(
   view: ClusterView,
-  spec: BirthSpec,
-  asked: readonly number[],
+  spec: PlacementSpec,
+  triedNodes: readonly number[],
   now: number,
   config: PolicyConfig,
-): BirthChoice {
-  const home = `it is the turn of ${view.nodeName}: born here`;
-  if (asked.length >= config.birthTries)
-    return { kind: 'home', reason: `${asked.length} nodes whose turn it was did not take it: born here` };
-  const able = balanceTargets(view, now, config).filter(
+): PlacementChoice {
+  const homeReason = `it is the turn of ${view.nodeName}: born here`;
+  if (triedNodes.length >= config.placementAttempts)
+    return {
+      kind: 'home',
+      reason: `${triedNodes.length} nodes whose turn it was did not take it: born here`,
+    };
+  const eligible = balanceTargets(view, now, config).filter(
     ({ entry }) => mayRunOn(spec, entry.nodeId) && hasMemoryFor(entry, spec.rssBytes, config),
   );
-  const [next] = inTurn(
-    able.filter(({ entry }) => !asked.includes(entry.nodeId)),
-    view.turn,
+  const [next] = inRotationOrder(
+    eligible.filter(({ entry }) => !triedNodes.includes(entry.nodeId)),
+    view.lastChosenNode,
   );
-  if (next === undefined) return { kind: 'home', reason: home };
+  if (next === undefined) return { kind: 'home', reason: homeReason };
   const homeIsNext =
-    mayRunOn(spec, view.nodeId) && distance(view.nodeId, view.turn) < distance(next.entry.nodeId, view.turn);
-  if (homeIsNext) return { kind: 'home', reason: home };
+    mayRunOn(spec, view.nodeId) &&
+    rotationDistance(view.nodeId, view.lastChosenNode) <
+      rotationDistance(next.entry.nodeId, view.lastChosenNode);
+  if (homeIsNext) return { kind: 'home', reason: homeReason };
   return {
     kind: 'away',
     target: next.entry.nodeId,
@@ -83,16 +88,17 @@ function chooseBirth(
   };
 }
 
-function inTurn(targets: readonly Target[], turn: number): readonly Target[] {
+function inRotationOrder(targets: readonly Target[], lastNodeId: number): readonly Target[] {
   return [...targets].sort(
-    (left, right) => distance(left.entry.nodeId, turn) - distance(right.entry.nodeId, turn),
+    (left, right) =>
+      rotationDistance(left.entry.nodeId, lastNodeId) - rotationDistance(right.entry.nodeId, lastNodeId),
   );
 }
 
 /** More than any node's id. */
-const ROUND = 2 ** 24;
+const WRAP_OFFSET = 2 ** 24;
 
 // How far after the last turn a node's comes; the last one's own comes last.
-function distance(nodeId: number, turn: number): number {
-  return nodeId > turn ? nodeId - turn : nodeId - turn + ROUND;
+function rotationDistance(nodeId: number, lastNodeId: number): number {
+  return nodeId > lastNodeId ? nodeId - lastNodeId : nodeId - lastNodeId + WRAP_OFFSET;
 }

@@ -1,24 +1,24 @@
 // Which nodes could take a process, and which of them best.
 import { mayRunOn } from '../../proto/node-sets';
-import { isResting, type Pauses } from '../state/backoff';
-import type { Board, BoardEntry } from '../gossip/news';
+import { isBackingOff, type Backoffs } from '../state/backoff';
+import type { LoadTable, LoadEntry } from '../gossip/news';
 import type { Candidate } from './candidates';
 import type { PolicyConfig } from '../config/config';
-import { assumedRunnable, type Expectations } from '../state/expectations';
+import { assumedRunnable, type AssumedLoads } from '../state/expectations';
 import { stretch } from '../load/load';
 import type { MemberLookup, Rng } from '../gossip/gossip-peers';
 
 export interface TargetInput {
-  readonly board: Board;
+  readonly loadTable: LoadTable;
   readonly members: MemberLookup;
-  readonly expectations: Expectations;
+  readonly assumedLoads: AssumedLoads;
   /** Nodes that refused or did not answer, by id. */
-  readonly shunned: Pauses;
+  readonly nodeBackoffs: Backoffs;
 }
 
 /** A node that could take a process. */
 export interface Target {
-  readonly entry: BoardEntry;
+  readonly entry: LoadEntry;
   /** Its runnable tasks as we must assume them now. */
   readonly runnable: number;
 }
@@ -27,7 +27,7 @@ export interface Target {
 export interface Offer {
   readonly target: Target;
   /** Its runnable tasks with the candidate and the safety margin. */
-  readonly reckonedRunnable: number;
+  readonly estimatedRunnable: number;
   /** The stretch with these: what the rule compares. */
   readonly cost: number;
   /** The same without regard to CPUs that would stay idle: tells apart nodes on which nobody would wait. */
@@ -35,16 +35,16 @@ export interface Offer {
 }
 
 /** What a node told of its load: its smoothed figure, as MOSIX does. */
-export function toldUpper({ upperRunnable }: BoardEntry): number {
+export function reportedUpper({ upperRunnable }: LoadEntry): number {
   return upperRunnable;
 }
 
 /** What a node told of its load: the latest figure, and what it has promised to take in. */
-export function toldNow({ runnable, reserved }: BoardEntry): number {
+export function reportedCurrent({ runnable, reserved }: LoadEntry): number {
   return runnable + reserved;
 }
 
-function takesAnybody({ admission }: BoardEntry): boolean {
+function acceptsGuests({ admission }: LoadEntry): boolean {
   return admission === 'open';
 }
 
@@ -56,30 +56,30 @@ export function findTargets(
   input: TargetInput,
   now: number,
   config: PolicyConfig,
-  told = toldUpper,
-  isOpen = takesAnybody,
+  reportedLoad = reportedUpper,
+  isOpen = acceptsGuests,
 ): readonly Target[] {
   const targets: Target[] = [];
-  for (const entry of input.board.values()) {
+  for (const entry of input.loadTable.values()) {
     if (
       !isOpen(entry) ||
-      !isHeardOf(entry, input, now, config) ||
-      isResting(input.shunned, entry.nodeId, now)
+      !isAliveAndFresh(entry, input, now, config) ||
+      isBackingOff(input.nodeBackoffs, entry.nodeId, now)
     )
       continue;
-    targets.push({ entry, runnable: assumedRunnable(entry, told(entry), input.expectations) });
+    targets.push({ entry, runnable: assumedRunnable(entry, reportedLoad(entry), input.assumedLoads) });
   }
   return targets;
 }
 
 /** Whether a node is alive as far as we know, and has been heard of lately. */
-export function isHeardOf(
-  entry: Pick<BoardEntry, 'nodeId' | 'sampledAtMs'>,
+export function isAliveAndFresh(
+  entry: Pick<LoadEntry, 'nodeId' | 'sampledAtMs'>,
   { members }: TargetInput,
   now: number,
   config: PolicyConfig,
 ): boolean {
-  return now - entry.sampledAtMs <= config.freshForMs && members.get(entry.nodeId) === 'alive';
+  return now - entry.sampledAtMs <= config.maxReportAgeMs && members.get(entry.nodeId) === 'alive';
 }
 
 /**
@@ -90,46 +90,50 @@ export function bestOffer(
   candidate: Candidate,
   targets: readonly Target[],
   {
-    isWorthIt,
+    isWorthwhile,
     refusedBy,
-  }: { readonly isWorthIt: (offer: Offer) => boolean; readonly refusedBy: number | undefined },
+  }: { readonly isWorthwhile: (offer: Offer) => boolean; readonly refusedBy: number | undefined },
   config: PolicyConfig,
   rng: Rng,
 ): Offer | undefined {
-  const worthy = targets
+  const worthwhile = targets
     .filter(
       ({ entry }) =>
         mayRunOn(candidate.process, entry.nodeId) &&
         entry.freeMemoryBytes >= candidate.process.rssBytes * config.memoryMargin,
     )
     .map((target) => makeOffer(candidate, target, config))
-    .filter(isWorthIt);
-  const others = worthy.filter(({ target }) => target.entry.nodeId !== refusedBy);
-  const leastStretched = nearLeast(others.length > 0 ? others : worthy, (offer) => offer.cost, config);
-  const emptiest = nearLeast(leastStretched, (offer) => offer.pressure, config);
+    .filter(isWorthwhile);
+  const notRefused = worthwhile.filter(({ target }) => target.entry.nodeId !== refusedBy);
+  const leastStretched = nearMinimum(
+    notRefused.length > 0 ? notRefused : worthwhile,
+    (offer) => offer.cost,
+    config,
+  );
+  const emptiest = nearMinimum(leastStretched, (offer) => offer.pressure, config);
   return emptiest[Math.floor(rng() * emptiest.length)];
 }
 
 function makeOffer({ demand }: Candidate, target: Target, config: PolicyConfig): Offer {
-  const reckonedRunnable = target.runnable + demand * config.stabilityMargin;
+  const estimatedRunnable = target.runnable + demand * config.stabilityMargin;
   return {
     target,
-    reckonedRunnable,
-    cost: stretch(reckonedRunnable, target.entry),
-    pressure: reckonedRunnable / capacityOf(target),
+    estimatedRunnable,
+    cost: stretch(estimatedRunnable, target.entry),
+    pressure: estimatedRunnable / capacityOf(target),
   };
 }
 
 // The offers whose measure is as good as the least, or is by no more than a near tie of runnable tasks above
 // it.
-function nearLeast(
+function nearMinimum(
   offers: readonly Offer[],
   measure: (offer: Offer) => number,
   config: PolicyConfig,
 ): readonly Offer[] {
-  const least = offers.reduce((best, offer) => Math.min(best, measure(offer)), Infinity);
+  const minimum = offers.reduce((best, offer) => Math.min(best, measure(offer)), Infinity);
   return offers.filter(
-    (offer) => (measure(offer) - least) * capacityOf(offer.target) <= config.nearTieRunnable,
+    (offer) => (measure(offer) - minimum) * capacityOf(offer.target) <= config.nearTieRunnable,
   );
 }
 
@@ -141,7 +145,7 @@ function capacityOf({ entry }: Target): number {
  * What a node must be assumed to have now, by its latest figure and what we sent it; 0 for one we know
  * nothing of.
  */
-export function toldRunnable({ board, expectations }: TargetInput, nodeId: number): number {
-  const entry = board.get(nodeId);
-  return entry === undefined ? 0 : assumedRunnable(entry, toldNow(entry), expectations);
+export function assumedRunnableOf({ loadTable, assumedLoads }: TargetInput, nodeId: number): number {
+  const entry = loadTable.get(nodeId);
+  return entry === undefined ? 0 : assumedRunnable(entry, reportedCurrent(entry), assumedLoads);
 }

@@ -9,19 +9,19 @@ export interface ClusterView extends CandidateInput, TargetInput {
   /** This node's smoothed runnable tasks, the filter that rises slowly and falls at once. */
   readonly meanRunnable: number;
   /** This node's runnable tasks that stay, of a rise in the last sample half: what `balance` sheds by. */
-  readonly lastingRunnable: number;
+  readonly sustainedRunnable: number;
   /**
    * This node's runnable tasks that stay, with what it has promised to take in: what it has when one more
    * comes.
    */
-  readonly comingRunnable: number;
+  readonly projectedRunnable: number;
   /**
    * When somebody last asked where a program is to be born, or for room for one here, in ms; -Infinity:
    * never.
    */
-  readonly lastBirthAtMs: number;
+  readonly lastPlacementAtMs: number;
   /** The node whose turn was last. */
-  readonly turn: number;
+  readonly lastChosenNode: number;
 }
 
 /** Why nothing moves: a word that stays the same while the numbers in its sentence change. */

@@ -1,18 +1,18 @@
 // The receiver's word on a process that is offered to it. Senders decide by news that may be a second old:
 // without this check many of them would choose the same idle node at once.
-import { altered, admissionHere, ownEntry, type SchedulerState } from '../state/state';
+import { withChanges, localAdmission, buildSelfEntry, type SchedulerState } from '../state/state';
 import { formatRefusal, ok, refusal, refused, type Refusal, type Result } from '../../proto/errors';
 import { homeOf } from '../../proto/pid';
 import type { WireEntry } from '../gossip/news';
-import { bookingFor, withBooking, inboundMoves, reservedBytes } from '../state/bookings';
+import { findReservation, withReservation, inboundCount, reservedBytes } from '../state/bookings';
 import type { PolicyConfig } from '../config/config';
-import type { ReserveAskedEvent } from '../state/events';
-import { leastFreeBytes, missingBytes } from '../load/memory';
+import type { ReserveRequestEvent } from '../state/events';
+import { memoryReserveBytes, memoryDeficitBytes } from '../load/memory';
 import type { Step } from '../state/step-outcome';
-import { retold } from '../load/own-load';
-import { bytesText } from '../state/quantities';
-import { newsOfRoom } from '../gossip/known-room';
-import { comingHere } from './cluster-view';
+import { withNextSeq } from '../load/own-load';
+import { formatBytes } from '../state/quantities';
+import { capacityHints } from '../gossip/known-room';
+import { projectLocalRunnable } from './cluster-view';
 
 /**
  * Whether this node takes in a process now, whose coming the scheduler is to be told (`arriving`) at once after an
@@ -26,90 +26,103 @@ export function acceptArrival(
 ): Result<undefined> {
   const { config } = state;
   // one that comes home is no guest, and a node that leaves the cluster takes its own along
-  const closed = homeOf(pid) === config.nodeId ? undefined : whyClosed(state);
+  const closed = homeOf(pid) === config.nodeId ? undefined : closedReason(state);
   if (closed !== undefined) return refused(closed);
   const isExpected =
-    bookingFor(state.bookings, pid) !== undefined || (from !== undefined && state.theft.asked?.to === from);
-  const runnable = comingHere(state);
+    findReservation(state.reservations, pid) !== undefined ||
+    (from !== undefined && state.stealing.pending?.to === from);
+  const runnable = projectLocalRunnable(state);
   if (limitRunnable === undefined || isExpected || runnable <= limitRunnable) return ok(undefined);
-  return refused({ ...tooMuch(state, runnable, limitRunnable), facts: { runnable } });
+  return refused({ ...overLimitReason(state, runnable, limitRunnable), facts: { runnable } });
 }
 
 /**
  * The answer to a request for a reservation. What is granted counts as load at once, until who asked comes or
  * the time is over.
  */
-export function answerReserve(state: SchedulerState, asked: ReserveAskedEvent, now: number): Step {
-  const { from, id, purpose, pid, demand, rssBytes } = asked;
-  const runnable = comingHere(state);
-  const rejection = whyRefused(state, asked, runnable, state.config.policy);
+export function handleReserveRequest(state: SchedulerState, event: ReserveRequestEvent, now: number): Step {
+  const { from, id, purpose, pid, demand, rssBytes } = event;
+  const runnable = projectLocalRunnable(state);
+  const rejection = findRejection(state, event, runnable, state.config.policy);
   const reply = { kind: 'reserve-reply', to: from, id, runnable } as const;
   if (rejection !== undefined) {
     const code = rejection.kind === 'no-room' ? 'no-room' : 'busy';
     const reason = formatRefusal(rejection);
     return {
       state,
-      decisions: [{ ...reply, granted: false, code, reason, news: newsFor(state, from, now) }],
+      decisions: [{ ...reply, granted: false, code, reason, hints: hintsFor(state, from, now) }],
     };
   }
-  const untilMs = now + state.config.policy.reservationMs;
-  const bookings = withBooking(state.bookings, { from, id, purpose, pid, demand, rssBytes, untilMs });
+  const expiresAtMs = now + state.config.policy.reservationMs;
+  const reservations = withReservation(state.reservations, {
+    from,
+    id,
+    purpose,
+    pid,
+    demand,
+    rssBytes,
+    expiresAtMs,
+  });
   const reason = `${state.config.nodeName} has ${runnable.toFixed(1)} runnable and holds room for ${state.config.policy.reservationMs / 1000} s`;
-  const next = altered(state, { bookings, own: retold(state.own) });
-  return { state: next, decisions: [{ ...reply, granted: true, reason, news: newsFor(next, from, now) }] };
+  const next = withChanges(state, { reservations, localLoad: withNextSeq(state.localLoad) });
+  return { state: next, decisions: [{ ...reply, granted: true, reason, hints: hintsFor(next, from, now) }] };
 }
 
-function newsFor(state: SchedulerState, asker: number, now: number): readonly WireEntry[] {
-  const own = ownEntry(state);
-  return own === undefined ? [] : newsOfRoom(state.board, own, asker, now, state.config.policy);
+function hintsFor(state: SchedulerState, requester: number, now: number): readonly WireEntry[] {
+  const selfEntry = buildSelfEntry(state);
+  return selfEntry === undefined
+    ? []
+    : capacityHints(state.loadTable, selfEntry, requester, now, state.config.policy);
 }
 
-function whyRefused(
+function findRejection(
   state: SchedulerState,
-  { purpose, rssBytes, limitRunnable }: ReserveAskedEvent,
+  { purpose, rssBytes, limitRunnable }: ReserveRequestEvent,
   runnable: number,
   config: PolicyConfig,
 ): Refusal | undefined {
   const {
-    bookings,
-    own: { sample },
+    reservations,
+    localLoad: { sample },
     config: { nodeName },
   } = state;
-  const closed = whyClosed(state);
+  const closed = closedReason(state);
 
   if (closed !== undefined) return closed;
   if (sample === undefined) return refusal('target-load-unknown', { node: nodeName });
-  if (runnable > limitRunnable) return tooMuch(state, runnable, limitRunnable);
-  if (purpose === 'move' && inboundMoves(bookings) >= config.maxInbound)
-    return refusal('too-many-incoming', { node: nodeName, count: inboundMoves(bookings) });
-  const coming = bookings.all.filter(({ phase }) => phase !== 'here').length;
-  if (sample.guests + coming >= sample.maxGuests)
+  if (runnable > limitRunnable) return overLimitReason(state, runnable, limitRunnable);
+  if (purpose === 'move' && inboundCount(reservations) >= config.maxInbound)
+    return refusal('too-many-incoming', { node: nodeName, count: inboundCount(reservations) });
+  const incoming = reservations.all.filter(({ phase }) => phase !== 'here').length;
+  if (sample.guests + incoming >= sample.maxGuests)
     return refusal('guest-limit-reached', {
       node: nodeName,
       guests: sample.guests,
-      incoming: coming,
+      incoming,
       limit: sample.maxGuests,
     });
-  if (missingBytes(sample, 0, config) > 0) return refusal('target-memory-pressure', { node: nodeName });
+  if (memoryDeficitBytes(sample, 0, config) > 0) return refusal('target-memory-pressure', { node: nodeName });
   const free =
-    sample.freeMemoryBytes - reservedBytes(bookings) - leastFreeBytes(sample.totalMemoryBytes, config);
+    sample.freeMemoryBytes -
+    reservedBytes(reservations) -
+    memoryReserveBytes(sample.totalMemoryBytes, config);
   if (free >= rssBytes * config.memoryMargin) return undefined;
   return refusal('reservation-exceeds-memory', {
     node: nodeName,
-    available: bytesText(Math.max(0, free)),
-    needed: bytesText(rssBytes * config.memoryMargin),
+    available: formatBytes(Math.max(0, free)),
+    needed: formatBytes(rssBytes * config.memoryMargin),
   });
 }
 
-function whyClosed(state: SchedulerState): Refusal | undefined {
+function closedReason(state: SchedulerState): Refusal | undefined {
   const { nodeName } = state.config;
-  const admission = admissionHere(state);
+  const admission = localAdmission(state);
   if (admission === 'blocked') return refusal('target-blocked', { node: nodeName });
   return admission === 'open'
     ? undefined
     : refusal('target-not-accepting', { node: nodeName, state: admission });
 }
 
-function tooMuch({ config }: SchedulerState, runnable: number, limitRunnable: number): Refusal {
+function overLimitReason({ config }: SchedulerState, runnable: number, limitRunnable: number): Refusal {
   return refusal('target-overloaded', { node: config.nodeName, runnable, limit: limitRunnable });
 }

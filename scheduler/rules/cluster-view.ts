@@ -1,75 +1,75 @@
 // The view of the cluster that policies decide by, made of the scheduler's state.
 import { reservedRunnable } from '../state/bookings';
-import { lastingLoad } from '../load/load';
-import { keptBy, type NodeSwitches } from '../config/node-switches';
+import { sustainedLoad } from '../load/load';
+import { pinningSwitch, type NodeSwitches } from '../config/node-switches';
 import type { ProcessSample } from '../load/samples';
 import { stayingRunnable } from '../load/own-load';
 import { statusOf, type SchedulerState } from '../state/state';
 import type { ClusterView } from '../policies/view';
 
-const NOBODY: ReadonlySet<number> = new Set();
+const NO_PIDS: ReadonlySet<number> = new Set();
 
 /** PIDs of processes that are leaving or about to be. */
-export function leavingPids({ questions, underWay }: SchedulerState): ReadonlySet<number> {
-  if (underWay.length === 0 && questions.length === 0) return NOBODY;
+export function leavingPids({ pendingRequests, activeMigrations }: SchedulerState): ReadonlySet<number> {
+  if (activeMigrations.length === 0 && pendingRequests.length === 0) return NO_PIDS;
   return new Set([
-    ...underWay.map(({ pid }) => pid),
-    ...questions.flatMap(({ cause, burden }) => (cause === 'birth' ? [] : [burden.pid])),
+    ...activeMigrations.map(({ pid }) => pid),
+    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'birth' ? [] : [resources.pid])),
   ]);
 }
 
 /** Runnable tasks here, without those that are leaving. */
-export function stayingHere(state: SchedulerState): number {
+export function remainingRunnable(state: SchedulerState): number {
   const leaving = leavingPids(state);
   return leaving.size === 0
-    ? state.own.presentRunnable
-    : stayingRunnable(state.own, state.processes, (pid) => leaving.has(pid));
+    ? state.localLoad.currentRunnable
+    : stayingRunnable(state.localLoad, state.processes, (pid) => leaving.has(pid));
 }
 
 /** Runnable tasks here with those that are promised to come: what a newcomer finds. */
-export function comingHere(state: SchedulerState): number {
-  return stayingHere(state) + reservedRunnable(state.bookings);
+export function projectLocalRunnable(state: SchedulerState): number {
+  return remainingRunnable(state) + reservedRunnable(state.reservations);
 }
 
 /** All the rules look at; undefined before the first sample. */
-export function viewOf(state: SchedulerState): ClusterView | undefined {
-  const { own, config } = state;
-  if (own.sample === undefined) return undefined;
-  const staying = stayingHere(state);
+export function buildClusterView(state: SchedulerState): ClusterView | undefined {
+  const { localLoad, config } = state;
+  if (localLoad.sample === undefined) return undefined;
+  const staying = remainingRunnable(state);
   return {
     nodeId: config.nodeId,
     nodeName: config.nodeName,
     node:
-      own.presentRunnable === own.sample.runnable
-        ? own.sample
-        : { ...own.sample, runnable: own.presentRunnable },
-    meanRunnable: own.meanRunnable,
-    lastingRunnable: lastingLoad(own.beforeRunnable, staying),
-    comingRunnable: staying + reservedRunnable(state.bookings),
-    lastBirthAtMs: state.lastBirthAtMs,
-    turn: state.turn,
-    processes: withKept(state.processes, state.switches, config),
+      localLoad.currentRunnable === localLoad.sample.runnable
+        ? localLoad.sample
+        : { ...localLoad.sample, runnable: localLoad.currentRunnable },
+    meanRunnable: localLoad.meanRunnable,
+    sustainedRunnable: sustainedLoad(localLoad.previousRunnable, staying),
+    projectedRunnable: staying + reservedRunnable(state.reservations),
+    lastPlacementAtMs: state.lastPlacementAtMs,
+    lastChosenNode: state.lastChosenNode,
+    processes: applyStaySwitches(state.processes, state.switches, config),
     smoothedLoads: state.smoothedLoads,
-    refusals: state.refusals,
+    processBackoffs: state.processBackoffs,
     leaving: leavingPids(state),
-    board: state.board,
+    loadTable: state.loadTable,
     members: { get: (nodeId) => statusOf(state, nodeId) },
-    expectations: state.expectations,
-    shunned: state.shunned,
+    assumedLoads: state.assumedLoads,
+    nodeBackoffs: state.nodeBackoffs,
   };
 }
 
 // The processes as all rules shall see them: those that are kept cannot be moved.
-function withKept(
+function applyStaySwitches(
   processes: readonly ProcessSample[],
   switches: NodeSwitches,
   { nodeId, nodeName }: { readonly nodeId: number; readonly nodeName: string },
 ): readonly ProcessSample[] {
   if (!switches.stay && !switches.lstay) return processes;
   return processes.map((process) => {
-    const name = keptBy(switches, nodeId, process.pid);
+    const name = pinningSwitch(switches, nodeId, process.pid);
     return name === undefined
       ? process
-      : { ...process, movable: false, cantMove: `${nodeName} keeps it (${name})` };
+      : { ...process, migratable: false, blockedReason: `${nodeName} keeps it (${name})` };
   });
 }

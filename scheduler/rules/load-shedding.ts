@@ -1,128 +1,135 @@
 // A node with more tasks than CPUs sends processes away, several at a time for as long as it pays: the policy
 // chooses, the target is asked for room and decides.
-import { altered, type SchedulerState } from '../state/state';
-import type { Question } from '../state/questions';
-import { withRefusedRoom, askForRoom, startMove, withoutQuestion } from './reservations';
-import type { MoveChoice } from '../policies/policy';
-import type { ReserveAnswerEvent } from '../state/events';
-import { withLearntLoad, moveDecided, moveStarted } from './moves';
-import { noteCause, withoutDecisions, type Step } from '../state/step-outcome';
+import { withChanges, type SchedulerState } from '../state/state';
+import type { PendingRequest } from '../state/questions';
+import {
+  withReservationRefused,
+  requestReservation,
+  startReservedMigration,
+  withoutPendingRequest,
+} from './reservations';
+import type { MigrateChoice } from '../policies/policy';
+import type { ReserveReplyEvent } from '../state/events';
+import { withReportedLoad, withMigrationDecided, withMigrationStarted } from './moves';
+import { logCauseOnce, withoutDecisions, type Step } from '../state/step-outcome';
 import type { Rng } from '../gossip/gossip-peers';
-import { policyNamed } from '../policies/named';
-import { viewOf } from './cluster-view';
+import { getPolicy } from '../policies/named';
+import { buildClusterView } from './cluster-view';
 
 /** Everything that should leave now, as far as may be under way at once; or why nothing does. */
 export function shedLoad(state: SchedulerState, now: number, rng: Rng): Step {
   if (!state.balance)
-    return noteCause(
+    return logCauseOnce(
       state,
       'balance-off',
       () => `balancing is off on ${state.config.nodeName}, so nothing moves`,
     );
   let step = shedOne(state, [], now, rng);
-  while (beginsSomething(step)) {
+  while (startsMigration(step)) {
     const more = shedOne(step.state, [], now, rng);
-    if (!beginsSomething(more)) break; // why the rest stays is no news after a move
+    if (!startsMigration(more)) break; // why the rest stays is no news after a move
     step = { state: more.state, decisions: [...step.decisions, ...more.decisions] };
   }
   return step;
 }
 
-function beginsSomething({ decisions }: Step): boolean {
+function startsMigration({ decisions }: Step): boolean {
   return decisions.some(({ kind }) => kind === 'reserve' || kind === 'migrate');
 }
 
 /** Moves out of this node that are under way or asked for. */
-export function outboundMoves({ underWay, questions }: SchedulerState): number {
-  return underWay.length + questions.reduce((sum, { cause }) => sum + (cause === 'birth' ? 0 : 1), 0);
+export function outboundCount({ activeMigrations, pendingRequests }: SchedulerState): number {
+  return (
+    activeMigrations.length + pendingRequests.reduce((sum, { cause }) => sum + (cause === 'birth' ? 0 : 1), 0)
+  );
 }
 
 /**
  * The target has answered. A yes counts if the move still pays by what the target has now; after a no another
  * is asked.
  */
-export function moveAnswered(
+export function handleMigrationReply(
   state: SchedulerState,
-  question: Question,
-  answer: ReserveAnswerEvent,
+  request: PendingRequest,
+  reply: ReserveReplyEvent,
   now: number,
   rng: Rng,
 ): Step {
-  const { burden } = question;
-  const rest = withoutQuestion(state, question);
-  const isHere = state.processes.some(({ pid }) => pid === burden.pid);
-  if (answer.granted && isHere && answer.runnable <= burden.limitRunnable)
-    return startMove(rest, question, answer.runnable + burden.demand, now);
-  const next = answer.granted
-    ? withLearntLoad(altered(rest, { lastMoveAtMs: -Infinity }), question.to, answer.runnable, now)
-    : withRefusedRoom(rest, question, answer, now);
+  const { resources } = request;
+  const rest = withoutPendingRequest(state, request);
+  const isHere = state.processes.some(({ pid }) => pid === resources.pid);
+  if (reply.granted && isHere && reply.runnable <= resources.limitRunnable)
+    return startReservedMigration(rest, request, reply.runnable + resources.demand, now);
+  const next = reply.granted
+    ? withReportedLoad(withChanges(rest, { lastMigrationAtMs: -Infinity }), request.to, reply.runnable, now)
+    : withReservationRefused(rest, request, reply, now);
   // The next look asks another, or again: this one rests.
-  if (question.cause === 'exile' || question.cause === 'files') return withoutDecisions(next);
-  return question.before.length + 1 < state.config.policy.moveTries
-    ? shedOne(next, [...question.before, question.to], now, rng)
+  if (request.cause === 'exile' || request.cause === 'files') return withoutDecisions(next);
+  return request.triedNodes.length + 1 < state.config.policy.migrationAttempts
+    ? shedOne(next, [...request.triedNodes, request.to], now, rng)
     : withoutDecisions(next);
 }
 
 // One process, if any; `before` are the nodes asked for the same move.
-function shedOne(state: SchedulerState, before: readonly number[], now: number, rng: Rng): Step {
-  const policy = policyNamed(state.policyName);
+function shedOne(state: SchedulerState, triedNodes: readonly number[], now: number, rng: Rng): Step {
+  const policy = getPolicy(state.policyName);
   const { policy: config } = state.config;
-  const view = viewOf(state);
-  const sinceMoveMs = now - state.lastMoveAtMs;
+  const view = buildClusterView(state);
+  const sinceMigrationMs = now - state.lastMigrationAtMs;
   // All of these pass by themselves within seconds and would only alternate in a log: no note.
   if (
     view === undefined ||
     !state.balance ||
-    outboundMoves(state) >= policy.maxOutbound(config) ||
-    sinceMoveMs < policy.spacingMs(true, config)
+    outboundCount(state) >= policy.maxOutbound(config) ||
+    sinceMigrationMs < policy.spacingMs(true, config)
   )
     return withoutDecisions(state);
-  const choice = policy.chooseMove(view, now, config, rng);
-  if (sinceMoveMs < policy.spacingMs(choice.kind === 'move' && choice.urgent, config))
+  const choice = policy.chooseMigration(view, now, config, rng);
+  if (sinceMigrationMs < policy.spacingMs(choice.kind === 'move' && choice.urgent, config))
     return withoutDecisions(state);
-  if (choice.kind === 'stay') return noteCause(state, choice.cause, () => choice.reason);
-  return policy.asksFirst && config.reserve
-    ? askFor(state, choice, before, now)
-    : moveNow(state, choice, now);
+  if (choice.kind === 'stay') return logCauseOnce(state, choice.cause, () => choice.reason);
+  return policy.reservesFirst && config.reserve
+    ? reserveForMigration(state, choice, triedNodes, now)
+    : migrateWithoutReservation(state, choice, now);
 }
 
-function askFor(
+function reserveForMigration(
   state: SchedulerState,
-  { candidate, offer, limitRunnable, reason }: MoveChoice,
-  before: readonly number[],
+  { candidate, offer, limitRunnable, reason }: MigrateChoice,
+  triedNodes: readonly number[],
   now: number,
 ): Step {
   const { process, demand } = candidate;
   const { entry, runnable } = offer.target;
-  const burden = {
+  const resources = {
     purpose: 'move',
     pid: process.pid,
     demand,
     rssBytes: process.rssBytes,
     limitRunnable,
   } as const;
-  return askForRoom(
+  return requestReservation(
     state,
-    { to: entry.nodeId, burden, cause: 'load', before, reason },
+    { to: entry.nodeId, resources, cause: 'load', triedNodes, reason },
     runnable + demand,
     now,
   );
 }
 
-function moveNow(
+function migrateWithoutReservation(
   state: SchedulerState,
-  { candidate, offer, limitRunnable, reason }: MoveChoice,
+  { candidate, offer, limitRunnable, reason }: MigrateChoice,
   now: number,
 ): Step {
   const { process, demand } = candidate;
   const { entry, runnable } = offer.target;
-  const decided = moveDecided(
+  const decided = withMigrationDecided(
     state,
-    { pid: process.pid, target: entry.nodeId, demand, runnableThen: runnable + demand },
+    { pid: process.pid, target: entry.nodeId, demand, expectedRunnable: runnable + demand },
     now,
   );
   return {
-    state: { ...moveStarted(decided, process.pid, entry.nodeId, now), lastCause: undefined },
+    state: { ...withMigrationStarted(decided, process.pid, entry.nodeId, now), lastCause: undefined },
     decisions: [{ kind: 'migrate', pid: process.pid, target: entry.nodeId, limitRunnable, reason }],
   };
 }

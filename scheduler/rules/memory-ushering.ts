@@ -1,66 +1,66 @@
 // Memory ushering (Barak and Braverman): a node that runs short of memory sends away the smallest process
 // that cures it, to the node where it fits best, whatever the CPUs' load, before it swaps.
 import { mayRunOn } from '../../proto/node-sets';
-import { askForRoom } from './reservations';
+import { requestReservation } from './reservations';
 import { hasMemoryFor, balanceTargets } from '../policies/balance-targets';
-import { isResting } from '../state/backoff';
+import { isBackingOff } from '../state/backoff';
 import type { PolicyConfig } from '../config/config';
-import { missingBytes } from '../load/memory';
+import { memoryDeficitBytes } from '../load/memory';
 import { withoutDecisions, type Step } from '../state/step-outcome';
-import { demandHere } from '../load/own-load';
-import { policyNamed } from '../policies/named';
-import { bytesText } from '../state/quantities';
+import { estimateDemand } from '../load/own-load';
+import { getPolicy } from '../policies/named';
+import { formatBytes } from '../state/quantities';
 import type { ProcessSample } from '../load/samples';
-import { outboundMoves } from './load-shedding';
+import { outboundCount } from './load-shedding';
 import type { SchedulerState } from '../state/state';
 import type { Target } from '../policies/targets';
 import type { ClusterView } from '../policies/view';
-import { viewOf } from './cluster-view';
+import { buildClusterView } from './cluster-view';
 
 /** Asks a node to take the process that cures the shortage, if there is one. */
 export function usherMemory(state: SchedulerState, now: number): Step {
   const { policy: config } = state.config;
-  const { sample } = state.own;
-  if (sample === undefined || missingBytes(sample, 0, config) <= 0) return withoutDecisions(state);
-  const policy = policyNamed(state.policyName);
-  const view = viewOf(state);
+  const { sample } = state.localLoad;
+  if (sample === undefined || memoryDeficitBytes(sample, 0, config) <= 0) return withoutDecisions(state);
+  const policy = getPolicy(state.policyName);
+  const view = buildClusterView(state);
   if (
     view === undefined ||
     !state.balance ||
     policy.name === 'none' ||
-    outboundMoves(state) >= config.maxOutbound
+    outboundCount(state) >= config.maxOutbound
   )
     return withoutDecisions(state);
-  const missing = missingBytes(sample, goingBytes(view), config);
-  const processes = missing <= 0 ? [] : curingProcesses(view, missing, now, config);
+  const deficitBytes = memoryDeficitBytes(sample, leavingBytes(view), config);
+  const processes = deficitBytes <= 0 ? [] : rankByRelief(view, deficitBytes, now, config);
   const targets = balanceTargets(view, now, config);
   for (const process of processes.slice(0, config.maxCandidates)) {
     const target = bestFit(process, targets, config);
-    if (target !== undefined) return askToTake(state, view, process, target, now);
+    if (target !== undefined) return reserveForMemory(state, view, process, target, now);
   }
   return withoutDecisions(state);
 }
 
 // Those that can go, the smallest that cures first; when none cures alone, the largest first.
-function curingProcesses(
-  { processes, leaving, refusals }: ClusterView,
-  missing: number,
+function rankByRelief(
+  { processes, leaving, processBackoffs }: ClusterView,
+  deficitBytes: number,
   now: number,
   config: PolicyConfig,
 ): readonly ProcessSample[] {
-  const movable = processes.filter(
-    ({ movable: can, pid, rssBytes, lastMovedAtMs = -Infinity }) =>
-      can &&
+  const migratable = processes.filter(
+    ({ migratable: isMigratable, pid, rssBytes, lastMigratedAtMs = -Infinity }) =>
+      isMigratable &&
       rssBytes > 0 &&
       !leaving.has(pid) &&
-      !isResting(refusals, pid, now) &&
-      now - lastMovedAtMs >= config.minResidencyMs,
+      !isBackingOff(processBackoffs, pid, now) &&
+      now - lastMigratedAtMs >= config.minResidencyMs,
   );
-  const enough = movable
-    .filter(({ rssBytes }) => rssBytes >= missing)
+  const enough = migratable
+    .filter(({ rssBytes }) => rssBytes >= deficitBytes)
     .sort((left, right) => left.rssBytes - right.rssBytes || left.pid - right.pid);
-  const tooSmall = movable
-    .filter(({ rssBytes }) => rssBytes < missing)
+  const tooSmall = migratable
+    .filter(({ rssBytes }) => rssBytes < deficitBytes)
     .sort((left, right) => right.rssBytes - left.rssBytes || left.pid - right.pid);
   return [...enough, ...tooSmall];
 }
@@ -71,21 +71,21 @@ function bestFit(
   targets: readonly Target[],
   config: PolicyConfig,
 ): Target | undefined {
-  const able = targets.filter(
+  const eligible = targets.filter(
     ({ entry }) => mayRunOn(process, entry.nodeId) && hasMemoryFor(entry, process.rssBytes, config),
   );
-  return able.reduce<Target | undefined>(
-    (best, one) =>
-      best === undefined || one.entry.freeMemoryBytes < best.entry.freeMemoryBytes ? one : best,
+  return eligible.reduce<Target | undefined>(
+    (best, candidate) =>
+      best === undefined || candidate.entry.freeMemoryBytes < best.entry.freeMemoryBytes ? candidate : best,
     undefined,
   );
 }
 
-function goingBytes({ processes, leaving }: ClusterView): number {
+function leavingBytes({ processes, leaving }: ClusterView): number {
   return processes.reduce((sum, { pid, rssBytes }) => sum + (leaving.has(pid) ? rssBytes : 0), 0);
 }
 
-function askToTake(
+function reserveForMemory(
   state: SchedulerState,
   view: ClusterView,
   process: ProcessSample,
@@ -93,20 +93,20 @@ function askToTake(
   now: number,
 ): Step {
   const { freeMemoryBytes, memoryPressure = 0 } = view.node;
-  const demand = demandHere(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
+  const demand = estimateDemand(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
   const reason =
-    `${view.nodeName} is short of memory (${bytesText(freeMemoryBytes)} free, ${memoryPressure.toFixed(0)} % of the time waiting for it), ${entry.name} has ${bytesText(entry.freeMemoryBytes)} free: ` +
-    `moving ${process.pid} (${process.name}) with ${bytesText(process.rssBytes)}`;
-  const burden = {
+    `${view.nodeName} is short of memory (${formatBytes(freeMemoryBytes)} free, ${memoryPressure.toFixed(0)} % of the time waiting for it), ${entry.name} has ${formatBytes(entry.freeMemoryBytes)} free: ` +
+    `moving ${process.pid} (${process.name}) with ${formatBytes(process.rssBytes)}`;
+  const resources = {
     purpose: 'move',
     pid: process.pid,
     demand,
     rssBytes: process.rssBytes,
     limitRunnable: Infinity,
   } as const;
-  return askForRoom(
+  return requestReservation(
     state,
-    { to: entry.nodeId, burden, cause: 'memory', before: [], reason },
+    { to: entry.nodeId, resources, cause: 'memory', triedNodes: [], reason },
     runnable + demand,
     now,
   );

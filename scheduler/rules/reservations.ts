@@ -1,91 +1,96 @@
 // Questions for room and what becomes of them: granted, refused, or never answered.
-import { altered, type SchedulerState } from '../state/state';
-import type { Question } from '../state/questions';
-import type { ReserveAnswerEvent } from '../state/events';
+import { withChanges, type SchedulerState } from '../state/state';
+import type { PendingRequest } from '../state/questions';
+import type { ReserveReplyEvent } from '../state/events';
 import { expectArrival } from '../state/expectations';
-import { birthDecided, moveDecided, moveStarted, withRefusal } from './moves';
+import { withPlacementDecided, withMigrationDecided, withMigrationStarted, withRefusal } from './moves';
 import type { Step } from '../state/step-outcome';
 
 /** So much above the limit counts as above it. */
-const LEAST_EXCESS = 0.01;
+const MIN_EXCESS = 0.01;
 
 /** Asks a node; `runnableThen` is what it then has, as far as we know. */
-export function askForRoom(
+export function requestReservation(
   state: SchedulerState,
-  question: Omit<Question, 'id' | 'sinceMs'>,
-  runnableThen: number,
+  request: Omit<PendingRequest, 'id' | 'sentAtMs'>,
+  expectedRunnable: number,
   now: number,
 ): Step {
   const id = state.nextId;
-  const { to, burden } = question;
-  const asked = altered(state, {
+  const { to, resources } = request;
+  const next = withChanges(state, {
     nextId: id + 1,
-    questions: [...state.questions, { ...question, id, sinceMs: now }],
+    pendingRequests: [...state.pendingRequests, { ...request, id, sentAtMs: now }],
   });
-  const departure = { pid: burden.pid, target: to, demand: burden.demand, runnableThen };
+  const departure = { pid: resources.pid, target: to, demand: resources.demand, expectedRunnable };
   return {
-    state: burden.purpose === 'move' ? moveDecided(asked, departure, now) : birthDecided(asked, departure),
-    decisions: [{ kind: 'reserve', to, id, ...burden }],
+    state:
+      resources.purpose === 'move'
+        ? withMigrationDecided(next, departure, now)
+        : withPlacementDecided(next, departure),
+    decisions: [{ kind: 'reserve', to, id, ...resources }],
   };
 }
 
 /** The question an answer belongs to; undefined: it came too late, or is none of ours. */
-export function findQuestion(
+export function findPendingRequest(
   state: SchedulerState,
   { from, id }: { readonly from: number; readonly id: number },
-): Question | undefined {
-  return state.questions.find((one) => one.id === id && one.to === from);
+): PendingRequest | undefined {
+  return state.pendingRequests.find((pending) => pending.id === id && pending.to === from);
 }
 
 /** The state without a question that was answered. */
-export function withoutQuestion(state: SchedulerState, question: Question): SchedulerState {
-  return altered(state, { questions: state.questions.filter((one) => one !== question) });
+export function withoutPendingRequest(state: SchedulerState, request: PendingRequest): SchedulerState {
+  return withChanges(state, {
+    pendingRequests: state.pendingRequests.filter((pending) => pending !== request),
+  });
 }
 
 /**
  * The state after a no. A node that says how much it has is believed, one that is busy otherwise counts as
  * full until it is heard of again, one without an answer or room is left alone for a while.
  */
-export function withRefusedRoom(
+export function withReservationRefused(
   state: SchedulerState,
-  { to, burden }: Question,
-  answer: ReserveAnswerEvent,
+  { to, resources }: PendingRequest,
+  reply: ReserveReplyEvent,
   now: number,
 ): SchedulerState {
-  const { code = 'busy', runnable } = answer;
+  const { code = 'busy', runnable } = reply;
   const targetRunnable =
-    code === 'busy' ? Math.max(runnable, burden.limitRunnable + LEAST_EXCESS) : undefined;
-  const pid = burden.purpose === 'birth' ? 0 : burden.pid;
+    code === 'busy' ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS) : undefined;
+  const pid = resources.purpose === 'birth' ? 0 : resources.pid;
   return withRefusal(
-    altered(state, { lastMoveAtMs: -Infinity }),
+    withChanges(state, { lastMigrationAtMs: -Infinity }),
     { pid, target: to, code, targetRunnable },
     now,
   );
 }
 
 /** A move begins on a reservation. */
-export function startMove(
+export function startReservedMigration(
   state: SchedulerState,
-  question: Question,
-  runnableThen: number,
+  request: PendingRequest,
+  expectedRunnable: number,
   now: number,
 ): Step {
-  const { to, id, burden, reason } = question;
-  const known = altered(state, {
-    expectations: expectArrival(state.expectations, to, runnableThen),
+  const { to, id, resources, reason } = request;
+  const next = withChanges(state, {
+    assumedLoads: expectArrival(state.assumedLoads, to, expectedRunnable),
     lastCause: undefined,
   });
   return {
-    state: moveStarted(known, burden.pid, to, now),
+    state: withMigrationStarted(next, resources.pid, to, now),
     decisions: [
       {
         kind: 'migrate',
-        pid: burden.pid,
+        pid: resources.pid,
         target: to,
-        limitRunnable: burden.limitRunnable,
+        limitRunnable: resources.limitRunnable,
         reason,
         reservation: id,
-        forFiles: question.cause === 'files',
+        forFiles: request.cause === 'files',
       },
     ],
   };

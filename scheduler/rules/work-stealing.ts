@@ -1,124 +1,143 @@
 // Idle nodes ask the most loaded node they have heard of for work, and are given the process that gains most.
 // So a crowded node is emptied from many sides at once.
-import { altered, admissionHere, statusOf, type SchedulerState } from '../state/state';
-import { runnableWithNewcomer, ROUNDING } from '../policies/balance-targets';
-import { bookingFor, withBooking } from '../state/bookings';
+import { withChanges, localAdmission, statusOf, type SchedulerState } from '../state/state';
+import { runnableAfterArrival, EPSILON } from '../policies/balance-targets';
+import { findReservation, withReservation } from '../state/bookings';
 import { hasFreeCpu } from '../policies/birth-choice';
-import type { BoardEntry, NodeReport } from '../gossip/news';
-import { NewsBoard } from '../gossip/news-board';
+import type { LoadEntry, NodeReport } from '../gossip/news';
+import { SortedLoadTable } from '../gossip/news-board';
 import type { PolicyConfig } from '../config/config';
-import type { StealAnswerEvent, StealAskedEvent } from '../state/events';
-import { costFactor, gainMs, seenCapacity } from '../policies/gain';
-import { bestLeaver, mayLeave } from '../policies/best-leaver';
+import type { StealReplyEvent, StealRequestEvent } from '../state/events';
+import { costFactor, gainMs, effectiveCapacity } from '../policies/gain';
+import { findBestCandidate, eligibleProcesses } from '../policies/best-leaver';
 import { stretch } from '../load/load';
-import { leastFreeBytes } from '../load/memory';
-import { FIXED_MOVE_MS } from '../load/move-cost';
-import { moveDecided, moveStarted } from './moves';
+import { memoryReserveBytes } from '../load/memory';
+import { DEFAULT_FIXED_COST_MS } from '../load/move-cost';
+import { withMigrationDecided, withMigrationStarted } from './moves';
 import { withoutDecisions, type Step } from '../state/step-outcome';
-import { retold } from '../load/own-load';
+import { withNextSeq } from '../load/own-load';
 import type { Rng } from '../gossip/gossip-peers';
-import { stretchHere } from '../policies/balance';
-import { policyNamed } from '../policies/named';
-import { cpusText } from '../state/quantities';
+import { localStretch } from '../policies/balance';
+import { getPolicy } from '../policies/named';
+import { formatCpus } from '../state/quantities';
 import { gainReason } from '../policies/reasons';
-import { outboundMoves } from './load-shedding';
-import { isHeardOf, type Target } from '../policies/targets';
+import { outboundCount } from './load-shedding';
+import { isAliveAndFresh, type Target } from '../policies/targets';
 import type { ClusterView } from '../policies/view';
-import { viewOf } from './cluster-view';
+import { buildClusterView } from './cluster-view';
 
 /** Asks for work if a CPU is free here and somebody has too much. */
-export function askForWork(state: SchedulerState, now: number, rng: Rng): Step {
+export function requestWork(state: SchedulerState, now: number, rng: Rng): Step {
   const {
-    theft,
+    stealing,
     config: { policy: config },
-    own: { sample },
+    localLoad: { sample },
   } = state;
-  if (!mayAsk(state) || sample === undefined || theft.asked !== undefined || theft.nextAtMs > now)
+  if (
+    !mayRequestWork(state) ||
+    sample === undefined ||
+    stealing.pending !== undefined ||
+    stealing.nextAtMs > now
+  )
     return withoutDecisions(state);
-  const view = viewOf(state);
+  const view = buildClusterView(state);
   if (view === undefined || !hasFreeCpu(view, config)) return withoutDecisions(state);
-  const later = altered(state, {
-    theft: { ...theft, nextAtMs: now + Math.max(config.pullEveryMs, theft.pauseMs) },
+  const postponed = withChanges(state, {
+    stealing: { ...stealing, nextAtMs: now + Math.max(config.pullIntervalMs, stealing.backoffMs) },
   });
-  const victim = mostLoadedNode(view, now, config, rng);
-  if (victim === undefined) return withoutDecisions(later);
-  const { cpus, speed, freeMemoryBytes, totalMemoryBytes, personPresent } = sample;
+  const donor = mostLoadedNode(view, now, config, rng);
+  if (donor === undefined) return withoutDecisions(postponed);
+  const { cpus, speed, freeMemoryBytes, totalMemoryBytes, hasInteractiveUser } = sample;
   const id = state.nextId;
   const report = {
-    ...seenCapacity({ cpus, speed }, personPresent, config),
-    runnable: view.comingRunnable,
-    freeMemoryBytes: Math.max(0, freeMemoryBytes - leastFreeBytes(totalMemoryBytes, config)),
+    ...effectiveCapacity({ cpus, speed }, hasInteractiveUser, config),
+    runnable: view.projectedRunnable,
+    freeMemoryBytes: Math.max(0, freeMemoryBytes - memoryReserveBytes(totalMemoryBytes, config)),
   };
   return {
-    state: altered(later, {
+    state: withChanges(postponed, {
       nextId: id + 1,
-      theft: { ...later.theft, asked: { id, to: victim.nodeId, sinceMs: now } },
+      stealing: { ...postponed.stealing, pending: { id, to: donor.nodeId, sentAtMs: now } },
     }),
-    decisions: [{ kind: 'steal', to: victim.nodeId, id, report }],
+    decisions: [{ kind: 'steal', to: donor.nodeId, id, report }],
   };
 }
 
 /** The answer to our question: room is held for what comes; after a no the next question waits longer. */
-export function withStealAnswer(
+export function withStealReply(
   state: SchedulerState,
-  { from, id, pid }: StealAnswerEvent,
+  { from, id, pid }: StealReplyEvent,
   now: number,
 ): SchedulerState {
   const {
-    theft,
+    stealing,
     config: { policy: config },
   } = state;
-  if (theft.asked?.id !== id || theft.asked.to !== from) return state;
+  if (stealing.pending?.id !== id || stealing.pending.to !== from) return state;
   if (pid === 0) {
-    const pauseMs = Math.min(config.longestPullMs, 2 * Math.max(config.pullEveryMs / 2, theft.pauseMs));
-    return altered(state, { theft: { asked: undefined, nextAtMs: now + pauseMs, pauseMs } });
+    const backoffMs = Math.min(
+      config.maxPullIntervalMs,
+      2 * Math.max(config.pullIntervalMs / 2, stealing.backoffMs),
+    );
+    return withChanges(state, { stealing: { pending: undefined, nextAtMs: now + backoffMs, backoffMs } });
   }
-  const bookings = withBooking(state.bookings, {
+  const reservations = withReservation(state.reservations, {
     from,
     id,
     purpose: 'move',
     pid,
     demand: 1,
     rssBytes: 0,
-    untilMs: now + config.reservationMs,
+    expiresAtMs: now + config.reservationMs,
   });
-  return altered(state, {
-    bookings,
-    own: retold(state.own),
-    theft: { asked: undefined, nextAtMs: now, pauseMs: 0 },
+  return withChanges(state, {
+    reservations,
+    localLoad: withNextSeq(state.localLoad),
+    stealing: { pending: undefined, nextAtMs: now, backoffMs: 0 },
   });
 }
 
 /** An idle node asks: the process that gains most by going there goes, if one gains. */
-export function answerSteal(state: SchedulerState, { from, id, report }: StealAskedEvent, now: number): Step {
-  const no = (reason: string): Step => ({
+export function handleStealRequest(
+  state: SchedulerState,
+  { from, id, report }: StealRequestEvent,
+  now: number,
+): Step {
+  const deny = (reason: string): Step => ({
     state,
     decisions: [{ kind: 'steal-reply', to: from, id, pid: 0, reason }],
   });
   const {
     config: { policy: config, nodeName },
   } = state;
-  const view = viewOf(state);
-  if (view === undefined || !mayGive(state)) return no(`${nodeName} gives nothing away by itself`);
-  if (statusOf(state, from) !== 'alive') return no(`${nodeName} has no good news of the node that asks`);
-  if (outboundMoves(state) >= config.maxOutbound)
-    return no(`${nodeName} has ${outboundMoves(state)} moves under way, the most at once`);
-  const target = thiefAsTarget(from, state.board.get(from), report, now);
-  const here = stretchHere(view, config) * (1 - ROUNDING);
-  const best = bestLeaver(mayLeave(view, now, config), target, here, view, now, config);
+  const view = buildClusterView(state);
+  if (view === undefined || !mayDonateWork(state)) return deny(`${nodeName} gives nothing away by itself`);
+  if (statusOf(state, from) !== 'alive') return deny(`${nodeName} has no good news of the node that asks`);
+  if (outboundCount(state) >= config.maxOutbound)
+    return deny(`${nodeName} has ${outboundCount(state)} moves under way, the most at once`);
+  const target = requesterAsTarget(from, state.loadTable.get(from), report, now);
+  const currentStretch = localStretch(view, config) * (1 - EPSILON);
+  const best = findBestCandidate(
+    eligibleProcesses(view, now, config),
+    target,
+    currentStretch,
+    view,
+    now,
+    config,
+  );
   if (best === undefined)
-    return no(
-      `${nodeName} has ${view.lastingRunnable.toFixed(1)} runnable on ${cpusText(view.node.cpus)} and nothing that would gain by going`,
+    return deny(
+      `${nodeName} has ${view.sustainedRunnable.toFixed(1)} runnable on ${formatCpus(view.node.cpus)} and nothing that would gain by going`,
     );
   const { process, demand } = best.candidate;
-  const reason = `${gainReason({ ...view, meanRunnable: view.lastingRunnable }, best)}, as ${target.entry.name} asked for work`;
-  const decided = moveDecided(
+  const reason = `${gainReason({ ...view, meanRunnable: view.sustainedRunnable }, best)}, as ${target.entry.name} asked for work`;
+  const decided = withMigrationDecided(
     state,
-    { pid: process.pid, target: from, demand, runnableThen: report.runnable + demand },
+    { pid: process.pid, target: from, demand, expectedRunnable: report.runnable + demand },
     now,
   );
   return {
-    state: { ...moveStarted(decided, process.pid, from, now), lastCause: undefined },
+    state: { ...withMigrationStarted(decided, process.pid, from, now), lastCause: undefined },
     decisions: [
       { kind: 'steal-reply', to: from, id, pid: process.pid, reason },
       {
@@ -134,40 +153,41 @@ export function answerSteal(state: SchedulerState, { from, id, report }: StealAs
 }
 
 /** The state when a victim has not answered. */
-export function withoutOverdueTheft(state: SchedulerState, now: number): SchedulerState {
-  const { asked } = state.theft;
-  if (asked === undefined || now - asked.sinceMs < state.config.policy.answerLimitMs) return state;
-  return withStealAnswer(
+export function expireStealRequest(state: SchedulerState, now: number): SchedulerState {
+  const { pending } = state.stealing;
+  if (pending === undefined || now - pending.sentAtMs < state.config.policy.replyTimeoutMs) return state;
+  return withStealReply(
     state,
-    { kind: 'steal-answer', from: asked.to, id: asked.id, pid: 0, reason: 'no answer' },
+    { kind: 'steal-answer', from: pending.to, id: pending.id, pid: 0, reason: 'no answer' },
     now,
   );
 }
 
 /** The state when a process from `from` comes before the answer that announces it. */
-export function withWorkBeforeAnswer(
+export function withEarlyStolenArrival(
   state: SchedulerState,
   from: number,
   pid: number,
   now: number,
 ): SchedulerState {
-  const { asked } = state.theft;
-  if (asked === undefined || asked.to !== from || bookingFor(state.bookings, pid) !== undefined) return state;
-  return withStealAnswer(state, { kind: 'steal-answer', from, id: asked.id, pid, reason: 'it comes' }, now);
+  const { pending } = state.stealing;
+  if (pending === undefined || pending.to !== from || findReservation(state.reservations, pid) !== undefined)
+    return state;
+  return withStealReply(state, { kind: 'steal-answer', from, id: pending.id, pid, reason: 'it comes' }, now);
 }
 
-function mayGive(state: SchedulerState): boolean {
+function mayDonateWork(state: SchedulerState): boolean {
   return (
     state.balance &&
     state.admission === 'open' &&
     state.config.policy.pull &&
-    policyNamed(state.policyName).pulls
+    getPolicy(state.policyName).stealsWork
   );
 }
 
 // A quiet node would have to say how loaded it is.
-function mayAsk(state: SchedulerState): boolean {
-  return mayGive(state) && admissionHere(state) === 'open' && !state.switches.quiet;
+function mayRequestWork(state: SchedulerState): boolean {
+  return mayDonateWork(state) && localAdmission(state) === 'open' && !state.switches.quiet;
 }
 
 // The most stretched of those whose oldest process would gain here; of near equals any, so that not all idle
@@ -178,43 +198,44 @@ function mostLoadedNode(
   config: PolicyConfig,
   rng: Rng,
 ): NodeReport | undefined {
-  const there = stretch(
-    runnableWithNewcomer(view.comingRunnable, 1, config),
-    seenCapacity(view.node, view.node.personPresent, config),
+  const stretchIfStolen = stretch(
+    runnableAfterArrival(view.projectedRunnable, 1, config),
+    effectiveCapacity(view.node, view.node.hasInteractiveUser, config),
   );
-  const costMs = costFactor(view.lastBirthAtMs, now, config) * FIXED_MOVE_MS;
-  const rich: { report: NodeReport; burden: number }[] = [];
-  let most = 0;
-  NewsBoard.of(view.board).some((report, sampledAtMs) => {
-    if (now - sampledAtMs > config.freshForMs) return true; // and so are all that follow
-    const { nodeId, exportAgeMs, runnable, person } = report;
+  const costMs = costFactor(view.lastPlacementAtMs, now, config) * DEFAULT_FIXED_COST_MS;
+  const overloaded: { report: NodeReport; nodeStretch: number }[] = [];
+  let maxStretch = 0;
+  SortedLoadTable.of(view.loadTable).some((report, sampledAtMs) => {
+    if (now - sampledAtMs > config.maxReportAgeMs) return true; // and so are all that follow
+    const { nodeId, exportAgeMs, runnable, interactive } = report;
     if (exportAgeMs <= 0) return false;
-    const burden = stretch(runnable, seenCapacity(report, person, config));
+    const nodeStretch = stretch(runnable, effectiveCapacity(report, interactive, config));
     if (
-      gainMs(exportAgeMs, burden, there, costMs) <= 0 ||
-      !isHeardOf({ nodeId, sampledAtMs }, view, now, config)
+      gainMs(exportAgeMs, nodeStretch, stretchIfStolen, costMs) <= 0 ||
+      !isAliveAndFresh({ nodeId, sampledAtMs }, view, now, config)
     )
       return false;
-    rich.push({ report, burden });
-    most = Math.max(most, burden);
+    overloaded.push({ report, nodeStretch });
+    maxStretch = Math.max(maxStretch, nodeStretch);
     return false;
   });
-  const near = rich.filter(
-    ({ report, burden }) => (most - burden) * report.cpus * report.speed <= config.nearTieRunnable,
+  const tied = overloaded.filter(
+    ({ report, nodeStretch }) =>
+      (maxStretch - nodeStretch) * report.cpus * report.speed <= config.nearTieRunnable,
   );
-  return near[Math.floor(rng() * near.length)]?.report;
+  return tied[Math.floor(rng() * tied.length)]?.report;
 }
 
 // What it says of itself counts, not what the board says of it.
-function thiefAsTarget(
+function requesterAsTarget(
   nodeId: number,
-  known: BoardEntry | undefined,
-  { cpus, speed, runnable, freeMemoryBytes }: StealAskedEvent['report'],
+  cached: LoadEntry | undefined,
+  { cpus, speed, runnable, freeMemoryBytes }: StealRequestEvent['report'],
   now: number,
 ): Target {
-  const entry: BoardEntry = {
+  const entry: LoadEntry = {
     nodeId,
-    name: known?.name ?? `node ${nodeId}`,
+    name: cached?.name ?? `node ${nodeId}`,
     bootEpoch: 0,
     seq: 0,
     cpus,
@@ -226,7 +247,7 @@ function thiefAsTarget(
     freeMemoryBytes,
     totalMemoryBytes: 0,
     degraded: false,
-    person: false,
+    interactive: false,
     admission: 'open',
     sampledAtMs: now,
   };

@@ -6,7 +6,7 @@ import type { ProcessSample } from '../load/samples';
  * One promise: `held` until who asked comes, `arriving` from the first message of the move on, `here` until
  * the samples show it. PID 0: not known yet, as of a birth.
  */
-export interface Booking {
+export interface Reservation {
   readonly from: number;
   readonly id: number;
   readonly purpose: 'move' | 'birth';
@@ -14,60 +14,63 @@ export interface Booking {
   readonly demand: number;
   readonly rssBytes: number;
   readonly phase: 'held' | 'arriving' | 'here';
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
   /** Runnable tasks of it that the last sample shows. */
-  readonly shown: number;
+  readonly sampledRunnable: number;
 }
 
 /**
  * All bookings, and what became of those that were granted: granted = consumed + expired + those still held.
  */
-export interface Bookings {
-  readonly all: readonly Booking[];
+export interface ReservationLedger {
+  readonly all: readonly Reservation[];
   readonly granted: number;
   readonly consumed: number;
   readonly expired: number;
 }
 
-export const NOTHING_BOOKED: Bookings = { all: [], granted: 0, consumed: 0, expired: 0 };
+export const EMPTY_LEDGER: ReservationLedger = { all: [], granted: 0, consumed: 0, expired: 0 };
 
 /** A sample shows this part of a process's demand: it has been counted whole, but for what it waits for. */
-const SHOWN_PART = 0.75;
+const FULLY_SAMPLED_SHARE = 0.75;
 
 /** The runnable tasks that are promised and not in the last sample. */
-export function reservedRunnable({ all }: Bookings): number {
-  return all.reduce((sum, { demand, shown }) => sum + Math.max(0, demand - shown), 0);
+export function reservedRunnable({ all }: ReservationLedger): number {
+  return all.reduce((sum, { demand, sampledRunnable }) => sum + Math.max(0, demand - sampledRunnable), 0);
 }
 
 /** The memory that is promised and not taken yet, in bytes. */
-export function reservedBytes({ all }: Bookings): number {
+export function reservedBytes({ all }: ReservationLedger): number {
   return all.reduce((sum, { phase, rssBytes }) => sum + (phase === 'here' ? 0 : rssBytes), 0);
 }
 
 /** Moves to this node that are promised or under way. */
-export function inboundMoves({ all }: Bookings): number {
+export function inboundCount({ all }: ReservationLedger): number {
   return all.reduce((sum, { purpose, phase }) => sum + (purpose === 'move' && phase !== 'here' ? 1 : 0), 0);
 }
 
 /** After a booking was granted. */
-export function withBooking(bookings: Bookings, booking: Omit<Booking, 'phase' | 'shown'>): Bookings {
+export function withReservation(
+  ledger: ReservationLedger,
+  reservation: Omit<Reservation, 'phase' | 'sampledRunnable'>,
+): ReservationLedger {
   return {
-    ...bookings,
-    all: [...bookings.all, { ...booking, phase: 'held', shown: 0 }],
-    granted: bookings.granted + 1,
+    ...ledger,
+    all: [...ledger.all, { ...reservation, phase: 'held', sampledRunnable: 0 }],
+    granted: ledger.granted + 1,
   };
 }
 
 /** The booking a process comes on: the one named, else the one for its PID. */
-export function bookingFor(
-  { all }: Bookings,
+export function findReservation(
+  { all }: ReservationLedger,
   pid: number,
-  named?: { readonly from: number; readonly id: number },
-): Booking | undefined {
-  const held = all.filter(({ phase }) => phase === 'held');
+  reference?: { readonly from: number; readonly id: number },
+): Reservation | undefined {
+  const reserved = all.filter(({ phase }) => phase === 'held');
   return (
-    held.find((booking) => booking.pid === pid && pid !== 0) ??
-    held.find(({ from, id }) => from === named?.from && id === named.id)
+    reserved.find((reservation) => reservation.pid === pid && pid !== 0) ??
+    reserved.find(({ from, id }) => from === reference?.from && id === reference.id)
   );
 }
 
@@ -76,34 +79,48 @@ export function bookingFor(
  * `untilMs`.
  */
 export function withArriving(
-  bookings: Bookings,
+  ledger: ReservationLedger,
   pid: number,
-  booking: Booking | undefined,
-  untilMs: number,
-): Bookings {
-  const coming = booking ?? { from: 0, id: 0, purpose: 'move' as const, demand: 1, rssBytes: 0 };
-  const all = bookings.all.filter(
-    (other) => other !== booking && (other.pid !== pid || other.phase === 'held'),
+  reservation: Reservation | undefined,
+  expiresAtMs: number,
+): ReservationLedger {
+  const incoming = reservation ?? { from: 0, id: 0, purpose: 'move' as const, demand: 1, rssBytes: 0 };
+  const all = ledger.all.filter(
+    (other) => other !== reservation && (other.pid !== pid || other.phase === 'held'),
   );
-  const consumed = bookings.consumed + (booking === undefined ? 0 : 1);
-  return { ...bookings, consumed, all: [...all, { ...coming, pid, phase: 'arriving', untilMs, shown: 0 }] };
+  const consumed = ledger.consumed + (reservation === undefined ? 0 : 1);
+  return {
+    ...ledger,
+    consumed,
+    all: [...all, { ...incoming, pid, phase: 'arriving', expiresAtMs, sampledRunnable: 0 }],
+  };
 }
 
 /**
  * After a process has come, or will not. One that has come counts until the samples show it, or until
  * `untilMs`.
  */
-export function withArrived(bookings: Bookings, pid: number, isHere: boolean, untilMs: number): Bookings {
-  const all = bookings.all.flatMap((booking): Booking[] => {
-    if (booking.pid !== pid || booking.phase !== 'arriving') return [booking];
-    return isHere ? [{ ...booking, phase: 'here', untilMs }] : [];
+export function withArrived(
+  ledger: ReservationLedger,
+  pid: number,
+  isHere: boolean,
+  expiresAtMs: number,
+): ReservationLedger {
+  const all = ledger.all.flatMap((reservation): Reservation[] => {
+    if (reservation.pid !== pid || reservation.phase !== 'arriving') return [reservation];
+    return isHere ? [{ ...reservation, phase: 'here', expiresAtMs }] : [];
   });
-  return { ...bookings, all };
+  return { ...ledger, all };
 }
 
 /** One that was born here without asking anybody. */
-export function withBirthHere(bookings: Bookings, pid: number, rssBytes: number, untilMs: number): Bookings {
-  const booking: Booking = {
+export function withLocalLaunch(
+  ledger: ReservationLedger,
+  pid: number,
+  rssBytes: number,
+  expiresAtMs: number,
+): ReservationLedger {
+  const reservation: Reservation = {
     from: 0,
     id: 0,
     purpose: 'birth',
@@ -111,22 +128,24 @@ export function withBirthHere(bookings: Bookings, pid: number, rssBytes: number,
     demand: 1,
     rssBytes,
     phase: 'here',
-    untilMs,
-    shown: 0,
+    expiresAtMs,
+    sampledRunnable: 0,
   };
-  return { ...bookings, all: [...bookings.all, booking] };
+  return { ...ledger, all: [...ledger.all, reservation] };
 }
 
 /**
  * After time has passed: bookings nobody came for are over, and so are arrivals of which nothing was heard.
  */
-export function withoutExpired(bookings: Bookings, now: number): Bookings {
-  if (bookings.all.every(({ untilMs }) => untilMs > now)) return bookings;
-  const expired = bookings.all.filter(({ phase, untilMs }) => phase === 'held' && untilMs <= now).length;
+export function withoutExpired(ledger: ReservationLedger, now: number): ReservationLedger {
+  if (ledger.all.every(({ expiresAtMs }) => expiresAtMs > now)) return ledger;
+  const expired = ledger.all.filter(
+    ({ phase, expiresAtMs }) => phase === 'held' && expiresAtMs <= now,
+  ).length;
   return {
-    ...bookings,
-    all: bookings.all.filter(({ untilMs }) => untilMs > now),
-    expired: bookings.expired + expired,
+    ...ledger,
+    all: ledger.all.filter(({ expiresAtMs }) => expiresAtMs > now),
+    expired: ledger.expired + expired,
   };
 }
 
@@ -134,19 +153,22 @@ export function withoutExpired(bookings: Bookings, now: number): Bookings {
  * After a sample, `partOf` being each process's part in it: what it shows is promised no longer. The second
  * sample that shows a process has counted it for the whole time.
  */
-export function withoutShown(
-  bookings: Bookings,
+export function withoutSampled(
+  ledger: ReservationLedger,
   processes: readonly ProcessSample[],
-  partOf: (process: ProcessSample) => number,
-): Bookings {
-  if (bookings.all.length === 0) return bookings;
+  runnableShareOf: (process: ProcessSample) => number,
+): ReservationLedger {
+  if (ledger.all.length === 0) return ledger;
   const seen = new Map(processes.map((process) => [process.pid, process]));
-  const all = bookings.all.flatMap((booking): Booking[] => {
-    const process = booking.phase === 'held' ? undefined : seen.get(booking.pid);
-    if (process === undefined) return [booking];
-    const shown = partOf(process);
-    const isCounted = booking.shown > 0 || shown >= SHOWN_PART * booking.demand;
-    return isCounted ? [] : [{ ...booking, phase: 'here', shown: Math.max(shown, Number.MIN_VALUE) }];
+  const all = ledger.all.flatMap((reservation): Reservation[] => {
+    const process = reservation.phase === 'held' ? undefined : seen.get(reservation.pid);
+    if (process === undefined) return [reservation];
+    const sampledRunnable = runnableShareOf(process);
+    const isCounted =
+      reservation.sampledRunnable > 0 || sampledRunnable >= FULLY_SAMPLED_SHARE * reservation.demand;
+    return isCounted
+      ? []
+      : [{ ...reservation, phase: 'here', sampledRunnable: Math.max(sampledRunnable, Number.MIN_VALUE) }];
   });
-  return { ...bookings, all };
+  return { ...ledger, all };
 }

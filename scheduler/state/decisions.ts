@@ -1,6 +1,6 @@
 // What the scheduler wants done: together with events.ts its whole contract with the agent.
-import type { News, WireEntry } from '../gossip/news';
-import type { Burden, ThiefReport } from './requests';
+import type { LoadUpdates, WireEntry } from '../gossip/news';
+import type { ResourceRequest, IdleNodeReport } from './requests';
 
 /** Move this process there; `migration-finished` tells how it went. At most two are under way at once. */
 export interface MigrateDecision {
@@ -23,7 +23,7 @@ export interface MigrateDecision {
 export interface GossipDecision {
   readonly kind: 'gossip';
   readonly to: readonly number[];
-  readonly entries: News;
+  readonly entries: LoadUpdates;
   readonly wantsReply: boolean;
 }
 
@@ -36,7 +36,7 @@ export interface NoteDecision {
 /**
  * Ask this node to take something in; its answer is to come back as `reserve-answer`, its silence as well.
  */
-export interface ReserveDecision extends Burden {
+export interface ReserveDecision extends ResourceRequest {
   readonly kind: 'reserve';
   readonly to: number;
   readonly id: number;
@@ -56,7 +56,7 @@ export interface ReserveReplyDecision {
    * Our present load, and nodes that have room as far as we know: what the asker should know for its next
    * question.
    */
-  readonly news: readonly WireEntry[];
+  readonly hints: readonly WireEntry[];
 }
 
 /** Ask this node for work; its answer is to come back as `steal-answer`, its silence as well. */
@@ -64,7 +64,7 @@ export interface StealDecision {
   readonly kind: 'steal';
   readonly to: number;
   readonly id: number;
-  readonly report: ThiefReport;
+  readonly report: IdleNodeReport;
 }
 
 /** Our answer to `steal-asked`; PID 0: nothing goes. */

@@ -1,10 +1,10 @@
 // What happens to the scheduler: together with decisions.ts its whole contract with the agent.
 import type { RefusalKind } from '../../proto/errors';
-import type { Admission, News, WireEntry } from '../gossip/news';
+import type { Admission, LoadUpdates, WireEntry } from '../gossip/news';
 import type { NodeSwitches } from '../config/node-switches';
 import type { PolicyConfig, PolicyName } from '../config/config';
 import type { MemberStatus } from '../swim/contract';
-import type { BirthSpec, Burden, ThiefReport } from './requests';
+import type { PlacementSpec, ResourceRequest, IdleNodeReport } from './requests';
 import type { NodeSample, ProcessSample } from '../load/samples';
 
 /**
@@ -28,7 +28,7 @@ export interface GossipDueEvent {
 export interface GossipEvent {
   readonly kind: 'gossip';
   readonly from: number;
-  readonly entries: News;
+  readonly entries: LoadUpdates;
   readonly wantsReply: boolean;
 }
 
@@ -38,7 +38,7 @@ export interface GossipEvent {
  */
 export interface MembersEvent {
   readonly kind: 'members';
-  readonly members: readonly { readonly nodeId: number; readonly status: MemberStatus }[];
+  readonly syncMembers: readonly { readonly nodeId: number; readonly status: MemberStatus }[];
 }
 
 /** The failure detector's new word on one node. */
@@ -106,7 +106,7 @@ export interface ArrivedEvent {
  * A process of this node has ended, and the agent knows before the next sample. So the node finds work, and
  * others hear that a CPU is free, up to a sample period earlier.
  */
-export interface EndedEvent {
+export interface ExitedEvent {
   readonly kind: 'ended';
   readonly pid: number;
 }
@@ -124,7 +124,7 @@ export interface AdmissionEvent {
 }
 
 /** A node asks whether we take something in; answered by a `reserve-reply`. `id` is unique at the asker. */
-export interface ReserveAskedEvent extends Burden {
+export interface ReserveRequestEvent extends ResourceRequest {
   readonly kind: 'reserve-asked';
   readonly from: number;
   readonly id: number;
@@ -134,7 +134,7 @@ export interface ReserveAskedEvent extends Burden {
  * The answer to our `reserve`. For a node that does not answer within a second or so: `granted: false, code:
  * 'unreachable'`.
  */
-export interface ReserveAnswerEvent {
+export interface ReserveReplyEvent {
   readonly kind: 'reserve-answer';
   readonly from: number;
   readonly id: number;
@@ -144,19 +144,19 @@ export interface ReserveAnswerEvent {
   readonly code?: RefusalKind | undefined;
   readonly reason: string;
   /** What it told besides: its load, and nodes that it thinks have room. */
-  readonly news?: readonly WireEntry[] | undefined;
+  readonly hints?: readonly WireEntry[] | undefined;
 }
 
 /** An idle node asks for work; answered by a `steal-reply`, and by a `migrate` when something goes there. */
-export interface StealAskedEvent {
+export interface StealRequestEvent {
   readonly kind: 'steal-asked';
   readonly from: number;
   readonly id: number;
-  readonly report: ThiefReport;
+  readonly report: IdleNodeReport;
 }
 
 /** The answer to our `steal`; a node that does not answer has PID 0 as well. */
-export interface StealAnswerEvent {
+export interface StealReplyEvent {
   readonly kind: 'steal-answer';
   readonly from: number;
   readonly id: number;
@@ -171,7 +171,7 @@ export interface StealAnswerEvent {
 export interface PlaceEvent {
   readonly kind: 'place';
   readonly id: number;
-  readonly spec: BirthSpec;
+  readonly spec: PlacementSpec;
 }
 
 /** Another policy, or other constants for it, from now on. */
@@ -195,12 +195,12 @@ export type SchedulerEvent =
   | MigrationFinishedEvent
   | ArrivingEvent
   | ArrivedEvent
-  | EndedEvent
+  | ExitedEvent
   | BalanceEvent
   | AdmissionEvent
-  | ReserveAskedEvent
-  | ReserveAnswerEvent
-  | StealAskedEvent
-  | StealAnswerEvent
+  | ReserveRequestEvent
+  | ReserveReplyEvent
+  | StealRequestEvent
+  | StealReplyEvent
   | PlaceEvent
   | ConfigureEvent;

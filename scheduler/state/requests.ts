@@ -2,7 +2,7 @@
 import type { Capacity } from '../load/samples';
 
 /** What a process to be moved or born weighs. */
-export interface Burden {
+export interface ResourceRequest {
   readonly purpose: 'move' | 'birth';
   /** 0 for a birth whose PID is not known yet. */
   readonly pid: number;
@@ -17,15 +17,15 @@ export interface Burden {
 }
 
 /** What an idle node says of itself when it asks for work. */
-export interface ThiefReport extends Capacity {
+export interface IdleNodeReport extends Capacity {
   readonly runnable: number;
   readonly freeMemoryBytes: number;
 }
 
 /** A program that is about to start. */
-export interface BirthSpec {
+export interface PlacementSpec {
   /** `auto`: here unless all CPUs are taken; `best`: wherever it would run fastest. */
-  readonly wish: 'best' | 'auto';
+  readonly mode: 'best' | 'auto';
   readonly rssBytes: number;
   /** The PID it will have, if that is known. */
   readonly pid?: number | undefined;

@@ -1,21 +1,21 @@
 // All that the scheduler remembers, as one immutable value.
-import type { Question, Theft } from './questions';
-import type { Pauses } from './backoff';
-import type { Admission, Board, BoardEntry } from '../gossip/news';
+import type { PendingRequest, StealState } from './questions';
+import type { Backoffs } from './backoff';
+import type { Admission, LoadTable, LoadEntry } from '../gossip/news';
 import type { PolicyName, SchedulerConfig } from '../config/config';
-import type { Expectations } from './expectations';
-import { createOwnLoad, type OwnLoad } from '../load/own-load';
+import type { AssumedLoads } from './expectations';
+import { createLocalLoad, type LocalLoad } from '../load/own-load';
 import type { Members } from '../gossip/gossip-peers';
 import type { MemberStatus } from '../swim/contract';
-import { NOTHING_BOOKED, reservedRunnable, type Bookings } from './bookings';
+import { EMPTY_LEDGER, reservedRunnable, type ReservationLedger } from './bookings';
 import { ALL_OFF, type NodeSwitches } from '../config/node-switches';
 import type { ProcessSample } from '../load/samples';
 
 /** A move away from this node that has not ended. */
-export interface MoveUnderWay {
+export interface ActiveMigration {
   readonly pid: number;
   readonly target: number;
-  readonly sinceMs: number;
+  readonly startedAtMs: number;
 }
 
 export interface SchedulerState {
@@ -34,34 +34,34 @@ export interface SchedulerState {
   /** Nodes with open streams; undefined: any may be told. */
   readonly peers: readonly number[] | undefined;
   readonly degraded: boolean;
-  readonly board: Board;
-  readonly own: OwnLoad;
+  readonly loadTable: LoadTable;
+  readonly localLoad: LocalLoad;
   /** What was last told of this node, and the load it was made of: told again while nothing has changed. */
-  readonly told: { readonly own: OwnLoad; readonly entry: BoardEntry } | undefined;
+  readonly lastAdvertised: { readonly localLoad: LocalLoad; readonly entry: LoadEntry } | undefined;
   readonly processes: readonly ProcessSample[];
   /** Smoothed CPU use by PID. */
   readonly smoothedLoads: ReadonlyMap<number, number>;
   /** Moves of processes of ours that targets have been asked about and have not answered yet, and births. */
-  readonly questions: readonly Question[];
-  readonly underWay: readonly MoveUnderWay[];
-  readonly bookings: Bookings;
+  readonly pendingRequests: readonly PendingRequest[];
+  readonly activeMigrations: readonly ActiveMigration[];
+  readonly reservations: ReservationLedger;
   /** The work we have asked for as an idle node, and when we may ask again. */
-  readonly theft: Theft;
+  readonly stealing: StealState;
   /** When a move was last decided, and when news was last a reason to decide, in ms. */
-  readonly lastMoveAtMs: number;
-  readonly lastLookAtMs: number;
+  readonly lastMigrationAtMs: number;
+  readonly lastDecisionAtMs: number;
   /** When a birth was last asked for, by a launcher or another node, in ms. */
-  readonly lastBirthAtMs: number;
+  readonly lastPlacementAtMs: number;
   /** Pauses of processes, by PID. */
-  readonly refusals: Pauses;
+  readonly processBackoffs: Backoffs;
   /** Pauses of target nodes, by id. */
-  readonly shunned: Pauses;
-  readonly expectations: Expectations;
+  readonly nodeBackoffs: Backoffs;
+  readonly assumedLoads: AssumedLoads;
   /** What was last told at once: whether a CPU is free here; and when, in ms. */
-  readonly toldFree: boolean | undefined;
+  readonly announcedFreeCpu: boolean | undefined;
   readonly lastUrgentAtMs: number;
   /** The node whose turn was last (round-robin). */
-  readonly turn: number;
+  readonly lastChosenNode: number;
   /** The next number for what we ask. */
   readonly nextId: number;
   /** The cause of the last note; a new note is given only for another cause. */
@@ -80,31 +80,31 @@ export function createScheduler(config: SchedulerConfig, members: Members = new 
     changedMembers: new Map(),
     peers: undefined,
     degraded: false,
-    board: new Map(),
-    own: createOwnLoad(),
-    told: undefined,
+    loadTable: new Map(),
+    localLoad: createLocalLoad(),
+    lastAdvertised: undefined,
     processes: [],
     smoothedLoads: new Map(),
-    questions: [],
-    underWay: [],
-    bookings: NOTHING_BOOKED,
-    theft: { asked: undefined, nextAtMs: -Infinity, pauseMs: 0 },
-    lastMoveAtMs: -Infinity,
-    lastLookAtMs: -Infinity,
-    lastBirthAtMs: -Infinity,
-    refusals: new Map(),
-    shunned: new Map(),
-    expectations: new Map(),
-    toldFree: undefined,
+    pendingRequests: [],
+    activeMigrations: [],
+    reservations: EMPTY_LEDGER,
+    stealing: { pending: undefined, nextAtMs: -Infinity, backoffMs: 0 },
+    lastMigrationAtMs: -Infinity,
+    lastDecisionAtMs: -Infinity,
+    lastPlacementAtMs: -Infinity,
+    processBackoffs: new Map(),
+    nodeBackoffs: new Map(),
+    assumedLoads: new Map(),
+    announcedFreeCpu: undefined,
     lastUrgentAtMs: -Infinity,
-    turn: config.nodeId,
+    lastChosenNode: config.nodeId,
     nextId: 1,
     lastCause: undefined,
   };
 }
 
 /** Whether this node takes processes in: that it is being emptied counts before everything else. */
-export function admissionHere({
+export function localAdmission({
   admission,
   switches,
 }: Pick<SchedulerState, 'admission' | 'switches'>): Admission {
@@ -112,42 +112,42 @@ export function admissionHere({
 }
 
 /** The same as others see it. */
-export function admissionTold(state: Pick<SchedulerState, 'admission' | 'switches'>): Admission {
-  const admission = admissionHere(state);
+export function advertisedAdmission(state: Pick<SchedulerState, 'admission' | 'switches'>): Admission {
+  const admission = localAdmission(state);
   return state.switches.quiet && admission !== 'draining' ? 'quiet' : admission;
 }
 
 /** What this node would tell about itself, or undefined before the first sample. */
-export function ownEntry(state: SchedulerState): BoardEntry | undefined {
-  const { own, config, degraded, told } = state;
-  const admission = admissionTold(state);
-  if (own.sample === undefined) return undefined;
-  const reserved = reservedRunnable(state.bookings);
+export function buildSelfEntry(state: SchedulerState): LoadEntry | undefined {
+  const { localLoad, config, degraded, lastAdvertised } = state;
+  const admission = advertisedAdmission(state);
+  if (localLoad.sample === undefined) return undefined;
+  const reserved = reservedRunnable(state.reservations);
   if (
-    told?.own === own &&
-    told.entry.reserved === reserved &&
-    told.entry.admission === admission &&
-    told.entry.degraded === degraded
+    lastAdvertised?.localLoad === localLoad &&
+    lastAdvertised.entry.reserved === reserved &&
+    lastAdvertised.entry.admission === admission &&
+    lastAdvertised.entry.degraded === degraded
   )
-    return told.entry;
-  const { cpus, speed, freeMemoryBytes, totalMemoryBytes, personPresent } = own.sample;
-  const entry: BoardEntry = {
+    return lastAdvertised.entry;
+  const { cpus, speed, freeMemoryBytes, totalMemoryBytes, hasInteractiveUser } = localLoad.sample;
+  const entry: LoadEntry = {
     nodeId: config.nodeId,
     name: config.nodeName,
     bootEpoch: config.bootEpoch,
-    seq: own.seq,
+    seq: localLoad.seq,
     cpus,
     speed,
-    upperRunnable: own.upperRunnable,
-    runnable: own.presentRunnable,
+    upperRunnable: localLoad.upperRunnable,
+    runnable: localLoad.currentRunnable,
     reserved,
-    exportAgeMs: own.exportAgeMs,
+    exportAgeMs: localLoad.exportAgeMs,
     freeMemoryBytes,
     totalMemoryBytes,
     admission,
     degraded,
-    person: personPresent,
-    sampledAtMs: own.sampledAtMs,
+    interactive: hasInteractiveUser,
+    sampledAtMs: localLoad.sampledAtMs,
   };
   // What is told of the memory shall keep nobody from coming home.
   return state.switches.quiet
@@ -157,7 +157,7 @@ export function ownEntry(state: SchedulerState): BoardEntry | undefined {
         runnable: 0,
         reserved: 0,
         exportAgeMs: 0,
-        person: false,
+        interactive: false,
         freeMemoryBytes: totalMemoryBytes,
       }
     : entry;
@@ -172,18 +172,18 @@ export function statusOf(
 }
 
 /** Another state; the one given stays as it is. */
-export function altered(state: SchedulerState, changes: Partial<SchedulerState>): SchedulerState {
-  return Object.assign(copyOf(state), changes);
+export function withChanges(state: SchedulerState, changes: Partial<SchedulerState>): SchedulerState {
+  return Object.assign(copyState(state), changes);
 }
 
 /** The same for what changes most often by far, with every message. */
-export function withBoard(state: SchedulerState, board: Board): SchedulerState {
-  const next: { -readonly [Field in keyof SchedulerState]: SchedulerState[Field] } = copyOf(state);
-  next.board = board;
+export function withLoadTable(state: SchedulerState, loadTable: LoadTable): SchedulerState {
+  const next: { -readonly [Field in keyof SchedulerState]: SchedulerState[Field] } = copyState(state);
+  next.loadTable = loadTable;
   return next;
 }
 
-function copyOf(state: SchedulerState): SchedulerState {
+function copyState(state: SchedulerState): SchedulerState {
   return {
     config: state.config,
     policyName: state.policyName,
@@ -194,24 +194,24 @@ function copyOf(state: SchedulerState): SchedulerState {
     changedMembers: state.changedMembers,
     peers: state.peers,
     degraded: state.degraded,
-    board: state.board,
-    own: state.own,
-    told: state.told,
+    loadTable: state.loadTable,
+    localLoad: state.localLoad,
+    lastAdvertised: state.lastAdvertised,
     processes: state.processes,
     smoothedLoads: state.smoothedLoads,
-    questions: state.questions,
-    underWay: state.underWay,
-    bookings: state.bookings,
-    theft: state.theft,
-    lastMoveAtMs: state.lastMoveAtMs,
-    lastLookAtMs: state.lastLookAtMs,
-    lastBirthAtMs: state.lastBirthAtMs,
-    refusals: state.refusals,
-    shunned: state.shunned,
-    expectations: state.expectations,
-    toldFree: state.toldFree,
+    pendingRequests: state.pendingRequests,
+    activeMigrations: state.activeMigrations,
+    reservations: state.reservations,
+    stealing: state.stealing,
+    lastMigrationAtMs: state.lastMigrationAtMs,
+    lastDecisionAtMs: state.lastDecisionAtMs,
+    lastPlacementAtMs: state.lastPlacementAtMs,
+    processBackoffs: state.processBackoffs,
+    nodeBackoffs: state.nodeBackoffs,
+    assumedLoads: state.assumedLoads,
+    announcedFreeCpu: state.announcedFreeCpu,
     lastUrgentAtMs: state.lastUrgentAtMs,
-    turn: state.turn,
+    lastChosenNode: state.lastChosenNode,
     nextId: state.nextId,
     lastCause: state.lastCause,
   };

@@ -1,5 +1,5 @@
 // What a step comes to, and how small steps make a large one.
-import { altered, type SchedulerState } from './state';
+import { withChanges, type SchedulerState } from './state';
 import type { Decision } from './decisions';
 
 /** The outcome of a step. */
@@ -8,11 +8,11 @@ export interface Step {
   readonly decisions: readonly Decision[];
 }
 
-const NOTHING: readonly Decision[] = [];
+const NO_DECISIONS: readonly Decision[] = [];
 
 /** Nothing is to be done. */
 export function withoutDecisions(state: SchedulerState): Step {
-  return { state, decisions: NOTHING };
+  return { state, decisions: NO_DECISIONS };
 }
 
 /** The one step and then the other, with the decisions of both in their order. */
@@ -25,7 +25,7 @@ export function andThen({ state, decisions }: Step, next: (state: SchedulerState
 }
 
 /** Says why nothing is done, if the cause is another than the last one said. */
-export function noteCause(state: SchedulerState, cause: string, reason: () => string): Step {
+export function logCauseOnce(state: SchedulerState, cause: string, reason: () => string): Step {
   if (state.lastCause === cause) return withoutDecisions(state);
-  return { state: altered(state, { lastCause: cause }), decisions: [{ kind: 'note', reason: reason() }] };
+  return { state: withChanges(state, { lastCause: cause }), decisions: [{ kind: 'note', reason: reason() }] };
 }

@@ -1,112 +1,122 @@
 // What becomes of a rumour: believed or not, passed on or not, and refuted when it is about ourselves.
 import type { MemberUpdate } from './contract';
 import { memberAt, withMember } from './member-table';
-import { comparePrecedence, isSaneUpdate } from './precedence';
-import { withRumour } from './rumours';
-import { ownUpdate } from './state';
-import { confirmed, newSuspicion } from './suspicion';
-import { addHealth, livingCount, type Turn } from './turn';
+import { comparePrecedence, isValidUpdate } from './precedence';
+import { enqueueRumor } from './rumours';
+import { selfUpdate } from './state';
+import { withConfirmation, newSuspicion } from './suspicion';
+import { adjustHealthScore, liveCount, type StepContext } from './turn';
 
-const LAST_INCARNATION = 2 ** 32 - 1; // on the wire
+const MAX_INCARNATION = 2 ** 32 - 1; // on the wire
 
-export interface Hearsay {
+export interface UpdateOrigin {
   /** Why it is so, for people: one sentence about "node 7". */
   readonly reason: string;
   /** Whether to pass it on. */
-  readonly spread: boolean;
+  readonly shouldBroadcast: boolean;
 }
 
 /** Believes an update if it counts more than what is known. */
-export function learnUpdate(turn: Turn, update: MemberUpdate, hearsay: Hearsay): void {
-  const { draft } = turn;
-  const known = memberAt(draft.table, update.nodeId);
-  if (known === update || !isSaneUpdate(update)) return;
-  if (update.nodeId === draft.selfId) return refuteUpdate(turn, update);
-  if (known === undefined && !draft.config.acceptStrangers && !draft.configured.has(update.nodeId)) return;
-  const order = known === undefined ? 1 : comparePrecedence(update, known);
-  if (order > 0) acceptUpdate(turn, update, known, hearsay);
-  else if (order === 0 && update.status === 'suspect') confirmSuspicion(turn, update);
+export function applyUpdate(context: StepContext, update: MemberUpdate, origin: UpdateOrigin): void {
+  const { draft } = context;
+  const current = memberAt(draft.table, update.nodeId);
+  if (current === update || !isValidUpdate(update)) return;
+  if (update.nodeId === draft.selfId) return refuteUpdate(context, update);
+  if (current === undefined && !draft.config.acceptUnknownNodes && !draft.configured.has(update.nodeId))
+    return;
+  const order = current === undefined ? 1 : comparePrecedence(update, current);
+  if (order > 0) acceptUpdate(context, update, current, origin);
+  else if (order === 0 && update.status === 'suspect') confirmSuspicion(context, update);
 }
 
 /**
  * The word that a node is suspect, the first of it or one more: our own, or that of `by`, who told us that it
  * hears nothing of it.
  */
-export function suspectNode(turn: Turn, nodeId: number, reason: string, by = turn.draft.selfId): void {
-  const { draft } = turn;
-  const known = memberAt(draft.table, nodeId);
-  if (known === undefined || (known.status !== 'alive' && known.status !== 'suspect')) return;
-  learnUpdate(turn, { ...known, status: 'suspect', by }, { reason, spread: true });
+export function suspectNode(
+  context: StepContext,
+  nodeId: number,
+  reason: string,
+  by = context.draft.selfId,
+): void {
+  const { draft } = context;
+  const current = memberAt(draft.table, nodeId);
+  if (current === undefined || (current.status !== 'alive' && current.status !== 'suspect')) return;
+  applyUpdate(context, { ...current, status: 'suspect', by }, { reason, shouldBroadcast: true });
 }
 
 /** Declares those dead whose time to object is over. */
-export function declareOverdueDead(turn: Turn): void {
-  const { draft, now } = turn;
-  for (const { nodeId, sinceMs, by } of draft.suspicions.filter(({ deadAtMs }) => deadAtMs <= now)) {
-    const known = memberAt(draft.table, nodeId);
+export function declareOverdueDead(context: StepContext): void {
+  const { draft, now } = context;
+  for (const { nodeId, sinceMs, suspectedBy } of draft.suspicions.filter(({ deadAtMs }) => deadAtMs <= now)) {
+    const current = memberAt(draft.table, nodeId);
     const seconds = ((now - sinceMs) / 1000).toFixed(1);
-    const reason = `node ${nodeId} did not object for ${seconds} s to being suspected by ${nodesText(by)}`;
-    if (known !== undefined)
-      learnUpdate(turn, { ...known, status: 'dead', by: draft.selfId }, { reason, spread: true });
+    const reason = `node ${nodeId} did not object for ${seconds} s to being suspected by ${formatNodeIds(suspectedBy)}`;
+    if (current !== undefined)
+      applyUpdate(
+        context,
+        { ...current, status: 'dead', by: draft.selfId },
+        { reason, shouldBroadcast: true },
+      );
   }
 }
 
 /** Such as `node 4`, `nodes 4 and 7`, `nodes 4, 7 and 9`. */
-export function nodesText(ids: readonly number[]): string {
+export function formatNodeIds(ids: readonly number[]): string {
   if (ids.length <= 1) return `node ${ids.join('')}`;
   return `nodes ${ids.slice(0, -1).join(', ')} and ${ids.at(-1) ?? ''}`;
 }
 
 function acceptUpdate(
-  turn: Turn,
+  context: StepContext,
   update: MemberUpdate,
-  known: MemberUpdate | undefined,
-  { reason, spread }: Hearsay,
+  current: MemberUpdate | undefined,
+  { reason, shouldBroadcast }: UpdateOrigin,
 ): void {
-  const { draft, effects } = turn;
+  const { draft, effects } = context;
   draft.table = withMember(draft.table, update);
-  keepSuspicion(turn, update);
-  if (spread) draft.rumours = withRumour(draft.rumours, update, draft.config);
-  const previous = known?.status;
-  const restarted = known !== undefined && known.bootEpoch > 0 && known.bootEpoch !== update.bootEpoch;
+  updateSuspicion(context, update);
+  if (shouldBroadcast) draft.rumors = enqueueRumor(draft.rumors, update, draft.config);
+  const previous = current?.status;
+  const restarted = current !== undefined && current.bootEpoch > 0 && current.bootEpoch !== update.bootEpoch;
   if (previous === update.status && !restarted) return;
-  const rebooted = restarted && known.bootId !== '' && known.bootId !== update.bootId;
+  const rebooted = restarted && current.bootId !== '' && current.bootId !== update.bootId;
   effects.push({ kind: 'changed', nodeId: update.nodeId, status: update.status, previous, rebooted, reason });
 }
 
-function keepSuspicion(turn: Turn, { nodeId, status, by }: MemberUpdate): void {
-  const { draft, now } = turn;
+function updateSuspicion(context: StepContext, { nodeId, status, by }: MemberUpdate): void {
+  const { draft, now } = context;
   const others = draft.suspicions.some((suspicion) => suspicion.nodeId === nodeId)
     ? draft.suspicions.filter((suspicion) => suspicion.nodeId !== nodeId)
     : draft.suspicions;
   draft.suspicions =
     status === 'suspect'
-      ? [...others, newSuspicion(nodeId, by, livingCount(turn), now, draft.config)]
+      ? [...others, newSuspicion(nodeId, by, liveCount(context), now, draft.config)]
       : others;
 }
 
-function confirmSuspicion(turn: Turn, update: MemberUpdate): void {
-  const { draft } = turn;
+function confirmSuspicion(context: StepContext, update: MemberUpdate): void {
+  const { draft } = context;
   const suspicion = draft.suspicions.find(({ nodeId }) => nodeId === update.nodeId);
-  if (suspicion === undefined) return keepSuspicion(turn, update);
-  const stronger = confirmed(suspicion, update.by, livingCount(turn), draft.config);
-  if (stronger === undefined) return;
-  draft.suspicions = draft.suspicions.map((other) => (other === suspicion ? stronger : other));
-  draft.rumours = withRumour(draft.rumours, update, draft.config);
+  if (suspicion === undefined) return updateSuspicion(context, update);
+  const confirmedSuspicion = withConfirmation(suspicion, update.by, liveCount(context), draft.config);
+  if (confirmedSuspicion === undefined) return;
+  draft.suspicions = draft.suspicions.map((other) => (other === suspicion ? confirmedSuspicion : other));
+  draft.rumors = enqueueRumor(draft.rumors, update, draft.config);
 }
 
 // Whatever counts more than our own word is overruled by a higher incarnation, or a new epoch where none is
 // higher. To be suspected by mistake means that we were late, so it counts against our health (Lifeguard).
-function refuteUpdate(turn: Turn, update: MemberUpdate): void {
-  const { draft } = turn;
-  const own = ownUpdate(draft);
-  if (comparePrecedence(update, own) <= 0) return;
-  const { bootEpoch, incarnation, status } = update;
-  const word: MemberUpdate =
-    incarnation < LAST_INCARNATION
-      ? { ...own, bootEpoch, incarnation: incarnation + 1 }
-      : { ...own, bootEpoch: bootEpoch + 1, incarnation: 0 };
-  draft.table = withMember(draft.table, word);
-  draft.rumours = withRumour(draft.rumours, word, draft.config);
-  if (status === 'suspect' || status === 'dead') addHealth(turn, 1);
+function refuteUpdate(context: StepContext, update: MemberUpdate): void {
+  const { draft } = context;
+  const selfState = selfUpdate(draft);
+  if (comparePrecedence(update, selfState) <= 0) return;
+  const { bootEpoch, generation, status } = update;
+  const refutation: MemberUpdate =
+    generation < MAX_INCARNATION
+      ? { ...selfState, bootEpoch, generation: generation + 1 }
+      : { ...selfState, bootEpoch: bootEpoch + 1, generation: 0 };
+  draft.table = withMember(draft.table, refutation);
+  draft.rumors = enqueueRumor(draft.rumors, refutation, draft.config);
+  if (status === 'suspect' || status === 'dead') adjustHealthScore(context, 1);
 }

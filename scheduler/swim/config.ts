@@ -9,7 +9,7 @@ export interface MembershipConfig {
    * With at most three others this interval counts instead, in ms: there are too few probers to rely on
    * chance.
    */
-  readonly probeIntervalOfFewMs: number;
+  readonly smallClusterProbeIntervalMs: number;
   /**
    * How long a ping may take, in ms, before others are asked to try; times (health score + 1), at most T'.
    */
@@ -30,10 +30,10 @@ export interface MembershipConfig {
   /** A rumour is passed on so many times ceil(log10(N + 1)). */
   readonly retransmitMult: number;
   /** Rumours that ride on one ping or ack, and in a message of their own. */
-  readonly maxUpdates: number;
-  readonly maxUpdatesAlone: number;
+  readonly maxPiggybackUpdates: number;
+  readonly maxStandaloneUpdates: number;
   /** Rumours waiting to be passed on; the most told are dropped, and anti-entropy brings them later. */
-  readonly maxRumours: number;
+  readonly maxRumors: number;
   /** While there are rumours they go to `gossipFanout` peers at this interval, in ms. */
   readonly gossipIntervalMs: number;
   readonly gossipFanout: number;
@@ -60,7 +60,7 @@ export interface MembershipConfig {
   readonly maxRelays: number;
   readonly maxProbes: number;
   /** Whether nodes that no `known` event named are taken in when others speak of them. */
-  readonly acceptStrangers: boolean;
+  readonly acceptUnknownNodes: boolean;
 }
 
 /**
@@ -71,7 +71,7 @@ export const MAX_NODE_ID = 65_536;
 
 export const DEFAULT_MEMBERSHIP: MembershipConfig = {
   probeIntervalMs: 500,
-  probeIntervalOfFewMs: 400,
+  smallClusterProbeIntervalMs: 400,
   probeTimeoutMs: 250,
   indirectProbes: 3,
   suspicionMult: 3,
@@ -79,9 +79,9 @@ export const DEFAULT_MEMBERSHIP: MembershipConfig = {
   confirmations: 3,
   suspicionGraceMs: 60,
   retransmitMult: 4,
-  maxUpdates: 8,
-  maxUpdatesAlone: 32,
-  maxRumours: 512,
+  maxPiggybackUpdates: 8,
+  maxStandaloneUpdates: 32,
+  maxRumors: 512,
   gossipIntervalMs: 200,
   gossipFanout: 3,
   syncIntervalMs: 30_000,
@@ -91,5 +91,5 @@ export const DEFAULT_MEMBERSHIP: MembershipConfig = {
   maxHealthScore: 7,
   maxRelays: 64,
   maxProbes: 16,
-  acceptStrangers: true,
+  acceptUnknownNodes: true,
 };

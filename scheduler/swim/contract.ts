@@ -13,7 +13,7 @@ export interface MemberUpdate {
   readonly nodeId: number;
   readonly status: MemberStatus;
   /** Only the node itself makes it larger: to say "I am alive" to who believed otherwise. */
-  readonly incarnation: number;
+  readonly generation: number;
   /** Larger at each start of the node's agent; 0 while nobody has heard from it. */
   readonly bootEpoch: number;
   /**
@@ -57,7 +57,7 @@ export interface NackMessage {
 /**
  * News that does not wait for a probe to ride on. Only sent while there is any: a quiet cluster sends none.
  */
-export interface RumoursMessage {
+export interface RumorsMessage {
   readonly kind: 'rumours';
   readonly updates: readonly MemberUpdate[];
 }
@@ -70,7 +70,7 @@ export interface SyncMessage {
 }
 
 export type MembershipMessage =
-  PingMessage | AckMessage | PingRequestMessage | NackMessage | RumoursMessage | SyncMessage;
+  PingMessage | AckMessage | PingRequestMessage | NackMessage | RumorsMessage | SyncMessage;
 
 export type MembershipEvent =
   /** Time has passed. To be called at `nextDueMs` of the last step, or every 50 to 100 ms. */

@@ -1,16 +1,31 @@
 // The failure detector: SWIM with Lifeguard's refinements as a state machine, an event in, the next state and
 // effects out. Time and chance are arguments, so that the simulator runs the same code.
-import { answerPing, answerPingRequest, forwardAck, watchRelays } from './answering';
-import { declareOverdueDead, learnUpdate, suspectNode } from './beliefs';
-import { noteWell } from './checks';
+import { handlePing, handlePingRequest, forwardAck, expireRelays } from './answering';
+import { declareOverdueDead, applyUpdate, suspectNode } from './beliefs';
+import { recordMutualContact } from './checks';
 import type { MembershipEffect, MembershipEvent, MembershipMessage, MemberUpdate } from './contract';
 import { memberAt, withMember } from './member-table';
-import { receiveAck, askSuspects, pingDead, probeNode, probeNext, receiveNack, watchProbes } from './probing';
-import { sendSync, spreadRumours, sayGoodbye, receiveSync, syncIntervalMs, syncWhenDue } from './spreading';
-import { withoutStall } from './stall';
-import { ownUpdate, type MembershipState } from './state';
-import { lastAskMs } from './suspicion';
-import { draftOf, livingCount, mayLive, sendMessage, type Turn } from './turn';
+import {
+  receiveAck,
+  pingSuspectsBeforeDeadline,
+  pingDead,
+  probeNode,
+  probeNext,
+  receiveNack,
+  advanceProbes,
+} from './probing';
+import {
+  sendSync,
+  broadcastRumors,
+  announceLeave,
+  receiveSync,
+  syncIntervalMs,
+  syncWhenDue,
+} from './spreading';
+import { compensateForStall } from './stall';
+import { selfUpdate, type MembershipState } from './state';
+import { finalPingMs } from './suspicion';
+import { createDraft, liveCount, isAliveOrSuspect, sendMessage, type StepContext } from './turn';
 
 export interface MembershipStep {
   readonly state: MembershipState;
@@ -34,105 +49,106 @@ export function membershipStep(
 ): MembershipStep {
   if (event.kind === 'tick' && now < state.dueMs)
     return { state, effects: NO_EFFECTS, nextDueMs: state.dueMs };
-  const turn: Turn = { draft: draftOf(state), effects: [], now, rng };
-  withoutStall(turn);
-  handleEvent(turn, event);
-  if (!turn.draft.leaving) spreadRumours(turn);
-  turn.draft.dueMs = dueMs(turn.draft);
-  return { state: turn.draft, effects: turn.effects, nextDueMs: turn.draft.dueMs };
+  const context: StepContext = { draft: createDraft(state), effects: [], now, rng };
+  compensateForStall(context);
+  handleEvent(context, event);
+  if (!context.draft.leaving) broadcastRumors(context);
+  context.draft.dueMs = computeDueMs(context.draft);
+  return { state: context.draft, effects: context.effects, nextDueMs: context.draft.dueMs };
 }
 
-function handleEvent(turn: Turn, event: MembershipEvent): void {
-  const { draft } = turn;
+function handleEvent(context: StepContext, event: MembershipEvent): void {
+  const { draft } = context;
   if (draft.leaving && event.kind !== 'message') return;
   switch (event.kind) {
     case 'tick':
-      return handleTick(turn);
+      return handleTick(context);
     case 'message':
-      return event.from === draft.selfId ? undefined : receiveMessage(turn, event.from, event.message);
+      return event.from === draft.selfId ? undefined : receiveMessage(context, event.from, event.message);
     case 'reset':
-      return handleReset(turn, event.nodeId);
+      return handleReset(context, event.nodeId);
     case 'known':
-      return handleKnownNodes(turn, event.nodeIds);
+      return handleKnownNodes(context, event.nodeIds);
     case 'peers':
       draft.peers = event.nodeIds;
       return;
     case 'leave':
-      return sayGoodbye(turn);
+      return announceLeave(context);
   }
 }
 
-function handleTick(turn: Turn): void {
-  if (turn.draft.probeAtMs === -Infinity) startTimers(turn);
-  watchRelays(turn);
-  watchProbes(turn);
-  declareOverdueDead(turn);
-  askSuspects(turn);
-  probeNext(turn);
-  pingDead(turn);
-  syncWhenDue(turn);
+function handleTick(context: StepContext): void {
+  if (context.draft.probeAtMs === -Infinity) startTimers(context);
+  expireRelays(context);
+  advanceProbes(context);
+  declareOverdueDead(context);
+  pingSuspectsBeforeDeadline(context);
+  probeNext(context);
+  pingDead(context);
+  syncWhenDue(context);
 }
 
 // Nodes that start together must not go on in step: each waits a random part of every interval first.
-function startTimers(turn: Turn): void {
-  const { draft, now, rng } = turn;
+function startTimers(context: StepContext): void {
+  const { draft, now, rng } = context;
   draft.probeAtMs = now + rng() * draft.config.probeIntervalMs;
   draft.deadProbeAtMs = now + rng() * draft.config.deadProbeIntervalMs;
-  draft.syncAtMs = draft.joined ? now + rng() * syncIntervalMs(livingCount(turn), draft.config) : now;
+  draft.syncAtMs = draft.joined ? now + rng() * syncIntervalMs(liveCount(context), draft.config) : now;
 }
 
-function receiveMessage(turn: Turn, from: number, message: MembershipMessage): void {
-  if (message.kind === 'sync') return receiveSync(turn, from, message);
-  const updates = message.updates.slice(0, turn.draft.config.maxUpdatesAlone);
-  for (const update of updates) receiveUpdate(turn, from, update);
-  if (updates.length > 0) correctSender(turn, from, updates);
+function receiveMessage(context: StepContext, from: number, message: MembershipMessage): void {
+  if (message.kind === 'sync') return receiveSync(context, from, message);
+  const updates = message.updates.slice(0, context.draft.config.maxStandaloneUpdates);
+  for (const update of updates) receiveUpdate(context, from, update);
+  if (updates.length > 0) resendRefutation(context, from, updates);
   switch (message.kind) {
     case 'ping':
-      if (message.answered === true) noteWell(turn, from);
-      return answerPing(turn, from, message.seq);
+      if (message.answered === true) recordMutualContact(context, from);
+      return handlePing(context, from, message.seq);
     case 'ping-req':
-      return answerPingRequest(turn, from, message);
+      return handlePingRequest(context, from, message);
     case 'ack':
-      return receiveAck(turn, message) ? undefined : forwardAck(turn, message);
+      return receiveAck(context, message) ? undefined : forwardAck(context, message);
     case 'nack':
-      return receiveNack(turn, from, message);
+      return receiveNack(context, from, message);
     case 'rumours':
       return;
   }
 }
 
-function receiveUpdate(turn: Turn, from: number, update: MemberUpdate): void {
+function receiveUpdate(context: StepContext, from: number, update: MemberUpdate): void {
   const { nodeId, status, by } = update;
-  const before = memberAt(turn.draft.table, nodeId);
-  const found = nodeId === by ? 'as it says itself' : `as node ${by} found`;
-  learnUpdate(turn, update, {
-    reason: `node ${from} says that node ${nodeId} is ${status}, ${found}`,
-    spread: true,
+  const before = memberAt(context.draft.table, nodeId);
+  const source = nodeId === by ? 'as it says itself' : `as node ${by} found`;
+  applyUpdate(context, update, {
+    reason: `node ${from} says that node ${nodeId} is ${status}, ${source}`,
+    shouldBroadcast: true,
   });
   // It was not dead but cut off, and may have buried us and others: both compare what they know.
-  const isBack = before?.status === 'dead' && before.bootEpoch === update.bootEpoch && mayLive(turn, nodeId);
-  if (isBack && nodeId === from) sendSync(turn, from, true);
+  const hasRejoined =
+    before?.status === 'dead' && before.bootEpoch === update.bootEpoch && isAliveOrSuspect(context, nodeId);
+  if (hasRejoined && nodeId === from) sendSync(context, from, true);
 }
 
 // Who believes of us what we refuted long ago has missed it, and would go on believing it: nobody spreads it
 // any more.
-function correctSender(turn: Turn, from: number, updates: readonly MemberUpdate[]): void {
-  const own = ownUpdate(turn.draft);
-  const isBehind = ({ nodeId, status, incarnation, bootEpoch }: MemberUpdate): boolean =>
-    nodeId === own.nodeId &&
+function resendRefutation(context: StepContext, from: number, updates: readonly MemberUpdate[]): void {
+  const selfState = selfUpdate(context.draft);
+  const isStale = ({ nodeId, status, generation, bootEpoch }: MemberUpdate): boolean =>
+    nodeId === selfState.nodeId &&
     status !== 'alive' &&
-    (incarnation < own.incarnation || bootEpoch < own.bootEpoch);
-  if (updates.some(isBehind)) sendMessage(turn, from, { kind: 'rumours', updates: [own] });
+    (generation < selfState.generation || bootEpoch < selfState.bootEpoch);
+  if (updates.some(isStale)) sendMessage(context, from, { kind: 'rumours', updates: [selfState] });
 }
 
-function handleReset(turn: Turn, nodeId: number): void {
-  if (nodeId === turn.draft.selfId || !mayLive(turn, nodeId)) return;
-  suspectNode(turn, nodeId, `the connection to node ${nodeId} was reset`);
-  if (!turn.draft.probes.some(({ target }) => target === nodeId)) probeNode(turn, nodeId);
+function handleReset(context: StepContext, nodeId: number): void {
+  if (nodeId === context.draft.selfId || !isAliveOrSuspect(context, nodeId)) return;
+  suspectNode(context, nodeId, `the connection to node ${nodeId} was reset`);
+  if (!context.draft.probes.some(({ target }) => target === nodeId)) probeNode(context, nodeId);
 }
 
-function handleKnownNodes(turn: Turn, nodeIds: readonly number[]): void {
-  const { draft, effects, now } = turn;
+function handleKnownNodes(context: StepContext, nodeIds: readonly number[]): void {
+  const { draft, effects, now } = context;
   const removed = [...draft.configured].filter(
     (nodeId) => !nodeIds.includes(nodeId) && nodeId !== draft.selfId,
   );
@@ -140,23 +156,27 @@ function handleKnownNodes(turn: Turn, nodeIds: readonly number[]): void {
   if (!draft.joined) draft.syncAtMs = Math.min(draft.syncAtMs, now);
   for (const nodeId of nodeIds) {
     if (memberAt(draft.table, nodeId) !== undefined) continue;
-    const unheard = { nodeId, incarnation: 0, bootEpoch: 0, bootId: '', by: draft.selfId };
-    draft.table = withMember(draft.table, { ...unheard, status: 'alive' });
+    const placeholder = { nodeId, generation: 0, bootEpoch: 0, bootId: '', by: draft.selfId };
+    draft.table = withMember(draft.table, { ...placeholder, status: 'alive' });
     const reason = `node ${nodeId} is in the configuration`;
     effects.push({ kind: 'changed', nodeId, status: 'alive', previous: undefined, rebooted: false, reason });
   }
   for (const nodeId of removed) {
-    const known = memberAt(draft.table, nodeId);
+    const current = memberAt(draft.table, nodeId);
     const reason = `node ${nodeId} is no longer in the configuration`;
-    if (known !== undefined)
-      learnUpdate(turn, { ...known, status: 'left', by: draft.selfId }, { reason, spread: false });
+    if (current !== undefined)
+      applyUpdate(
+        context,
+        { ...current, status: 'left', by: draft.selfId },
+        { reason, shouldBroadcast: false },
+      );
   }
 }
 
-function dueMs({
+function computeDueMs({
   config,
   leaving,
-  rumours,
+  rumors,
   gossipAtMs,
   probeAtMs,
   deadProbeAtMs,
@@ -167,10 +187,10 @@ function dueMs({
 }: MembershipState): number {
   if (leaving) return Infinity;
   let due = Math.min(probeAtMs, deadProbeAtMs, syncAtMs);
-  if (rumours.length > 0) due = Math.min(due, gossipAtMs);
-  for (const { againAtMs, helpAtMs, failsAtMs } of probes)
-    due = Math.min(due, againAtMs, helpAtMs, failsAtMs);
-  for (const { nackAtMs, endsAtMs } of relays) due = Math.min(due, nackAtMs, endsAtMs);
-  for (const suspicion of suspicions) due = Math.min(due, suspicion.deadAtMs, lastAskMs(suspicion, config));
+  if (rumors.length > 0) due = Math.min(due, gossipAtMs);
+  for (const { resendAtMs, indirectAtMs, failsAtMs } of probes)
+    due = Math.min(due, resendAtMs, indirectAtMs, failsAtMs);
+  for (const { nackAtMs, expiresAtMs } of relays) due = Math.min(due, nackAtMs, expiresAtMs);
+  for (const suspicion of suspicions) due = Math.min(due, suspicion.deadAtMs, finalPingMs(suspicion, config));
   return due;
 }

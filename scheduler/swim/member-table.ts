@@ -2,18 +2,18 @@
 // and a difference costs one piece.
 import type { MemberStatus, MemberUpdate } from './contract';
 
-const PIECE_BITS = 6;
-const PIECE_SIZE = 1 << PIECE_BITS;
+const CHUNK_BITS = 6;
+const CHUNK_SIZE = 1 << CHUNK_BITS;
 
-type Piece = ReadonlyArray<MemberUpdate | undefined>;
+type Chunk = ReadonlyArray<MemberUpdate | undefined>;
 
 export interface MemberTable {
   /** The update of node i is in piece i / 64 at i % 64. */
-  readonly pieces: ReadonlyArray<Piece | undefined>;
+  readonly chunks: ReadonlyArray<Chunk | undefined>;
   /** The ids it was made with, ascending; shared. */
   readonly baseIds: readonly number[];
   /** Ids that came later, in the order they came. */
-  readonly laterIds: readonly number[];
+  readonly addedIds: readonly number[];
   readonly counts: Readonly<Record<MemberStatus, number>>;
   /** All updates where somebody has listed them already; only of a base. */
   readonly list?: readonly MemberUpdate[];
@@ -23,9 +23,9 @@ export interface MemberTable {
 export type MemberBase = MemberTable;
 
 const EMPTY: MemberTable = {
-  pieces: [],
+  chunks: [],
   baseIds: [],
-  laterIds: [],
+  addedIds: [],
   counts: { alive: 0, suspect: 0, dead: 0, left: 0 },
 };
 
@@ -33,48 +33,48 @@ const EMPTY: MemberTable = {
 export function createMemberBase(updates: readonly MemberUpdate[]): MemberBase {
   const byId = new Map(updates.map((update) => [update.nodeId, update]));
   const baseIds = [...byId.keys()].sort((left, right) => left - right);
-  const pieces: (MemberUpdate | undefined)[][] = [];
+  const chunks: (MemberUpdate | undefined)[][] = [];
   const counts = { ...EMPTY.counts };
   for (const update of byId.values()) {
-    const piece = (pieces[update.nodeId >> PIECE_BITS] ??= newPiece());
-    piece[update.nodeId & (PIECE_SIZE - 1)] = update;
+    const chunk = (chunks[update.nodeId >> CHUNK_BITS] ??= newChunk());
+    chunk[update.nodeId & (CHUNK_SIZE - 1)] = update;
     counts[update.status] += 1;
   }
-  const base = { pieces: Array.from(pieces), baseIds, laterIds: [], counts };
+  const base = { chunks: Array.from(chunks), baseIds, addedIds: [], counts };
   return { ...base, list: allMembers(base) };
 }
 
 /** What is known of a node; undefined when nobody has spoken of it. */
 export function memberAt(table: MemberTable, nodeId: number): MemberUpdate | undefined {
-  return table.pieces[nodeId >> PIECE_BITS]?.[nodeId & (PIECE_SIZE - 1)];
+  return table.chunks[nodeId >> CHUNK_BITS]?.[nodeId & (CHUNK_SIZE - 1)];
 }
 
 /** The table with this update in place of the one about the same node. */
 export function withMember(table: MemberTable, update: MemberUpdate): MemberTable {
-  const index = update.nodeId >> PIECE_BITS;
+  const index = update.nodeId >> CHUNK_BITS;
   const previous = memberAt(table, update.nodeId);
-  const piece = (table.pieces[index] ?? newPiece()).slice();
-  piece[update.nodeId & (PIECE_SIZE - 1)] = update;
-  const pieces = table.pieces.slice();
-  while (pieces.length < index) pieces.push(undefined);
-  pieces[index] = piece;
-  const laterIds = previous === undefined ? [...table.laterIds, update.nodeId] : table.laterIds;
+  const chunk = (table.chunks[index] ?? newChunk()).slice();
+  chunk[update.nodeId & (CHUNK_SIZE - 1)] = update;
+  const chunks = table.chunks.slice();
+  while (chunks.length < index) chunks.push(undefined);
+  chunks[index] = chunk;
+  const addedIds = previous === undefined ? [...table.addedIds, update.nodeId] : table.addedIds;
   return {
-    pieces,
+    chunks,
     baseIds: table.baseIds,
-    laterIds,
-    counts: counted(table.counts, previous?.status, update.status),
+    addedIds,
+    counts: updateCounts(table.counts, previous?.status, update.status),
   };
 }
 
 /** How many nodes are in the table, whatever their status. */
 export function sizeOf(table: MemberTable): number {
-  return table.baseIds.length + table.laterIds.length;
+  return table.baseIds.length + table.addedIds.length;
 }
 
 /** The id at a position from 0 to `sizeOf(table) - 1`; 0, which is nobody, beyond. */
-export function idAt({ baseIds, laterIds }: MemberTable, position: number): number {
-  return (position < baseIds.length ? baseIds[position] : laterIds[position - baseIds.length]) ?? 0;
+export function idAt({ baseIds, addedIds }: MemberTable, position: number): number {
+  return (position < baseIds.length ? baseIds[position] : addedIds[position - baseIds.length]) ?? 0;
 }
 
 /** All updates, in the order of `idAt`. */
@@ -88,11 +88,11 @@ export function allMembers(table: MemberTable): readonly MemberUpdate[] {
   return members;
 }
 
-function newPiece(): (MemberUpdate | undefined)[] {
-  return new Array<MemberUpdate | undefined>(PIECE_SIZE).fill(undefined);
+function newChunk(): (MemberUpdate | undefined)[] {
+  return new Array<MemberUpdate | undefined>(CHUNK_SIZE).fill(undefined);
 }
 
-function counted(
+function updateCounts(
   counts: MemberTable['counts'],
   previous: MemberStatus | undefined,
   status: MemberStatus,

@@ -5,12 +5,16 @@ export interface PeerViewConfig {
   /** Streams at most, whoever opened them. */
   readonly maxStreams: number;
   /** Streams are opened while there are fewer than this, so that others find room for theirs. */
-  readonly wantedStreams: number;
+  readonly targetStreams: number;
   /** One stream is replaced this often, in ms, so that in time everybody is heard first hand. */
-  readonly rotateMs: number;
+  readonly rotateIntervalMs: number;
 }
 
-export const DEFAULT_PEER_VIEW: PeerViewConfig = { maxStreams: 32, wantedStreams: 20, rotateMs: 5_000 };
+export const DEFAULT_PEER_VIEW: PeerViewConfig = {
+  maxStreams: 32,
+  targetStreams: 20,
+  rotateIntervalMs: 5_000,
+};
 
 export interface PeerView {
   readonly config: PeerViewConfig;
@@ -41,7 +45,7 @@ export function createPeerView(selfId: number, config: PeerViewConfig = DEFAULT_
 }
 
 /** Positions tried to find one more node: a bound on work where hardly anybody is wanted. */
-const TRIES = 128;
+const MAX_DRAWS = 128;
 
 /**
  * To be called once a second or so: drops streams to those not wanted any more, opens what is missing, and
@@ -54,18 +58,22 @@ export function reviewPeers(
   rng: () => number,
 ): PeerViewStep {
   const wanted = view.streams.filter((nodeId) => candidates.isWanted(nodeId));
-  const rotates = now >= view.rotateAtMs && view.rotateAtMs !== -Infinity && !hasRoomForAll(view, candidates);
+  const rotates = now >= view.rotateAtMs && view.rotateAtMs !== -Infinity && !fitsFullMesh(view, candidates);
   const replaced =
-    rotates && wanted.length >= view.config.wantedStreams
+    rotates && wanted.length >= view.config.targetStreams
       ? wanted[Math.floor(rng() * wanted.length)]
       : undefined;
-  const kept = wanted.filter((nodeId) => nodeId !== replaced);
-  const open = newcomers(view, candidates, kept, replaced, rng);
+  const retained = wanted.filter((nodeId) => nodeId !== replaced);
+  const open = pickNewPeers(view, candidates, retained, replaced, rng);
   const rotateAtMs =
-    now >= view.rotateAtMs ? now + view.config.rotateMs * (0.9 + 0.2 * rng()) : view.rotateAtMs;
-  const close = view.streams.filter((nodeId) => !kept.includes(nodeId));
+    now >= view.rotateAtMs ? now + view.config.rotateIntervalMs * (0.9 + 0.2 * rng()) : view.rotateAtMs;
+  const close = view.streams.filter((nodeId) => !retained.includes(nodeId));
   const changes = close.length > 0 || open.length > 0;
-  return { view: { ...view, streams: changes ? [...kept, ...open] : view.streams, rotateAtMs }, close, open };
+  return {
+    view: { ...view, streams: changes ? [...retained, ...open] : view.streams, rotateAtMs },
+    close,
+    open,
+  };
 }
 
 /** Another node opened a stream to us; false: there is no room, and it is to be closed in order. */
@@ -80,37 +88,39 @@ export function admitPeer(
 }
 
 /** A stream has ended, or could not be opened. */
-export function losePeer(view: PeerView, nodeId: number): PeerView {
+export function removePeer(view: PeerView, nodeId: number): PeerView {
   if (!view.streams.includes(nodeId)) return view;
   return { ...view, streams: view.streams.filter((other) => other !== nodeId) };
 }
 
 // The list of candidates holds this node, too.
-function hasRoomForAll({ config }: PeerView, { size }: Candidates): boolean {
+function fitsFullMesh({ config }: PeerView, { size }: Candidates): boolean {
   return size - 1 <= config.maxStreams;
 }
 
-function newcomers(
+function pickNewPeers(
   view: PeerView,
   candidates: Candidates,
-  kept: readonly number[],
+  retained: readonly number[],
   except: number | undefined,
   rng: () => number,
 ): readonly number[] {
-  const all = hasRoomForAll(view, candidates);
+  const isFullMesh = fitsFullMesh(view, candidates);
   // Who is replaced is replaced, however many streams others have opened here.
-  const fewest =
-    except === undefined ? view.config.wantedStreams : Math.max(view.config.wantedStreams, kept.length + 1);
-  const missing = (all ? view.config.maxStreams : fewest) - kept.length;
+  const minStreams =
+    except === undefined
+      ? view.config.targetStreams
+      : Math.max(view.config.targetStreams, retained.length + 1);
+  const missing = (isFullMesh ? view.config.maxStreams : minStreams) - retained.length;
   const open: number[] = [];
   const start = Math.floor(rng() * candidates.size);
-  for (let tried = 0; tried < Math.min(candidates.size, TRIES) && open.length < missing; tried += 1) {
+  for (let tried = 0; tried < Math.min(candidates.size, MAX_DRAWS) && open.length < missing; tried += 1) {
     const nodeId = candidates.idAt(
-      all ? (start + tried) % candidates.size : Math.floor(rng() * candidates.size),
+      isFullMesh ? (start + tried) % candidates.size : Math.floor(rng() * candidates.size),
     );
-    const isKnown =
-      nodeId === view.selfId || nodeId === except || kept.includes(nodeId) || open.includes(nodeId);
-    if (!isKnown && candidates.isWanted(nodeId)) open.push(nodeId);
+    const isExcluded =
+      nodeId === view.selfId || nodeId === except || retained.includes(nodeId) || open.includes(nodeId);
+    if (!isExcluded && candidates.isWanted(nodeId)) open.push(nodeId);
   }
   return open;
 }

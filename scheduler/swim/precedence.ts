@@ -12,19 +12,19 @@ const RANK: Readonly<Record<MemberStatus, number>> = { alive: 0, suspect: 1, dea
 export function comparePrecedence(left: MemberUpdate, right: MemberUpdate): number {
   return (
     left.bootEpoch - right.bootEpoch ||
-    left.incarnation - right.incarnation ||
+    left.generation - right.generation ||
     RANK[left.status] - RANK[right.status]
   );
 }
 
 /** Whether an update can be reckoned with; anything else in a message is passed over. */
-export function isSaneUpdate({ nodeId, status, incarnation, bootEpoch, bootId }: MemberUpdate): boolean {
+export function isValidUpdate({ nodeId, status, generation, bootEpoch, bootId }: MemberUpdate): boolean {
   return (
     Number.isInteger(nodeId) &&
     nodeId > 0 &&
     nodeId < MAX_NODE_ID &&
-    Number.isSafeInteger(incarnation) &&
-    incarnation >= 0 &&
+    Number.isSafeInteger(generation) &&
+    generation >= 0 &&
     Number.isSafeInteger(bootEpoch) &&
     bootEpoch >= 0 &&
     RANK[status] !== undefined &&

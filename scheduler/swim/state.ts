@@ -3,8 +3,8 @@ import type { MembershipConfig } from './config';
 import type { MemberStatus, MemberUpdate } from './contract';
 import { createMemberBase, memberAt, withMember, type MemberBase, type MemberTable } from './member-table';
 import { comparePrecedence } from './precedence';
-import { newRumour, type Rumour } from './rumours';
-import type { Watch } from './watching';
+import { newRumor, type Rumor } from './rumours';
+import type { RingSuccessor } from './watching';
 
 /** Who a node is, as it tells others. */
 export interface Identity {
@@ -19,9 +19,9 @@ export interface Probe {
   readonly seq: number;
   readonly target: number;
   /** When the same ping is sent once more, for the first may be lost; Infinity once it was. */
-  readonly againAtMs: number;
+  readonly resendAtMs: number;
   /** When others are asked to help; Infinity once they were, or where nobody can be. */
-  readonly helpAtMs: number;
+  readonly indirectAtMs: number;
   /** When it has failed. */
   readonly failsAtMs: number;
   readonly helpers: readonly number[];
@@ -34,12 +34,12 @@ export interface Relay {
   /** Of our ping to the target. */
   readonly seq: number;
   readonly target: number;
-  readonly asker: number;
-  readonly askerSeq: number;
+  readonly requester: number;
+  readonly requesterSeq: number;
   /** When the asker is told that the target keeps silent; Infinity once it was. */
   readonly nackAtMs: number;
   /** When an answer is of no use any more. */
-  readonly endsAtMs: number;
+  readonly expiresAtMs: number;
 }
 
 /** A node we take for dead unless it objects in time. */
@@ -49,9 +49,9 @@ export interface Suspicion {
   /** When it is declared dead; nearer with each node that confirms it. */
   readonly deadAtMs: number;
   /** Nodes that suspect it, the first included. */
-  readonly by: readonly number[];
+  readonly suspectedBy: readonly number[];
   /** Whether it was asked a last time. */
-  readonly asked: boolean;
+  readonly finalPingSent: boolean;
 }
 
 export interface MembershipState {
@@ -65,11 +65,11 @@ export interface MembershipState {
   /** Nodes with an open stream; empty when the caller does not say. */
   readonly peers: readonly number[];
   readonly suspicions: readonly Suspicion[];
-  readonly rumours: readonly Rumour[];
+  readonly rumors: readonly Rumor[];
   readonly probes: readonly Probe[];
   readonly relays: readonly Relay[];
   /** Of few others: when each is asked next (checks.ts). */
-  readonly checks: readonly Check[];
+  readonly probeSchedules: readonly ProbeSchedule[];
   /** The last `seq` used. */
   readonly seq: number;
   /** Lifeguard's score of our own health: 0 is well, `maxHealthScore` worst. */
@@ -77,9 +77,9 @@ export interface MembershipState {
   /** Where in the round of probes we are; undefined before the first tick, and after nodes came. */
   readonly round: ProbeRound | undefined;
   /** The node that is asked every other time; undefined before the first. */
-  readonly watch: Watch | undefined;
+  readonly ringSuccessor: RingSuccessor | undefined;
   /** Whether it was asked last. */
-  readonly hasWatched: boolean;
+  readonly probedSuccessorLast: boolean;
   readonly probeAtMs: number;
   readonly deadProbeAtMs: number;
   readonly gossipAtMs: number;
@@ -98,7 +98,7 @@ export interface ProbeRound {
   readonly size: number;
   readonly offset: number;
   readonly stride: number;
-  readonly turn: number;
+  readonly index: number;
 }
 
 /**
@@ -111,32 +111,33 @@ export function createMembership(
   now: number,
   base: MemberBase = createMemberBase([]),
 ): MembershipState {
-  const own: MemberUpdate = { ...self, status: 'alive', incarnation: 0, by: self.nodeId };
-  const known = memberAt(base, self.nodeId);
+  const selfState: MemberUpdate = { ...self, status: 'alive', generation: 0, by: self.nodeId };
+  const current = memberAt(base, self.nodeId);
   // Who is in the base as it is needs no announcement: ten thousand of them at once would drown each other.
-  const isNews = known === undefined || known.bootId !== self.bootId || comparePrecedence(known, own) !== 0;
+  const needsAnnouncement =
+    current === undefined || current.bootId !== self.bootId || comparePrecedence(current, selfState) !== 0;
   return {
     config,
     selfId: self.nodeId,
     leaving: false,
-    table: isNews ? withMember(base, own) : base,
+    table: needsAnnouncement ? withMember(base, selfState) : base,
     configured: new Set(),
     peers: [],
     suspicions: [],
-    rumours: isNews ? [newRumour(own)] : [],
+    rumors: needsAnnouncement ? [newRumor(selfState)] : [],
     probes: [],
     relays: [],
-    checks: [],
+    probeSchedules: [],
     seq: 0,
     healthScore: 0,
     round: undefined,
-    watch: undefined,
-    hasWatched: false,
+    ringSuccessor: undefined,
+    probedSuccessorLast: false,
     probeAtMs: -Infinity,
     deadProbeAtMs: -Infinity,
     gossipAtMs: now,
     syncAtMs: -Infinity,
-    joined: !isNews,
+    joined: !needsAnnouncement,
     dueMs: now,
   };
 }
@@ -147,10 +148,11 @@ export function statusOf(state: MembershipState, nodeId: number): MemberStatus |
 }
 
 /** Our own entry: what we say of ourselves. */
-export function ownUpdate(state: MembershipState): MemberUpdate {
-  const own = memberAt(state.table, state.selfId);
-  if (own === undefined) throw new Error(`node ${state.selfId} is missing from its own membership table`);
-  return own;
+export function selfUpdate(state: MembershipState): MemberUpdate {
+  const selfState = memberAt(state.table, state.selfId);
+  if (selfState === undefined)
+    throw new Error(`node ${state.selfId} is missing from its own membership table`);
+  return selfState;
 }
 
 /** Whether this node has reason to mistrust its own timing (Lifeguard's score is above 0). */
@@ -159,7 +161,7 @@ export function isDegraded(state: MembershipState): boolean {
 }
 
 /** What is known of the way to another node and back. */
-export interface Check {
+export interface ProbeSchedule {
   readonly nodeId: number;
   /** When it is asked next, in ms of `now`. */
   readonly dueMs: number;

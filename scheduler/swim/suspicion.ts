@@ -6,7 +6,7 @@ import type { Suspicion } from './state';
 /**
  * Confirmations wanted in a cluster of `size`: none where too few others are left to give them (memberlist).
  */
-export function wantedConfirmations(size: number, config: MembershipConfig): number {
+export function requiredConfirmations(size: number, config: MembershipConfig): number {
   return size - 2 < config.confirmations ? 0 : config.confirmations;
 }
 
@@ -14,17 +14,21 @@ export function wantedConfirmations(size: number, config: MembershipConfig): num
  * How long a suspicion lasts, in ms, with `confirmed` nodes that suspect too besides the first: max(min, max
  * - ln(c + 1) / ln(k + 1) * (max - min)), with min = mult * max(1, log10 N) * T' and max a multiple of it.
  */
-export function suspicionMs(confirmed: number, size: number, config: MembershipConfig): number {
+export function suspicionTimeoutMs(
+  confirmationCount: number,
+  size: number,
+  config: MembershipConfig,
+): number {
   const { suspicionMult, probeIntervalMs, suspicionGraceMs } = config;
-  const shortest = Math.max(
+  const minMs = Math.max(
     suspicionMult * probeIntervalMs + suspicionGraceMs,
     suspicionMult * Math.log10(Math.max(1, size)) * probeIntervalMs,
   );
-  const wanted = wantedConfirmations(size, config);
-  if (wanted === 0) return shortest;
-  const longest = config.suspicionMaxMult * shortest;
-  const part = Math.log(confirmed + 1) / Math.log(wanted + 1);
-  return Math.max(shortest, longest - part * (longest - shortest));
+  const required = requiredConfirmations(size, config);
+  if (required === 0) return minMs;
+  const maxMs = config.suspicionMaxMult * minMs;
+  const fraction = Math.log(confirmationCount + 1) / Math.log(required + 1);
+  return Math.max(minMs, maxMs - fraction * (maxMs - minMs));
 }
 
 /** A suspicion that begins now, in a cluster of `size`. */
@@ -35,22 +39,39 @@ export function newSuspicion(
   now: number,
   config: MembershipConfig,
 ): Suspicion {
-  return { nodeId, sinceMs: now, deadAtMs: now + suspicionMs(0, size, config), by: [by], asked: false };
+  return {
+    nodeId,
+    sinceMs: now,
+    deadAtMs: now + suspicionTimeoutMs(0, size, config),
+    suspectedBy: [by],
+    finalPingSent: false,
+  };
 }
 
 /** When a suspect is asked a last time, in time for its answer; Infinity once it was. */
-export function lastAskMs({ asked, deadAtMs }: Suspicion, { probeTimeoutMs }: MembershipConfig): number {
-  return asked ? Infinity : deadAtMs - probeTimeoutMs;
+export function finalPingMs(
+  { finalPingSent, deadAtMs }: Suspicion,
+  { probeTimeoutMs }: MembershipConfig,
+): number {
+  return finalPingSent ? Infinity : deadAtMs - probeTimeoutMs;
 }
 
 /** The suspicion confirmed by one more node; undefined when that changes nothing. */
-export function confirmed(
+export function withConfirmation(
   suspicion: Suspicion,
   by: number,
   size: number,
   config: MembershipConfig,
 ): Suspicion | undefined {
-  if (suspicion.by.includes(by) || suspicion.by.length > wantedConfirmations(size, config)) return undefined;
-  const all = [...suspicion.by, by];
-  return { ...suspicion, by: all, deadAtMs: suspicion.sinceMs + suspicionMs(all.length - 1, size, config) };
+  if (
+    suspicion.suspectedBy.includes(by) ||
+    suspicion.suspectedBy.length > requiredConfirmations(size, config)
+  )
+    return undefined;
+  const all = [...suspicion.suspectedBy, by];
+  return {
+    ...suspicion,
+    suspectedBy: all,
+    deadAtMs: suspicion.sinceMs + suspicionTimeoutMs(all.length - 1, size, config),
+  };
 }

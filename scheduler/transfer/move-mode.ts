@@ -1,13 +1,13 @@
 // Which way a unit moves: held until its memory is across, run at once with the memory following, or copied
 // ahead while it runs.
-import { ok, type MoveMode, type Result, type WantedMode } from '../../proto';
+import { ok, type MigrationMode, type Result, type RequestedMode } from '../../proto';
 import { refuse } from '../../proto/errors';
-import { bytesText, msText, rateText } from '../state/quantities';
+import { formatBytes, formatMs, formatRate } from '../state/quantities';
 
 /** What the administrator of the source says about choosing. */
-export interface MovePolicy {
+export interface ModePolicy {
   /** What is meant when a request says `auto`. */
-  readonly mode: WantedMode;
+  readonly mode: RequestedMode;
   /**
    * `never`: post-copy only when a request or `mode` says so, because meanwhile a program depends on two
    * machines.
@@ -19,11 +19,11 @@ export interface MovePolicy {
   readonly copyWithinMs: number;
 }
 
-export interface ModeQuestion {
+export interface ModeInput {
   /** Who moves, for a refusal: `65601 (awk)`. */
   readonly subject: string;
   /** What the request says. */
-  readonly wanted: WantedMode;
+  readonly wanted: RequestedMode;
   /** Memory that could follow later or go ahead. */
   readonly lazyBytes: number;
   /** All the rest: it goes while the unit is held, whatever the mode. */
@@ -35,23 +35,23 @@ export interface ModeQuestion {
   /** Whether the source's kernel tells which pages were written to. */
   readonly dirtyTracking: boolean;
   /** Why memory cannot follow on this pair of nodes, a sentence without an end; undefined: it can. */
-  readonly noPostcopy?: string | undefined;
-  readonly policy: MovePolicy;
+  readonly noPostcopyReason?: string | undefined;
+  readonly policy: ModePolicy;
 }
 
 export interface ModeChoice {
-  readonly mode: MoveMode;
+  readonly mode: MigrationMode;
   /**
    * A sentence without mode and end, such as `1.0 GiB would be frozen for 2.0 s at 512 MiB/s; expected gap:
    * copy 2.1 s, postcopy 60 ms`.
    */
   readonly reason: string;
   /** For how long the program is expected not to run, by each way that is possible here. */
-  readonly gapsMs: Partial<Readonly<Record<MoveMode, number>>>;
+  readonly downtimesMs: Partial<Readonly<Record<MigrationMode, number>>>;
 }
 
 /** A move without any memory stops a program about so long: CRIU's two starts, the checks, the messages. */
-export const BASE_GAP_MS = 60;
+export const BASE_DOWNTIME_MS = 60;
 /**
  * Pre-copy pays when a round leaves at most this part of the one before it: three rounds then leave an
  * eighth.
@@ -61,82 +61,83 @@ export const PRECOPY_RATIO = 0.5;
  * A unit whose memory takes longer than this to send, in ms, is not sent ahead: whoever asked for the move
  * waits for it, and the target holds the images.
  */
-export const AHEAD_LIMIT_MS = 90_000;
+export const MAX_PRECOPY_MS = 90_000;
 const EXPECTED_ROUNDS = 4;
 /** What was sent ahead CRIU still has to put in its place while the program is held: that is why memory rather follows. */
 const RESTORED_BYTES_PER_S = 1 << 30;
-const NO_TRACKING = 'the kernel of the source does not tell which pages a process writes to (Linux 6.7 does)';
+const NO_TRACKING_MESSAGE =
+  'the kernel of the source does not tell which pages a process writes to (Linux 6.7 does)';
 
 /**
  * The way a unit moves. Refuses only what was asked for by name and is not possible here, and says what would
  * be.
  */
-export function chooseMode(question: ModeQuestion): Result<ModeChoice> {
-  const { wanted } = question;
-  if (wanted !== 'auto') return demandedMode(question, wanted);
-  const configured = question.policy.mode;
-  if (configured === 'auto') return ok(chosen(question, ...bestMode(question)));
-  const obeyed = demandedMode(question, configured);
-  if (obeyed.ok) return obeyed;
+export function chooseMode(input: ModeInput): Result<ModeChoice> {
+  const { wanted } = input;
+  if (wanted !== 'auto') return useRequestedMode(input, wanted);
+  const configured = input.policy.mode;
+  if (configured === 'auto') return ok(buildChoice(input, ...bestMode(input)));
+  const configuredChoice = useRequestedMode(input, configured);
+  if (configuredChoice.ok) return configuredChoice;
   // A configuration is for all moves of a node: it must not keep those from moving that it does not suit.
-  const [mode, why] = bestMode(question);
+  const [mode, explanation] = bestMode(input);
   return ok(
-    chosen(
-      question,
+    buildChoice(
+      input,
       mode,
-      `${configured}, which is configured, is not possible: ${obstacleOf(question, configured) ?? ''}; ${why}`,
+      `${configured}, which is configured, is not possible: ${whyModeImpossible(input, configured) ?? ''}; ${explanation}`,
     ),
   );
 }
 
-function demandedMode(question: ModeQuestion, mode: MoveMode): Result<ModeChoice> {
-  const obstacle = obstacleOf(question, mode);
-  if (obstacle !== undefined)
+function useRequestedMode(input: ModeInput, mode: MigrationMode): Result<ModeChoice> {
+  const blocker = whyModeImpossible(input, mode);
+  if (blocker !== undefined)
     return refuse('mode-unavailable', {
-      subject: question.subject,
+      subject: input.subject,
       mode,
-      obstacle,
-      alternative: alternative(question, mode),
+      blocker,
+      listAlternatives: listAlternatives(input, mode),
     });
-  if (mode === 'postcopy' && question.lazyBytes === 0)
-    return ok(chosen(question, 'copy', 'it has no memory that could follow'));
-  return ok(chosen(question, mode, question.wanted === 'auto' ? 'it is configured' : 'it was asked for'));
+  if (mode === 'postcopy' && input.lazyBytes === 0)
+    return ok(buildChoice(input, 'copy', 'it has no memory that could follow'));
+  return ok(buildChoice(input, mode, input.wanted === 'auto' ? 'it is configured' : 'it was asked for'));
 }
 
 // Why a mode is not possible at all on this pair of nodes.
-function obstacleOf(question: ModeQuestion, mode: MoveMode): string | undefined {
-  if (mode === 'precopy' && !question.dirtyTracking) return NO_TRACKING;
-  return mode === 'postcopy' ? question.noPostcopy : undefined;
+function whyModeImpossible(input: ModeInput, mode: MigrationMode): string | undefined {
+  if (mode === 'precopy' && !input.dirtyTracking) return NO_TRACKING_MESSAGE;
+  return mode === 'postcopy' ? input.noPostcopyReason : undefined;
 }
 
-function alternative(question: ModeQuestion, mode: MoveMode): string {
+function listAlternatives(input: ModeInput, mode: MigrationMode): string {
   return [
     'copy',
     ...(['postcopy', 'precopy'] as const).filter(
-      (other) => other !== mode && obstacleOf(question, other) === undefined,
+      (other) => other !== mode && whyModeImpossible(input, other) === undefined,
     ),
   ].join(' or ');
 }
 
-function bestMode(question: ModeQuestion): [MoveMode, string] {
-  const { lazyBytes, bandwidthBytesPerS, policy } = question;
+function bestMode(input: ModeInput): [MigrationMode, string] {
+  const { lazyBytes, bandwidthBytesPerS, policy } = input;
   if (lazyBytes === 0) return ['copy', 'it has no memory that could follow'];
-  const heldMs = transferMs(lazyBytes, bandwidthBytesPerS);
-  const held = `${bytesText(lazyBytes)} would be frozen for ${msText(heldMs)} at ${rateText(bandwidthBytesPerS)}`;
-  if (heldMs <= policy.copyWithinMs) return ['copy', `${held}, which is not worth another way`];
-  const obstacle = whyNotFollowing(question);
-  if (obstacle === undefined) return ['postcopy', held];
-  const { copy = 0, precopy = Infinity } = predictGaps(question);
-  return heldMs <= AHEAD_LIMIT_MS && precopy < copy && precopyPays(question)
-    ? ['precopy', `${held}, but ${obstacle}, ${writing(question)}`]
-    : ['copy', `${held}, but ${obstacle}`];
+  const copyMs = transferMs(lazyBytes, bandwidthBytesPerS);
+  const copyText = `${formatBytes(lazyBytes)} would be frozen for ${formatMs(copyMs)} at ${formatRate(bandwidthBytesPerS)}`;
+  if (copyMs <= policy.copyWithinMs) return ['copy', `${copyText}, which is not worth another way`];
+  const blocker = whyNoPostcopy(input);
+  if (blocker === undefined) return ['postcopy', copyText];
+  const { copy = 0, precopy = Infinity } = predictDowntimes(input);
+  return copyMs <= MAX_PRECOPY_MS && precopy < copy && precopyConverges(input)
+    ? ['precopy', `${copyText}, but ${blocker}, ${describeDirtyRate(input)}`]
+    : ['copy', `${copyText}, but ${blocker}`];
 }
 
-function whyNotFollowing({ lazyBytes, noPostcopy, policy }: ModeQuestion): string | undefined {
-  if (noPostcopy !== undefined) return noPostcopy;
+function whyNoPostcopy({ lazyBytes, noPostcopyReason, policy }: ModeInput): string | undefined {
+  if (noPostcopyReason !== undefined) return noPostcopyReason;
   if (policy.postcopy === 'never') return 'postcopy is set to "never"';
   return lazyBytes < policy.postcopyMinBytes
-    ? `below ${bytesText(policy.postcopyMinBytes)} it does not follow`
+    ? `below ${formatBytes(policy.postcopyMinBytes)} it does not follow`
     : undefined;
 }
 
@@ -144,37 +145,37 @@ function whyNotFollowing({ lazyBytes, noPostcopy, policy }: ModeQuestion): strin
  * Whether sending ahead gets anywhere. Unknown counts as yes: the rounds find out, and are given up when they
  * do not shrink.
  */
-export function precopyPays({
+export function precopyConverges({
   dirtyBytesPerS,
   bandwidthBytesPerS,
-}: Pick<ModeQuestion, 'dirtyBytesPerS' | 'bandwidthBytesPerS'>): boolean {
+}: Pick<ModeInput, 'dirtyBytesPerS' | 'bandwidthBytesPerS'>): boolean {
   return dirtyBytesPerS === undefined || dirtyBytesPerS <= PRECOPY_RATIO * bandwidthBytesPerS;
 }
 
-function writing({ dirtyBytesPerS }: ModeQuestion): string {
+function describeDirtyRate({ dirtyBytesPerS }: ModeInput): string {
   return dirtyBytesPerS === undefined
     ? 'and how fast it writes will show'
-    : `and it writes ${rateText(dirtyBytesPerS)}`;
+    : `and it writes ${formatRate(dirtyBytesPerS)}`;
 }
 
-function chosen(question: ModeQuestion, mode: MoveMode, why: string): ModeChoice {
-  const gapsMs = predictGaps(question);
-  const gaps = Object.entries(gapsMs).map(([name, ms]) => `${name} ${msText(ms)}`);
-  return { mode, gapsMs, reason: `${why}; expected gap: ${gaps.join(', ')}` };
+function buildChoice(input: ModeInput, mode: MigrationMode, explanation: string): ModeChoice {
+  const downtimesMs = predictDowntimes(input);
+  const downtimes = Object.entries(downtimesMs).map(([name, ms]) => `${name} ${formatMs(ms)}`);
+  return { mode, downtimesMs, reason: `${explanation}; expected gap: ${downtimes.join(', ')}` };
 }
 
 /** For how long the program would not run, by each way that is possible. */
-export function predictGaps(question: ModeQuestion): Partial<Record<MoveMode, number>> {
-  const { lazyBytes, eagerBytes, bandwidthBytesPerS } = question;
-  const leastMs = BASE_GAP_MS + transferMs(eagerBytes, bandwidthBytesPerS);
+export function predictDowntimes(input: ModeInput): Partial<Record<MigrationMode, number>> {
+  const { lazyBytes, eagerBytes, bandwidthBytesPerS } = input;
+  const minMs = BASE_DOWNTIME_MS + transferMs(eagerBytes, bandwidthBytesPerS);
   return {
-    copy: leastMs + transferMs(lazyBytes, bandwidthBytesPerS),
-    ...(question.noPostcopy === undefined && lazyBytes > 0 ? { postcopy: leastMs } : {}),
-    ...(question.dirtyTracking
+    copy: minMs + transferMs(lazyBytes, bandwidthBytesPerS),
+    ...(input.noPostcopyReason === undefined && lazyBytes > 0 ? { postcopy: minMs } : {}),
+    ...(input.dirtyTracking
       ? {
           precopy:
-            leastMs +
-            transferMs(leftByRounds(question), bandwidthBytesPerS) +
+            minMs +
+            transferMs(bytesLeftAfterRounds(input), bandwidthBytesPerS) +
             transferMs(lazyBytes, RESTORED_BYTES_PER_S),
         }
       : {}),
@@ -182,7 +183,7 @@ export function predictGaps(question: ModeQuestion): Partial<Record<MoveMode, nu
 }
 
 // Each round leaves what was written while it was under way, and never more than there is.
-function leftByRounds({ lazyBytes, dirtyBytesPerS = 0, bandwidthBytesPerS }: ModeQuestion): number {
+function bytesLeftAfterRounds({ lazyBytes, dirtyBytesPerS = 0, bandwidthBytesPerS }: ModeInput): number {
   return lazyBytes * Math.min(1, dirtyBytesPerS / bandwidthBytesPerS) ** EXPECTED_ROUNDS;
 }
 

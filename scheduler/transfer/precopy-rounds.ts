@@ -1,6 +1,6 @@
 // When the rounds of a pre-copy have done their work, and when they never will.
-import { AHEAD_LIMIT_MS, PRECOPY_RATIO } from './move-mode';
-import { bytesText, msText, rateText } from '../state/quantities';
+import { MAX_PRECOPY_MS, PRECOPY_RATIO } from './move-mode';
+import { formatBytes, formatMs, formatRate } from '../state/quantities';
 
 /**
  * What one round found written since the round before it (the first: all there is), and how long before it
@@ -11,7 +11,7 @@ export interface Round {
   readonly intervalMs: number;
 }
 
-export interface RoundsQuestion {
+export interface RoundsInput {
   readonly bandwidthBytesPerS: number;
   /** What is across within this time, in ms, is left to the move itself. */
   readonly copyWithinMs: number;
@@ -28,37 +28,38 @@ export interface NextRound {
   readonly reason: string;
 }
 
-export const MOST_ROUNDS = 6;
+export const MAX_ROUNDS = 6;
 /**
  * A round that leaves more than this part of what the one before it left does not shrink: each costs the
  * program a short stop.
  */
-const SHRINKS = 0.75;
+const MAX_SHRINK_RATIO = 0.75;
 
 /** What comes after these rounds. */
-export function nextRound(rounds: readonly Round[], question: RoundsQuestion): NextRound {
+export function decideNextRound(rounds: readonly Round[], input: RoundsInput): NextRound {
   const last = rounds.at(-1);
   if (last === undefined) return { kind: 'round', reason: 'nothing was sent yet' };
-  const heldMs = (1000 * last.bytes) / question.bandwidthBytesPerS;
-  const left = `round ${rounds.length} sent ${bytesText(last.bytes)}`;
-  if (heldMs <= question.copyWithinMs) return { kind: 'final', reason: `${left}, ${msText(heldMs)} worth` };
-  if (rounds.length >= MOST_ROUNDS) return judged(rounds, `${left}, and ${MOST_ROUNDS} are the most`);
-  if (question.elapsedMs >= AHEAD_LIMIT_MS)
-    return judged(rounds, `${left}, and ${msText(question.elapsedMs)} have passed`);
-  const before = rounds.at(-2);
-  if (before !== undefined && last.bytes > SHRINKS * before.bytes)
-    return judged(rounds, `${left}, which is no less than before`);
-  return { kind: 'round', reason: `${left}, ${msText(heldMs)} worth` };
+  const copyMs = (1000 * last.bytes) / input.bandwidthBytesPerS;
+  const summary = `round ${rounds.length} sent ${formatBytes(last.bytes)}`;
+  if (copyMs <= input.copyWithinMs) return { kind: 'final', reason: `${summary}, ${formatMs(copyMs)} worth` };
+  if (rounds.length >= MAX_ROUNDS)
+    return finishOrAbandon(rounds, `${summary}, and ${MAX_ROUNDS} are the most`);
+  if (input.elapsedMs >= MAX_PRECOPY_MS)
+    return finishOrAbandon(rounds, `${summary}, and ${formatMs(input.elapsedMs)} have passed`);
+  const previous = rounds.at(-2);
+  if (previous !== undefined && last.bytes > MAX_SHRINK_RATIO * previous.bytes)
+    return finishOrAbandon(rounds, `${summary}, which is no less than before`);
+  return { kind: 'round', reason: `${summary}, ${formatMs(copyMs)} worth` };
 }
 
 // Little enough is gained only when much less is left than there was.
-function judged(rounds: readonly Round[], why: string): NextRound {
+function finishOrAbandon(rounds: readonly Round[], reason: string): NextRound {
   const [first, last] = [rounds[0], rounds.at(-1)];
-  const isWorthIt = first !== undefined && last !== undefined && last.bytes <= PRECOPY_RATIO * first.bytes;
+  const isWorthwhile = first !== undefined && last !== undefined && last.bytes <= PRECOPY_RATIO * first.bytes;
   const rate = dirtyRate(rounds);
-  return isWorthIt
-    ? { kind: 'final', reason: why }
-    : { kind: 'give-up', reason: rate === undefined ? why : `${why}: it writes ${rateText(rate)}` };
+  return isWorthwhile
+    ? { kind: 'final', reason }
+    : { kind: 'give-up', reason: rate === undefined ? reason : `${reason}: it writes ${formatRate(rate)}` };
 }
 
 /** Bytes a second written anew, by the last round that can tell; undefined before the second. */

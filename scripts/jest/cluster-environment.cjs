@@ -6,19 +6,19 @@ const { readdirSync, readFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { TestEnvironment } = require('jest-environment-node');
 
-const RUN = '/run';
+const RUN_DIR = '/run';
 const krglab = join(__dirname, '../../bin/krglab');
-const AGENT_LINES = 12;
+const LOG_TAIL_LINES = 12;
 const LINE_WIDTH = 180;
-const PROCESSES = ['ps', '-eo', 'pid,ppid,pgid,sid,tpgid,stat,wchan:24,args', '--no-headers'];
+const PS_COMMAND = ['ps', '-eo', 'pid,ppid,pgid,sid,tpgid,stat,wchan:24,args', '--no-headers'];
 // One look must not take longer than the test had, not even where a node hangs.
-const LOOK_MS = 5000;
+const COMMAND_TIMEOUT_MS = 5000;
 
-const text = (args) => {
+const runKrglab = (args) => {
   try {
     return execFileSync(krglab, args, {
       encoding: 'utf8',
-      timeout: LOOK_MS,
+      timeout: COMMAND_TIMEOUT_MS,
       stdio: ['ignore', 'pipe', 'ignore'],
     });
   } catch (error) {
@@ -26,33 +26,33 @@ const text = (args) => {
   }
 };
 
-const cut = (lines) => lines.map((line) => `    ${line.slice(0, LINE_WIDTH)}`).join('\n');
+const formatLines = (lines) => lines.map((line) => `    ${line.slice(0, LINE_WIDTH)}`).join('\n');
 
 const lastLines = (file) => {
   try {
-    return readFileSync(file, 'utf8').trimEnd().split('\n').slice(-AGENT_LINES);
+    return readFileSync(file, 'utf8').trimEnd().split('\n').slice(-LOG_TAIL_LINES);
   } catch {
     return [];
   }
 };
 
 const describeNode = (folder, node) => {
-  const ask = (...command) =>
-    text(['--name', folder.replace(/^krglab-/, ''), 'exec', node, '--', ...command])
+  const execOnNode = (...command) =>
+    runKrglab(['--name', folder.replace(/^krglab-/, ''), 'exec', node, '--', ...command])
       .trimEnd()
       .split('\n');
-  const programs = ask(...PROCESSES);
-  const own = lastLines(join(RUN, folder, node, 'krgd.log'));
-  const log = own.some((line) => line !== '')
-    ? own
-    : ask('journalctl', '-o', 'cat', '-n', String(AGENT_LINES)); // it boots systemd
-  const ordinary = programs.filter((line) => !/dist\/agent|krg-init|\bps -eo\b/.test(line));
-  return `  ${folder} ${node}\n${cut(ordinary)}\n   its log ends:\n${cut(log)}`;
+  const programs = execOnNode(...PS_COMMAND);
+  const agentLog = lastLines(join(RUN_DIR, folder, node, 'krgd.log'));
+  const log = agentLog.some((line) => line !== '')
+    ? agentLog
+    : execOnNode('journalctl', '-o', 'cat', '-n', String(LOG_TAIL_LINES)); // it boots systemd
+  const userProcesses = programs.filter((line) => !/dist\/agent|krg-init|\bps -eo\b/.test(line));
+  return `  ${folder} ${node}\n${formatLines(userProcesses)}\n   its log ends:\n${formatLines(log)}`;
 };
 
 const isNode = (name) => /^n\d+$/.test(name);
 const describeLab = (folder) =>
-  readdirSync(join(RUN, folder))
+  readdirSync(join(RUN_DIR, folder))
     .filter(isNode)
     .map((node) => describeNode(folder, node))
     .join('\n');
@@ -69,7 +69,7 @@ class ClusterEnvironment extends TestEnvironment {
   async handleTestEvent(event) {
     if (event.name !== 'test_fn_failure' && event.name !== 'hook_failure') return;
     kept.hasFailed = true;
-    const labs = readdirSync(RUN).filter((name) => name.startsWith(`krglab-krgt${process.pid}-`));
+    const labs = readdirSync(RUN_DIR).filter((name) => name.startsWith(`krglab-krgt${process.pid}-`));
     for (const lab of labs)
       process.stderr.write(
         `${event.test?.name ?? event.hook.type}: what runs in the lab\n${describeLab(lab)}\n`,

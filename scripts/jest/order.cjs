@@ -4,18 +4,20 @@
 
 const { default: Sequencer } = require('@jest/test-sequencer');
 
-const WAITS =
+const MOSTLY_WAITING =
   /\/(crash-(agents|limits|natives|network|power)|doubt|membership|postcopy-failures|precopy)[.]test/;
-const LONG = /\/debian-package[.]test/; // jest, which never ran it here, takes few lines for little work
-const SHARE = 0.7; // of the others, among which they are
+const SLOWEST = /\/debian-package[.]test/; // jest, which never ran it here, takes few lines for little work
+const INTERLEAVE_SHARE = 0.7; // of the others, among which they are
 
 module.exports = class extends Sequencer {
   sort(tests) {
     const sorted = super.sort(tests);
-    const waiting = sorted.filter(({ path }) => WAITS.test(path));
-    const order = sorted.filter(({ path }) => !WAITS.test(path));
-    const step = Math.floor((SHARE * order.length) / Math.max(1, waiting.length)) + 1;
+    const waiting = sorted.filter(({ path }) => MOSTLY_WAITING.test(path));
+    const order = sorted.filter(({ path }) => !MOSTLY_WAITING.test(path));
+    const step = Math.floor((INTERLEAVE_SHARE * order.length) / Math.max(1, waiting.length)) + 1;
     waiting.forEach((test, index) => order.splice(index * step, 0, test));
-    return order.sort((one, other) => Number(LONG.test(other.path)) - Number(LONG.test(one.path)));
+    return order.sort(
+      (first, second) => Number(SLOWEST.test(second.path)) - Number(SLOWEST.test(first.path)),
+    );
   }
 };

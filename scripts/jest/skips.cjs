@@ -2,12 +2,12 @@
 // console of its file says krg-skip-ok and a reason.
 'use strict';
 
-const permit = 'krg-skip-ok';
+const SKIP_MARKER = 'krg-skip-ok';
 
 const reasonOf = (test, consoleLines) => {
-  if (test.fullName.includes(permit)) return '';
+  if (test.fullName.includes(SKIP_MARKER)) return '';
   return (
-    consoleLines.find((line) => line.includes(permit)) ?? consoleLines.find((line) => /skip/i.test(line))
+    consoleLines.find((line) => line.includes(SKIP_MARKER)) ?? consoleLines.find((line) => /skip/i.test(line))
   );
 };
 
@@ -21,10 +21,10 @@ class SkipReporter {
   onTestResult(_test, result) {
     if (!this.enabled) return;
     const consoleLines = (result.console ?? []).flatMap((entry) => entry.message.split('\n'));
-    for (const test of result.testResults.filter((each) => each.status === 'pending')) {
+    for (const test of result.testResults.filter((result) => result.status === 'pending')) {
       const reason = reasonOf(test, consoleLines);
       process.stderr.write(`skipped: ${test.fullName}${reason ? `: ${reason}` : ''}\n`);
-      if (reason === undefined || (reason !== '' && !reason.includes(permit)))
+      if (reason === undefined || (reason !== '' && !reason.includes(SKIP_MARKER)))
         this.unexplained.push(test.fullName);
     }
   }
@@ -32,7 +32,7 @@ class SkipReporter {
   onRunComplete() {
     if (!process.env.CI || process.env.CI === 'false' || this.unexplained.length === 0) return;
     this.error = new Error(
-      `In CI a test may be skipped only when it says ${permit} and why; these did not: ` +
+      `In CI a test may be skipped only when it says ${SKIP_MARKER} and why; these did not: ` +
         `${this.unexplained.join('; ')}.`,
     );
     process.stderr.write(`${this.error.message}\n`);

@@ -6,7 +6,7 @@ const { readFileSync } = require('node:fs');
 const { relative } = require('node:path');
 const { stripVTControlCharacters } = require('node:util');
 
-const MESSAGE_CHARACTERS = 700;
+const MAX_MESSAGE_CHARACTERS = 700;
 
 const { testResults } = JSON.parse(readFileSync(process.argv[2], 'utf8'));
 const sum = (count) => testResults.reduce((total, file) => total + count(file), 0);
@@ -21,7 +21,7 @@ process.stdout.write(`${sum(countOf('passed'))} ${sum(failedIn)} ${sum(countOf('
 const shorten = (message = '') =>
   stripVTControlCharacters(message)
     .split(/\n +at /)[0]
-    .slice(0, MESSAGE_CHARACTERS)
+    .slice(0, MAX_MESSAGE_CHARACTERS)
     .replaceAll('\n', '\n  ');
 for (const file of testResults)
   for (const { status, fullName, failureMessages } of file.assertionResults)

@@ -1,6 +1,6 @@
 // Which folder may import which, types included. Each list is from the ground up: a folder uses those before
 // it, never those behind it.
-const FLOORS = {
+const LAYERS = {
   agent: [
     'daemon',
     'config',
@@ -31,30 +31,30 @@ const FLOORS = {
 };
 
 // These know nothing of each other.
-const APART = [
+const INDEPENDENT = [
   ['agent/migration/outgoing', 'agent/migration/incoming'],
   ['scheduler/swim', 'scheduler/handoff'],
   ['web/page', 'web/server'],
 ];
 
-const zone = (folder, others, why) => ({
+const importRestriction = (folder, forbidden, explanation) => ({
   target: folder,
-  from: others,
-  message: why,
+  from: forbidden,
+  message: explanation,
 });
 
-export const floorFences = [
-  ...Object.entries(FLOORS).flatMap(([top, floors]) =>
-    floors.slice(0, -1).map((folder, at) =>
-      zone(
+export const layerRestrictions = [
+  ...Object.entries(LAYERS).flatMap(([top, layers]) =>
+    layers.slice(0, -1).map((folder, index) =>
+      importRestriction(
         `${top}/${folder}`,
-        floors.slice(at + 1).map((above) => `${top}/${above}`),
+        layers.slice(index + 1).map((above) => `${top}/${above}`),
         'it stands above (scripts/lint/floors.mjs). Hand in what is needed, or move the noun down.',
       ),
     ),
   ),
-  ...APART.flatMap(([one, other]) => [
-    zone(one, [other], 'neither side knows the other. Hand in what is needed.'),
-    zone(other, [one], 'neither side knows the other. Hand in what is needed.'),
+  ...INDEPENDENT.flatMap(([first, second]) => [
+    importRestriction(first, [second], 'neither side knows the other. Hand in what is needed.'),
+    importRestriction(second, [first], 'neither side knows the other. Hand in what is needed.'),
   ]),
 ];

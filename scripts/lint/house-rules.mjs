@@ -10,32 +10,32 @@ const fences = {
   meta: { schema: false },
   create: (context) => {
     const file = relative(root, context.filename);
-    const around = context.options[0].filter(({ target }) => isBelow(target)(file));
-    const look = ({ source }) => {
+    const applicable = context.options[0].filter(({ target }) => isBelow(target)(file));
+    const checkImport = ({ source }) => {
       if (!source?.value?.startsWith?.('.')) return;
       const imported = join(dirname(file), source.value).replace(/[.]ts$/, '');
-      for (const { from, except = [], message } of around) {
-        const isMeant = (folder) => isBelow(folder)(imported);
-        if (from.some(isMeant) && !except.some(isMeant)) context.report({ node: source, message });
+      for (const { from, except = [], message } of applicable) {
+        const matches = (folder) => isBelow(folder)(imported);
+        if (from.some(matches) && !except.some(matches)) context.report({ node: source, message });
       }
     };
     return {
-      ImportDeclaration: look,
-      ExportNamedDeclaration: look,
-      ExportAllDeclaration: look,
-      ImportExpression: look,
-      TSImportType: look,
+      ImportDeclaration: checkImport,
+      ExportNamedDeclaration: checkImport,
+      ExportAllDeclaration: checkImport,
+      ImportExpression: checkImport,
+      TSImportType: checkImport,
       CallExpression: ({ callee, arguments: [first] }) =>
-        callee.name === 'require' && look({ source: first }),
+        callee.name === 'require' && checkImport({ source: first }),
     };
   },
 };
 
 /** A rule whose one option is its message: no node of this type for which `isMeant` holds. */
-const without = (type, isMeant = () => true) => ({
+const forbidNode = (type, matches = () => true) => ({
   meta: { schema: false },
   create: (context) => ({
-    [type]: (node) => isMeant(node) && context.report({ node, message: context.options[0] }),
+    [type]: (node) => matches(node) && context.report({ node, message: context.options[0] }),
   }),
 });
 
@@ -43,11 +43,11 @@ export default {
   meta: { name: 'krg' },
   rules: {
     fences,
-    'no-await': without('AwaitExpression'),
-    'no-clock': without(
+    'no-await': forbidNode('AwaitExpression'),
+    'no-clock': forbidNode(
       'NewExpression',
       ({ callee, arguments: args }) => callee.name === 'Date' && args.length === 0,
     ),
-    'no-late-import': without('ImportExpression'),
+    'no-late-import': forbidNode('ImportExpression'),
   },
 };

@@ -3,34 +3,39 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CrashLab } from './crash-lab';
-import { observe, sendAhead, type Seen } from './crash-matrix';
-import { nodeOf, type Move, type Outcome } from './crash-table';
-import { Victim } from './crash-victims';
+import { observe, migrateToSource, type Observation } from './crash-matrix';
+import { nodeOf, type MigrationKind, type Outcome } from './crash-table';
+import { JournalFixture } from './crash-victims';
 
 export interface Attempt {
-  readonly move: Move;
+  readonly move: MigrationKind;
   readonly expected: Outcome;
   /** Prepares the fault, once the victim runs at the source. */
-  readonly before: (victim: Victim) => Promise<void> | void;
+  readonly before: (fixture: JournalFixture) => Promise<void> | void;
   /** Takes it back, once the move has come to its end. */
   readonly after: () => Promise<void> | void;
 }
 
 /** Starts a victim, moves it into the fault and tells what became of it. */
-export async function attempt(
-  crash: CrashLab,
+export async function attemptMigration(
+  crashLab: CrashLab,
   program: string,
   scratch: string,
   { move, expected, before, after }: Attempt,
-): Promise<Seen> {
-  await crash.ready();
-  const [victim] = await Victim.startAll(crash.lab, program, mkdtempSync(join(scratch, 'attempt-')), ['one']);
-  if (victim === undefined) throw new Error('no victim was started');
-  if (move === 'onward') await sendAhead(crash, [victim]);
-  await before(victim);
+): Promise<Observation> {
+  await crashLab.ensureReady();
+  const [fixture] = await JournalFixture.startAll(
+    crashLab.lab,
+    program,
+    mkdtempSync(join(scratch, 'attempt-')),
+    ['one'],
+  );
+  if (fixture === undefined) throw new Error('no victim was started');
+  if (move === 'onward') await migrateToSource(crashLab, [fixture]);
+  await before(fixture);
   try {
-    victim.startMove(crash.lab, nodeOf(move, 'target'));
-    return await observe(crash, move, { victim, expected });
+    fixture.startMigration(crashLab.lab, nodeOf(move, 'target'));
+    return await observe(crashLab, move, { fixture, expected });
   } finally {
     await after();
   }

@@ -3,9 +3,9 @@
 
 export interface JournalReading {
   /** The highest count; 0 for an empty journal. */
-  readonly last: number;
+  readonly lastCount: number;
   /** The nodes it ran on, in order, each stay once. */
-  readonly stays: readonly string[];
+  readonly visitedNodes: readonly string[];
   /** The first gap, repetition or torn line, in words. */
   readonly fault?: string;
 }
@@ -14,25 +14,30 @@ export interface JournalReading {
 export function readJournal(text: string): JournalReading {
   const lines = text.split('\n');
   lines.pop(); // empty, or a line that is being written
-  const stays: string[] = [];
-  let last = 0;
+  const visitedNodes: string[] = [];
+  let lastCount = 0;
   for (const line of lines) {
-    const [count, node] = entryOf(line);
-    if (node === undefined) return { last, stays, fault: `after ${last} comes ${JSON.stringify(line)}` };
-    if (count !== last + 1) return { last, stays, fault: `after ${last} comes ${count} on ${node}` };
-    last = count;
-    if (stays.at(-1) !== node) stays.push(node);
+    const [count, node] = parseEntry(line);
+    if (node === undefined)
+      return { lastCount, visitedNodes, fault: `after ${lastCount} comes ${JSON.stringify(line)}` };
+    if (count !== lastCount + 1)
+      return { lastCount, visitedNodes, fault: `after ${lastCount} comes ${count} on ${node}` };
+    lastCount = count;
+    if (visitedNodes.at(-1) !== node) visitedNodes.push(node);
   }
-  return { last, stays };
+  return { lastCount, visitedNodes };
 }
 
 /** What a victim that ended by itself must have printed into its pipe, given its last count. */
-export function expectedOutput(last: number): string {
-  const fifties = Array.from({ length: Math.floor(last / 50) }, (_unused, index) => `${(index + 1) * 50}\n`);
-  return `${fifties.join('')}end ${last}\n`;
+export function expectedOutput(lastCount: number): string {
+  const fifties = Array.from(
+    { length: Math.floor(lastCount / 50) },
+    (_unused, index) => `${(index + 1) * 50}\n`,
+  );
+  return `${fifties.join('')}end ${lastCount}\n`;
 }
 
-function entryOf(line: string): [number, string | undefined] {
+function parseEntry(line: string): [number, string | undefined] {
   const match = /^(\d+) (\S+)$/.exec(line);
   return [Number(match?.[1] ?? 0), match?.[2]];
 }

@@ -6,15 +6,15 @@ import { eventually } from './migration';
 import { NodeShell } from './node-shell';
 import { sharedLab } from './shared-lab';
 
-const BACK_LIMIT_MS = 30_000; // krg-init starts an agent again within a second; the rest is a busy machine
-const LEFT_LIMIT_MS = 25_000; // a krg-pages whose agent died before it connected waits 10 s for it
-const AGENT = "pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'";
+const RESTART_TIMEOUT_MS = 30_000; // krg-init starts an agent again within a second; the rest is a busy machine
+const CLEANUP_TIMEOUT_MS = 25_000; // a krg-pages whose agent died before it connected waits 10 s for it
+const FIND_AGENT = "pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'";
 
 /**
  * What must be gone once no unit is away: records, images, natives, CRIU, cgroups, and the victims
  * themselves.
  */
-const LEFT = [
+const FIND_LEFTOVERS = [
   'find /run/krg/state/homes /run/krg/state/bodies /run/krg/state/frozen /run/krg/state/following /run/krg/images -mindepth 1',
   "pgrep -l 'krg-(shim|deputy|inject|pages|holder)|criu|journal|lazy'",
   "find /sys/fs/cgroup -type d -path '*krg/bodies/*' -o -type d -path '*krg/freeze/*'",
@@ -24,13 +24,13 @@ export class CrashLab {
   readonly nodes = ['n1', 'n2', 'n3'];
   private readonly shells = new Map<string, NodeShell>();
   private current: Lab | undefined;
-  private clean = true;
+  private isClean = true;
 
   /**
    * `lostAfterS`: after how long an unreachable host or home is taken for dead; default the agent's own. `disks` and
    * `scratch`: as `startLab` has them. Without any, the lab is one that test files share.
    */
-  constructor(private readonly options?: Pick<LabOptions, 'lostAfterS' | 'disks' | 'scratch'>) {
+  constructor(private readonly options?: Pick<LabOptions, 'deadAfterS' | 'disks' | 'scratch'>) {
     process.env.KRG_FAILPOINTS = '1'; // the lab passes variables of krg on to its agents, at every boot
   }
 
@@ -40,9 +40,9 @@ export class CrashLab {
   }
 
   /** A lab without anything left in it: the one that runs, or a new one when something is left there. */
-  async ready(): Promise<void> {
-    const usable = this.current !== undefined && this.clean;
-    this.clean = false;
+  async ensureReady(): Promise<void> {
+    const usable = this.current !== undefined && this.isClean;
+    this.isClean = false;
     if (usable) return;
     await this.stop();
     this.current = await (this.options === undefined
@@ -69,20 +69,20 @@ export class CrashLab {
   }
 
   /** From now on that node's agent does `action` when it comes to `point`. */
-  arm(node: string, point: string, action = 'pause'): void {
+  arm(node: string, failpoint: string, action = 'pause'): void {
     mkdirSync(this.file(node, 'failpoints'), { recursive: true });
     // of an agent that was killed there
-    rmSync(this.file(node, `failpoints/${point}.reached`), { force: true });
-    writeFileSync(this.file(node, `failpoints/${point}`), action);
+    rmSync(this.file(node, `failpoints/${failpoint}.reached`), { force: true });
+    writeFileSync(this.file(node, `failpoints/${failpoint}`), action);
   }
 
   /** Ends what `arm` began at one point. */
-  disarm(node: string, point: string): void {
-    rmSync(this.file(node, `failpoints/${point}`), { force: true });
+  disarm(node: string, failpoint: string): void {
+    rmSync(this.file(node, `failpoints/${failpoint}`), { force: true });
   }
 
-  isReached(node: string, point: string): boolean {
-    return existsSync(this.file(node, `failpoints/${point}.reached`));
+  isReached(node: string, failpoint: string): boolean {
+    return existsSync(this.file(node, `failpoints/${failpoint}.reached`));
   }
 
   /** Whether images of a unit lie in a node: they go when the agent there has seen it run. */
@@ -109,25 +109,25 @@ export class CrashLab {
   async killAgent(node: string): Promise<string> {
     // it stands still first, or `ready` might be that of the next one by the time it is removed
     return this.shell(node).run(
-      `pid=$(${AGENT}) && kill -STOP $pid && rm -f /run/krg/ready && kill -9 $pid && echo $pid`,
+      `pid=$(${FIND_AGENT}) && kill -STOP $pid && rm -f /run/krg/ready && kill -9 $pid && echo $pid`,
     );
   }
 
   /** Waits until a node's agent is another one than `old` and sees all other nodes. */
-  async agentIsBack(node: string, old: string): Promise<void> {
+  async waitForAgentRestart(node: string, oldPid: string): Promise<void> {
     await eventually(
-      () => this.shell(node).run(AGENT),
-      (pid) => pid !== '' && pid !== old,
-      BACK_LIMIT_MS,
+      () => this.shell(node).run(FIND_AGENT),
+      (pid) => pid !== '' && pid !== oldPid,
+      RESTART_TIMEOUT_MS,
     );
-    await this.seesAll(node);
+    await this.waitUntilSeesAllNodes(node);
   }
 
-  async seesAll(node: string): Promise<void> {
+  async waitUntilSeesAllNodes(node: string): Promise<void> {
     await eventually(
-      () => Promise.resolve(quietly(this.file(node, 'ready'))),
+      () => Promise.resolve(readFileOrEmpty(this.file(node, 'ready'))),
       (text) => this.nodes.every((name) => text.includes(name)),
-      BACK_LIMIT_MS,
+      RESTART_TIMEOUT_MS,
     );
   }
 
@@ -140,7 +140,7 @@ export class CrashLab {
 
   async boot(node: string): Promise<void> {
     await this.lab.boot(node);
-    for (const other of this.nodes) await this.seesAll(other);
+    for (const other of this.nodes) await this.waitUntilSeesAllNodes(other);
   }
 
   /**
@@ -159,17 +159,17 @@ export class CrashLab {
   }
 
   /** Lines of the cluster's log that say that a program was ended from outside. */
-  async endings(from = 'n1'): Promise<string[]> {
+  async terminationLogLines(from = 'n1'): Promise<string[]> {
     const log = await this.shell(from).run('krgadm log');
     return log.split('\n').filter((line) => /is lost on|was killed at home/.test(line));
   }
 
   /** What is left of any unit on any node, a line each; waits for it to become nothing. */
-  async left(): Promise<string> {
+  async findLeftovers(): Promise<string> {
     const all = async (): Promise<string> => {
       const found = await Promise.all(
         this.nodes.map(async (node) =>
-          (await this.shell(node).run(LEFT))
+          (await this.shell(node).run(FIND_LEFTOVERS))
             .split('\n')
             .filter((line) => line !== '')
             .map((line) => `${node}: ${line}`),
@@ -177,13 +177,13 @@ export class CrashLab {
       );
       return found.flat().join('\n');
     };
-    const left = await eventually(all, (text) => text === '', LEFT_LIMIT_MS).catch(all);
-    this.clean = left === '';
-    return left;
+    const leftovers = await eventually(all, (text) => text === '', CLEANUP_TIMEOUT_MS).catch(all);
+    this.isClean = leftovers === '';
+    return leftovers;
   }
 }
 
-function quietly(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

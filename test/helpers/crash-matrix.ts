@@ -4,40 +4,52 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { expectedOutput, type JournalReading } from './crash-journal';
 import type { CrashLab } from './crash-lab';
-import { MOMENTS, nodeOf, placeOf, type Cell, type Moment, type Move, type Outcome } from './crash-table';
-import { Victim } from './crash-victims';
-import { eventually, move } from './migration';
+import {
+  MIGRATION_FAILPOINTS,
+  nodeOf,
+  nodeOfFailpoint,
+  type Cell,
+  type MigrationFailpoint,
+  type MigrationKind,
+  type Outcome,
+} from './crash-table';
+import { JournalFixture } from './crash-victims';
+import { eventually, migrateTo } from './migration';
 
-const REACHED_LIMIT_MS = 30_000;
-const SETTLED_LIMIT_MS = 60_000;
-const MIGRATE_LIMIT_MS = 90_000;
-const GOES_ON = 10; // so many counts more are no remainder in a buffer
-const PAST_GO: ReadonlySet<Moment> = new Set(['source-injecting', 'source-ended', 'home-done']);
-const AT_ONCE = 4; // moves; more only wait for each other on a small machine
+const FAILPOINT_TIMEOUT_MS = 30_000;
+const SETTLE_TIMEOUT_MS = 60_000;
+const MIGRATE_TIMEOUT_MS = 90_000;
+const MIN_PROGRESS = 10; // so many counts more are no remainder in a buffer
+const AFTER_RESUME: ReadonlySet<MigrationFailpoint> = new Set([
+  'source-injecting',
+  'source-ended',
+  'home-done',
+]);
+const CONCURRENCY = 4; // moves; more only wait for each other on a small machine
 
 /** A victim and the move it is held in. */
-export interface Held extends Cell {
-  readonly victim: Victim;
+export interface PausedMigration extends Cell {
+  readonly fixture: JournalFixture;
 }
 
 /** What became of one victim; a test compares it with what should have. */
-export interface Seen {
+export interface Observation {
   readonly pid: number;
   readonly outcome: Outcome | 'stuck';
   readonly fault: string | undefined;
   /** How often it changed nodes beyond the moves that were made. */
-  readonly hops: number;
+  readonly extraMigrations: number;
   readonly status: number | undefined;
   /** Whether its parent has read exactly what it wrote: all of it, or when it was killed nothing else. */
-  readonly outputRight: boolean;
+  readonly isOutputCorrect: boolean;
   /** What its home said of the move; undefined when nothing came. */
-  readonly migrate: Victim['migrated'];
+  readonly reply: JournalFixture['migrationResult'];
   /** What the log says about its end. */
   readonly log: readonly string[];
 }
 
 export interface Scenario {
-  readonly move: Move;
+  readonly migration: MigrationKind;
   readonly cells: readonly Cell[];
   /** What must run in the lab before the programs. */
   readonly prepare?: () => Promise<void>;
@@ -45,139 +57,154 @@ export interface Scenario {
    * The event, and putting right what a person would: agents come back by themselves, power and cables do
    * not. Must release.
    */
-  readonly event: (held: readonly Held[]) => Promise<void>;
+  readonly event: (paused: readonly PausedMigration[]) => Promise<void>;
 }
 
 /** Plays a scenario. The map has what was seen at every moment of it. */
-export async function play(
-  crash: CrashLab,
+export async function runScenario(
+  crashLab: CrashLab,
   program: string,
   scratch: string,
   scenario: Scenario,
-): Promise<Map<Moment, Seen>> {
-  const { move, cells } = scenario;
-  await crash.ready();
+): Promise<Map<MigrationFailpoint, Observation>> {
+  const { migration, cells } = scenario;
+  await crashLab.ensureReady();
   await scenario.prepare?.();
   const directory = mkdtempSync(join(scratch, 'play-'));
-  const order = new Map(MOMENTS.map((moment, index) => [moment, index]));
+  const order = new Map(MIGRATION_FAILPOINTS.map((failpoint, index) => [failpoint, index]));
   const reversed = [...cells].sort(
-    (left, right) => (order.get(right.moment) ?? 0) - (order.get(left.moment) ?? 0),
+    (left, right) => (order.get(right.failpoint) ?? 0) - (order.get(left.failpoint) ?? 0),
   );
-  const victims = await Victim.startAll(
-    crash.lab,
+  const fixtures = await JournalFixture.startAll(
+    crashLab.lab,
     program,
     directory,
-    reversed.map((cell) => cell.moment),
+    reversed.map((cell) => cell.failpoint),
   );
-  if (move === 'onward') await sendAhead(crash, victims);
-  const held: Held[] = [];
+  if (migration === 'onward') await migrateToSource(crashLab, fixtures);
+  const paused: PausedMigration[] = [];
   for (const [index, cell] of reversed.entries()) {
-    const victim = victims[index];
-    if (victim !== undefined) held.push(await hold(crash, move, cell, victim));
+    const fixture = fixtures[index];
+    if (fixture !== undefined) paused.push(await pauseAtFailpoint(crashLab, migration, cell, fixture));
   }
-  await scenario.event(held);
-  const seen = await Promise.all(
-    held.map(async (one) => [one.moment, await observe(crash, move, one)] as const),
+  await scenario.event(paused);
+  const observed = await Promise.all(
+    paused.map(async (item) => [item.failpoint, await observe(crashLab, migration, item)] as const),
   );
-  const log = await crash.endings();
+  const log = await crashLab.terminationLogLines();
   return new Map(
-    seen.map(([moment, one]) => [
-      moment,
-      { ...one, log: log.filter((line) => new RegExp(`\\b${one.pid}\\b`).test(line)) },
+    observed.map(([failpoint, item]) => [
+      failpoint,
+      { ...item, log: log.filter((line) => new RegExp(`\\b${item.pid}\\b`).test(line)) },
     ]),
   );
 }
 
 /** Moves victims to n2, to be moved on from there. */
-export async function sendAhead(crash: CrashLab, victims: readonly Victim[]): Promise<void> {
-  const waiting = [...victims];
-  const moveNext = async (): Promise<void> => {
-    for (let victim = waiting.pop(); victim !== undefined; victim = waiting.pop())
-      await move(crash.lab, victim.pid, 'n2');
+export async function migrateToSource(
+  crashLab: CrashLab,
+  fixtures: readonly JournalFixture[],
+): Promise<void> {
+  const waiting = [...fixtures];
+  const migrateNext = async (): Promise<void> => {
+    for (let fixture = waiting.pop(); fixture !== undefined; fixture = waiting.pop())
+      await migrateTo(crashLab.lab, fixture.pid, 'n2');
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, moveNext));
+  await Promise.all(Array.from({ length: CONCURRENCY }, migrateNext));
 }
 
-async function hold(crash: CrashLab, move: Move, cell: Cell, victim: Victim): Promise<Held> {
-  const node = placeOf(move, cell.moment);
-  crash.arm(node, cell.moment);
-  victim.startMove(crash.lab, nodeOf(move, 'target'));
+async function pauseAtFailpoint(
+  crashLab: CrashLab,
+  migration: MigrationKind,
+  cell: Cell,
+  fixture: JournalFixture,
+): Promise<PausedMigration> {
+  const node = nodeOfFailpoint(migration, cell.failpoint);
+  crashLab.arm(node, cell.failpoint);
+  fixture.startMigration(crashLab.lab, nodeOf(migration, 'target'));
   await eventually(
-    () => Promise.resolve(crash.isReached(node, cell.moment) || victim.migrated !== undefined),
-    (is) => is,
-    REACHED_LIMIT_MS,
+    () => Promise.resolve(crashLab.isReached(node, cell.failpoint) || fixture.migrationResult !== undefined),
+    (isTrue) => isTrue,
+    FAILPOINT_TIMEOUT_MS,
   );
-  if (victim.migrated !== undefined)
-    throw new Error(`${cell.moment} was not reached: ${sentenceOf(victim.migrated)}`);
+  if (fixture.migrationResult !== undefined)
+    throw new Error(`${cell.failpoint} was not reached: ${errorMessageOf(fixture.migrationResult)}`);
   // After the commit source and target go on side by side: it must have passed all that is armed next, or it
   // is taken for the next victim.
-  const target = nodeOf(move, 'target');
-  if (PAST_GO.has(cell.moment))
+  const target = nodeOf(migration, 'target');
+  if (AFTER_RESUME.has(cell.failpoint))
     await eventually(
-      () => Promise.resolve(crash.hasImages(target, victim.pid)),
+      () => Promise.resolve(crashLab.hasImages(target, fixture.pid)),
       (has) => !has,
-      REACHED_LIMIT_MS,
+      FAILPOINT_TIMEOUT_MS,
     );
-  return { ...cell, victim };
+  return { ...cell, fixture };
 }
 
 /** Waits until it is clear what became of a victim, lets it end, and tells. */
 export async function observe(
-  crash: CrashLab,
-  move: Move,
-  one: Pick<Held, 'victim' | 'expected'>,
-): Promise<Seen> {
-  const { victim, expected } = one;
-  if (expected === 'gone') return seenOf(victim, move, (await isGone(crash)) ? 'gone' : 'stuck');
+  crashLab: CrashLab,
+  migration: MigrationKind,
+  item: Pick<PausedMigration, 'fixture' | 'expected'>,
+): Promise<Observation> {
+  const { fixture, expected } = item;
+  if (expected === 'gone')
+    return buildObservation(fixture, migration, (await isGone(crashLab)) ? 'gone' : 'stuck');
   await eventually(
-    () => Promise.resolve(victim.migrated),
+    () => Promise.resolve(fixture.migrationResult),
     (migrated) => migrated !== undefined,
-    MIGRATE_LIMIT_MS,
+    MIGRATE_TIMEOUT_MS,
   ).catch(() => undefined);
-  const base = victim.journal.last;
-  const place = (reading: JournalReading): Outcome =>
-    reading.stays.at(-1) === nodeOf(move, 'target') ? 'target' : 'source';
-  const goesOn = (reading: JournalReading): boolean => reading.last > base + GOES_ON;
+  const base = fixture.journal.lastCount;
+  const locationOf = (reading: JournalReading): Outcome =>
+    reading.visitedNodes.at(-1) === nodeOf(migration, 'target') ? 'target' : 'source';
+  const hasProgressed = (reading: JournalReading): boolean => reading.lastCount > base + MIN_PROGRESS;
   const isSettled = (reading: JournalReading): boolean =>
-    victim.status !== undefined ||
-    (goesOn(reading) && (expected === 'either' || place(reading) === expected));
-  await eventually(() => Promise.resolve(victim.journal), isSettled, SETTLED_LIMIT_MS).catch(() => undefined);
-  if (victim.status !== undefined) return seenOf(victim, move, 'killed');
-  victim.askToEnd();
-  if (!goesOn(victim.journal)) return seenOf(victim, move, 'stuck');
+    fixture.status !== undefined ||
+    (hasProgressed(reading) && (expected === 'either' || locationOf(reading) === expected));
+  await eventually(() => Promise.resolve(fixture.journal), isSettled, SETTLE_TIMEOUT_MS).catch(
+    () => undefined,
+  );
+  if (fixture.status !== undefined) return buildObservation(fixture, migration, 'killed');
+  fixture.requestExit();
+  if (!hasProgressed(fixture.journal)) return buildObservation(fixture, migration, 'stuck');
   await eventually(
-    () => Promise.resolve(victim.status),
+    () => Promise.resolve(fixture.status),
     (status) => status !== undefined,
-    SETTLED_LIMIT_MS,
+    SETTLE_TIMEOUT_MS,
   ).catch(() => undefined);
-  return seenOf(victim, move, place(victim.journal));
+  return buildObservation(fixture, migration, locationOf(fixture.journal));
 }
 
 // Its parent went with its home; what counts is that it runs nowhere any more.
-async function isGone(crash: CrashLab): Promise<boolean> {
+async function isGone(crashLab: CrashLab): Promise<boolean> {
   const alive = async (): Promise<string> =>
-    (await Promise.all(crash.nodes.map((node) => crash.shell(node).run(`pgrep -x journal`)))).join('');
-  return eventually(alive, (text) => text === '', SETTLED_LIMIT_MS).then(
+    (await Promise.all(crashLab.nodes.map((node) => crashLab.shell(node).run(`pgrep -x journal`)))).join('');
+  return eventually(alive, (text) => text === '', SETTLE_TIMEOUT_MS).then(
     () => true,
     () => false,
   );
 }
 
-function seenOf(victim: Victim, move: Move, outcome: Seen['outcome']): Seen {
-  const { journal, heard, status, migrated } = victim;
-  const moves = (move === 'onward' ? 1 : 0) + (outcome === 'source' ? 0 : 1);
-  const wasCut = outcome === 'killed' || outcome === 'gone';
+function buildObservation(
+  fixture: JournalFixture,
+  migration: MigrationKind,
+  outcome: Observation['outcome'],
+): Observation {
+  const { journal, parentOutput, status, migrationResult } = fixture;
+  const expectedMigrations = (migration === 'onward' ? 1 : 0) + (outcome === 'source' ? 0 : 1);
+  const wasKilled = outcome === 'killed' || outcome === 'gone';
   return {
-    pid: victim.pid,
+    pid: fixture.pid,
     outcome,
     fault: journal.fault,
     status,
-    migrate: migrated,
-    hops: Math.max(0, journal.stays.length - 1 - moves),
+    reply: migrationResult,
+    extraMigrations: Math.max(0, journal.visitedNodes.length - 1 - expectedMigrations),
     log: [],
-    outputRight: wasCut
-      ? expectedOutput(journal.last).startsWith(heard.replace(/status \d+\n$/, ''))
-      : heard === `${expectedOutput(journal.last)}status ${status ?? '?'}\n`,
+    isOutputCorrect: wasKilled
+      ? expectedOutput(journal.lastCount).startsWith(parentOutput.replace(/status \d+\n$/, ''))
+      : parentOutput === `${expectedOutput(journal.lastCount)}status ${status ?? '?'}\n`,
   };
 }
 
@@ -186,36 +213,37 @@ function seenOf(victim: Victim, move: Move, outcome: Seen['outcome']): Seen {
  * be the truth. `isLogged`: the end of a program has one line in the log; a user's own kill of one that is
  * not away has none.
  */
-export function expectAsPromised(
+export function expectOutcome(
   cell: Pick<Cell, 'expected'>,
-  seen: Seen | undefined,
-  migrateKnows: boolean,
+  observed: Observation | undefined,
+  isReplyReliable: boolean,
   isLogged = true,
 ): void {
-  expect(seen).toMatchObject({ fault: undefined, hops: 0, outputRight: true });
-  if (seen === undefined) return;
-  if (cell.expected === 'either') expect(['source', 'target']).toContain(seen.outcome);
+  expect(observed).toMatchObject({ fault: undefined, extraMigrations: 0, isOutputCorrect: true });
+  if (observed === undefined) return;
+  if (cell.expected === 'either') expect(['source', 'target']).toContain(observed.outcome);
   else
-    expect({ outcome: seen.outcome, said: sentenceOf(seen.migrate) }).toMatchObject({
+    expect({ outcome: observed.outcome, said: errorMessageOf(observed.reply) }).toMatchObject({
       outcome: cell.expected,
     });
-  if (seen.outcome === 'gone') return;
-  expect(seen.status).toBe(seen.outcome === 'killed' ? 137 : 7);
-  if (seen.outcome === 'killed') expect(seen.log).toHaveLength(isLogged ? 1 : Math.min(seen.log.length, 1));
-  expectSensible(seen, migrateKnows);
+  if (observed.outcome === 'gone') return;
+  expect(observed.status).toBe(observed.outcome === 'killed' ? 137 : 7);
+  if (observed.outcome === 'killed')
+    expect(observed.log).toHaveLength(isLogged ? 1 : Math.min(observed.log.length, 1));
+  expectConsistentReply(observed, isReplyReliable);
 }
 
-function expectSensible(seen: Seen, migrateKnows: boolean): void {
-  if (seen.migrate === undefined) return expect(migrateKnows).toBe(false);
-  const { ok: isMoved } = seen.migrate;
+function expectConsistentReply(observed: Observation, isReplyReliable: boolean): void {
+  if (observed.reply === undefined) return expect(isReplyReliable).toBe(false);
+  const { ok: isMigrated } = observed.reply;
   // one sentence, and none of gRPC's
-  if (!isMoved) expect(sentenceOf(seen.migrate)).toMatch(/^(?!.*\d [A-Z_]{6,}:)[^\n]*\S$/);
-  if (migrateKnows && seen.outcome === 'source') expect(isMoved).toBe(false);
-  if (migrateKnows && seen.outcome === 'target')
-    expect({ isMoved, said: sentenceOf(seen.migrate) }).toMatchObject({ isMoved: true });
-  if (isMoved) expect(seen.outcome).not.toBe('source');
+  if (!isMigrated) expect(errorMessageOf(observed.reply)).toMatch(/^(?!.*\d [A-Z_]{6,}:)[^\n]*\S$/);
+  if (isReplyReliable && observed.outcome === 'source') expect(isMigrated).toBe(false);
+  if (isReplyReliable && observed.outcome === 'target')
+    expect({ isMoved: isMigrated, said: errorMessageOf(observed.reply) }).toMatchObject({ isMoved: true });
+  if (isMigrated) expect(observed.outcome).not.toBe('source');
 }
 
-function sentenceOf(migrated: Victim['migrated']): string {
-  return migrated?.ok === false ? migrated.error.sentence : '';
+function errorMessageOf(migrated: JournalFixture['migrationResult']): string {
+  return migrated?.ok === false ? migrated.error.message : '';
 }

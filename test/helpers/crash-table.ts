@@ -3,7 +3,7 @@
 import type { Failpoint } from '../../agent/daemon/failpoints';
 
 /** The moments of a move in order: the names of the agents' failpoints. */
-export const MOMENTS = [
+export const MIGRATION_FAILPOINTS = [
   'home-described',
   'target-prepared',
   'home-prepared',
@@ -23,10 +23,10 @@ export const MOMENTS = [
   'home-done',
 ] as const satisfies readonly Failpoint[];
 
-export type Moment = (typeof MOMENTS)[number];
+export type MigrationFailpoint = (typeof MIGRATION_FAILPOINTS)[number];
 
 /** A unit's first move, from its home n1 to n2; or its next one, from n2 to n3. */
-export type Move = 'first' | 'onward';
+export type MigrationKind = 'first' | 'onward';
 export type Role = 'home' | 'source' | 'target';
 
 /**
@@ -44,29 +44,29 @@ const LETTERS: Readonly<Record<string, Outcome>> = {
 };
 
 export interface Cell {
-  readonly moment: Moment;
+  readonly failpoint: MigrationFailpoint;
   readonly expected: Outcome;
 }
 
 /** The cells of a row: one letter a moment, blanks ignored; `-` where there is nothing that could die. */
 export function cellsOf(row: string): Cell[] {
   const letters = [...row.replaceAll(' ', '')];
-  if (letters.length !== MOMENTS.length)
-    throw new Error(`a row has ${MOMENTS.length} letters, not ${letters.length}: ${row}`);
-  return MOMENTS.flatMap((moment, index) => {
+  if (letters.length !== MIGRATION_FAILPOINTS.length)
+    throw new Error(`a row has ${MIGRATION_FAILPOINTS.length} letters, not ${letters.length}: ${row}`);
+  return MIGRATION_FAILPOINTS.flatMap((failpoint, index) => {
     const expected = LETTERS[letters[index] ?? ''];
-    return expected === undefined ? [] : [{ moment, expected }];
+    return expected === undefined ? [] : [{ failpoint, expected }];
   });
 }
 
-export function nodeOf(move: Move, role: Role): string {
+export function nodeOf(migration: MigrationKind, role: Role): string {
   if (role === 'home') return 'n1';
   const first = role === 'source' ? 'n1' : 'n2';
   const onward = role === 'source' ? 'n2' : 'n3';
-  return move === 'first' ? first : onward;
+  return migration === 'first' ? first : onward;
 }
 
 /** The node whose agent comes to a moment. */
-export function placeOf(move: Move, moment: Moment): string {
-  return nodeOf(move, moment.slice(0, moment.indexOf('-')) as Role);
+export function nodeOfFailpoint(migration: MigrationKind, failpoint: MigrationFailpoint): string {
+  return nodeOf(migration, failpoint.slice(0, failpoint.indexOf('-')) as Role);
 }

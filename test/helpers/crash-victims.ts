@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { readJournal, type JournalReading } from './crash-journal';
 import type { MigrateReply__Output, Result } from '../../proto';
 import type { Lab } from './lab';
-import { eventually, tryMove } from './migration';
+import { eventually, tryMigrate } from './migration';
 
-const STARTED_LIMIT_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 
-export class Victim {
+export class JournalFixture {
   /** What the last move came to; undefined while it waits. */
-  migrated: Result<MigrateReply__Output> | undefined;
+  migrationResult: Result<MigrateReply__Output> | undefined;
 
   private constructor(
     readonly name: string,
@@ -25,7 +25,7 @@ export class Victim {
     program: string,
     directory: string,
     names: readonly string[],
-  ): Promise<Victim[]> {
+  ): Promise<JournalFixture[]> {
     const script =
       'program=$1 directory=$2; shift 2; for name in "$@"; do path=$directory/$name; ' +
       '{ { sh -c \'echo $$ >"$1.pid"; exec "$0" "$1.journal" "$1.stop"\' "$program" "$path"; echo "status $?"; } | cat >"$path.out"; } & done; wait';
@@ -34,50 +34,50 @@ export class Victim {
       names.map(async (name) => {
         const path = join(directory, name);
         const pid = await eventually(
-          () => Promise.resolve(Number(quietly(`${path}.pid`))),
+          () => Promise.resolve(Number(readFileOrEmpty(`${path}.pid`))),
           (value) => value > 0,
-          STARTED_LIMIT_MS,
+          START_TIMEOUT_MS,
         );
         await eventually(
-          () => Promise.resolve(readJournal(quietly(`${path}.journal`)).last),
+          () => Promise.resolve(readJournal(readFileOrEmpty(`${path}.journal`)).lastCount),
           (last) => last > 0,
-          STARTED_LIMIT_MS,
+          START_TIMEOUT_MS,
         );
-        return new Victim(name, pid, path);
+        return new JournalFixture(name, pid, path);
       }),
     );
   }
 
   get journal(): JournalReading {
-    return readJournal(quietly(`${this.path}.journal`));
+    return readJournal(readFileOrEmpty(`${this.path}.journal`));
   }
 
   /** What its parent has seen: its output, and at the end a line with its status. */
-  get heard(): string {
-    return quietly(`${this.path}.out`);
+  get parentOutput(): string {
+    return readFileOrEmpty(`${this.path}.out`);
   }
 
   /** Its wait status as a shell says it; undefined while its parent still waits. */
   get status(): number | undefined {
-    const match = /status (\d+)\n$/.exec(this.heard);
+    const match = /status (\d+)\n$/.exec(this.parentOutput);
     return match === null ? undefined : Number(match[1]);
   }
 
   /** Has its home move it, and returns at once. */
-  startMove(lab: Lab, target: string): void {
-    this.migrated = undefined;
-    void tryMove(lab, this.pid, target).then((done) => {
-      this.migrated = done;
+  startMigration(lab: Lab, target: string): void {
+    this.migrationResult = undefined;
+    void tryMigrate(lab, this.pid, target).then((done) => {
+      this.migrationResult = done;
     });
   }
 
   /** Asks it to end. */
-  askToEnd(): void {
+  requestExit(): void {
     if (!existsSync(`${this.path}.stop`)) writeFileSync(`${this.path}.stop`, '');
   }
 }
 
-function quietly(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

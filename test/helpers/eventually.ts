@@ -2,16 +2,16 @@
 
 /** Asks again until the answer satisfies; fails with the last answer after `limitMs`. */
 export async function eventually<T>(
-  ask: () => Promise<T>,
-  satisfies: (answer: T) => boolean,
-  limitMs = 20_000,
+  poll: () => Promise<T>,
+  predicate: (value: T) => boolean,
+  timeoutMs = 20_000,
 ): Promise<T> {
-  const untilMs = performance.now() + limitMs;
+  const deadlineMs = performance.now() + timeoutMs;
   for (;;) {
-    const answer = await ask();
-    if (satisfies(answer)) return answer;
-    if (performance.now() > untilMs)
-      throw new Error(`not within ${limitMs} ms; the last answer was ${JSON.stringify(answer)}`);
+    const value = await poll();
+    if (predicate(value)) return value;
+    if (performance.now() > deadlineMs)
+      throw new Error(`not within ${timeoutMs} ms; the last answer was ${JSON.stringify(value)}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }

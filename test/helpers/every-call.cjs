@@ -7,10 +7,16 @@ const http2 = require('node:http2');
 const { packageDefinition } = require('../../dist/proto');
 
 const [, , address, pid] = process.argv;
-const [REFUSED, ANSWER_MS] = [7, 2000];
+const [PERMISSION_DENIED, REPLY_TIMEOUT_MS] = [7, 2000];
 const read = (name) => readFileSync(`/etc/krg/tls/${name}.pem`);
-const unit = { pid: Number(pid), incarnation: 1 };
-const said = { ...unit, unit, description: { unit }, actor: { uid: 0, gid: 0, pid: 0 }, ending: 'poweroff' };
+const unit = { pid: Number(pid), generation: 1 };
+const request = {
+  ...unit,
+  unit,
+  description: { unit },
+  actor: { uid: 0, gid: 0, pid: 0 },
+  ending: 'poweroff',
+};
 
 const session = http2.connect(`https://${address}:7700`, {
   ...{ ca: read('ca'), cert: read('cert'), key: read('key'), servername: 'krg-node-1' },
@@ -26,18 +32,18 @@ function isRefused(path, bytes) {
       resolve(refused);
       stream.close();
     };
-    const hear = (headers) => {
-      if (headers['grpc-status'] !== undefined) end(Number(headers['grpc-status']) === REFUSED);
+    const onHeaders = (headers) => {
+      if (headers['grpc-status'] !== undefined) end(Number(headers['grpc-status']) === PERMISSION_DENIED);
     };
-    setTimeout(() => end(false), ANSWER_MS).unref(); // a stream that goes on
+    setTimeout(() => end(false), REPLY_TIMEOUT_MS).unref(); // a stream that goes on
     stream
-      .on('response', hear)
-      .on('trailers', hear)
+      .on('response', onHeaders)
+      .on('trailers', onHeaders)
       .on('error', () => end(false))
       .resume();
-    const front = Buffer.alloc(5);
-    front.writeUInt32BE(bytes.length, 1);
-    stream.write(Buffer.concat([front, bytes]));
+    const header = Buffer.alloc(5);
+    header.writeUInt32BE(bytes.length, 1);
+    stream.write(Buffer.concat([header, bytes]));
   });
 }
 
@@ -46,7 +52,7 @@ function isRefused(path, bytes) {
   for (const service of ['Peer', 'TaskHost'])
     await Promise.all(
       Object.entries(packageDefinition[`krg.${service}`]).map(async ([name, { requestSerialize }]) => {
-        if (await isRefused(`/krg.${service}/${name}`, requestSerialize(said))) refused.push(name);
+        if (await isRefused(`/krg.${service}/${name}`, requestSerialize(request))) refused.push(name);
       }),
     );
   process.stdout.write(JSON.stringify(refused.sort()));

@@ -4,20 +4,20 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Everything that bears a lab's name, a line each; empty when nothing is left. */
-export function tracesOf(lab: string): string[] {
-  const folder = join('/run', `krglab-${lab}`);
+export function leftoversOf(lab: string): string[] {
+  const directory = join('/run', `krglab-${lab}`);
   const processes = processesOf(lab).map((line) => `process ${line}`);
   const cgroups = existsSync(cgroupOf(lab)) ? [`cgroup ${cgroupOf(lab)}`] : [];
-  return [...processes, ...cgroups, ...(existsSync(folder) ? [`folder ${folder}`] : [])];
+  return [...processes, ...cgroups, ...(existsSync(directory) ? [`folder ${directory}`] : [])];
 }
 
 /** The cgroups of a lab, as paths below its own. */
 export function cgroupsOf(lab: string): string[] {
-  const below = (path: string): string[] =>
+  const descendants = (path: string): string[] =>
     readdirSync(join(cgroupOf(lab), path), { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
-      .flatMap((entry) => [join(path, entry.name), ...below(join(path, entry.name))]);
-  return below('');
+      .flatMap((entry) => [join(path, entry.name), ...descendants(join(path, entry.name))]);
+  return descendants('');
 }
 
 /** The network links of the machine itself. */

@@ -7,7 +7,7 @@ import { enterArguments } from '../../lab/exec';
 import { expandCpus, usableCpus } from '../../lab/machine';
 import { openLab } from '../../lab/state';
 import { scratchRoot } from './scratch';
-import { Running, type CommandResult } from './running';
+import { TestProcess, type CommandResult } from './running';
 
 const ROOT = join(__dirname, '../..');
 /** The program itself. */
@@ -15,7 +15,7 @@ export const KRGLAB = join(ROOT, 'bin/krglab');
 const KRG_ENTER = join(ROOT, 'native/build/krg-enter');
 
 /** Starting waits up to 30 s for the agents by itself; on top of that a busy machine. */
-const LIFE_TIMEOUT_MS = 60_000;
+const LIFECYCLE_TIMEOUT_MS = 60_000;
 const EXEC_TIMEOUT_MS = 30_000;
 
 export interface LabOptions {
@@ -46,7 +46,7 @@ export interface LabOptions {
   readonly clockOffset?: number;
   readonly name?: string;
   /** Seconds after which a silent node is taken for dead; default 60. */
-  readonly lostAfterS?: number;
+  readonly deadAfterS?: number;
   /** How memory travels in moves that do not say it; default what KRG_MODE says, else auto. */
   readonly mode?: string;
 }
@@ -59,13 +59,13 @@ export interface ExecOptions {
   readonly env?: NodeJS.ProcessEnv;
 }
 
-const running = new Set<Lab>();
+const runningLabs = new Set<Lab>();
 /** What cluster-environment.cjs keeps from one file of a worker to the next: a lab may outlive its file, and its name too. */
-const kept = (globalThis as { krgKept?: { started: number } }).krgKept ?? { started: 0 };
+const workerState = (globalThis as { krgKept?: { started: number } }).krgKept ?? { started: 0 };
 
 // Nodes get CPUs in turn, and most happens on the first node: those of test files that run side by side begin
 // with different ones.
-function cpusInTurn(list: string | undefined): string {
+function rotateCpus(list: string | undefined): string {
   const cpus = list === undefined ? usableCpus() : expandCpus(list);
   const first = (Number(process.env['JEST_WORKER_ID'] ?? 1) - 1) % cpus.length;
   return [...cpus.slice(first), ...cpus.slice(0, first)].join(',');
@@ -78,9 +78,9 @@ function startFlags(options: LabOptions): string[] {
     '--balance',
     options.balance === true ? 'on' : 'off',
     '--cpus',
-    cpusInTurn(options.cpus),
+    rotateCpus(options.cpus),
   ];
-  if (options.lostAfterS !== undefined) flags.push('--lost-after', String(options.lostAfterS));
+  if (options.deadAfterS !== undefined) flags.push('--lost-after', String(options.deadAfterS));
   const mode = options.mode ?? process.env['KRG_MODE'];
   if (mode !== undefined && options.agent !== false) flags.push('--mode', mode);
   if (options.clockOffset !== undefined) flags.push('--clock-offset', String(options.clockOffset));
@@ -109,13 +109,13 @@ export async function startLab(
   options: LabOptions = {},
   lab = new Lab(options.name ?? freshLabName()),
 ): Promise<Lab> {
-  lab.guard();
-  lab.use();
+  lab.startWatchdog();
+  lab.register();
   try {
-    await lab.must(['start', ...startFlags(options)]);
+    await lab.runKrglab(['start', ...startFlags(options)]);
   } catch (error) {
-    lab.unguard();
-    running.delete(lab);
+    lab.stopWatchdog();
+    runningLabs.delete(lab);
     throw error;
   }
   return lab;
@@ -133,14 +133,14 @@ export async function withLab<T>(options: LabOptions, body: (lab: Lab) => Promis
 
 /** A name no other test file or worker uses. */
 export function freshLabName(): string {
-  return `krgt${process.pid}-${(kept.started += 1)}`;
+  return `krgt${process.pid}-${(workerState.started += 1)}`;
 }
 
 /** Starts krglab itself; for tests of krglab. */
-export function spawnKrglab(args: readonly string[], options: ExecOptions = {}): Running {
+export function spawnKrglab(args: readonly string[], options: ExecOptions = {}): TestProcess {
   if (!existsSync(join(ROOT, 'dist/lab/main.js')))
     throw new Error('dist/lab/main.js is missing: run "npm run build" first');
-  return new Running(KRGLAB, args, {
+  return new TestProcess(KRGLAB, args, {
     cwd: options.cwd ?? ROOT,
     env: options.env ?? process.env,
     stdin: options.stdin,
@@ -154,8 +154,8 @@ export class Lab {
   ) {}
 
   /** Has it stopped after the file's last test at the latest. */
-  use(): void {
-    running.add(this);
+  register(): void {
+    runningLabs.add(this);
   }
 
   /** Runs a command in a node to its end. */
@@ -165,15 +165,15 @@ export class Lab {
 
   /** Like `exec`; throws unless the command succeeds. Its stdout, without the last line end. */
   async output(node: string, argv: readonly string[], options: ExecOptions = {}): Promise<string> {
-    return succeeded(`${argv.join(' ')} in ${node}`, await this.exec(node, argv, options));
+    return stdoutOrThrow(`${argv.join(' ')} in ${node}`, await this.exec(node, argv, options));
   }
 
   /** Starts a command in a node; its stdin stays open unless `stdin` is given. */
-  spawn(node: string, argv: readonly string[], options: ExecOptions = {}): Running {
-    const entering = this.#enterArguments(node, argv, options.cwd);
+  spawn(node: string, argv: readonly string[], options: ExecOptions = {}): TestProcess {
+    const enterArgs = this.#enterArguments(node, argv, options.cwd);
     // it says why not
-    if (entering === undefined) return spawnKrglab(this.#execArguments(node, argv), options);
-    return new Running(KRG_ENTER, entering, {
+    if (enterArgs === undefined) return spawnKrglab(this.#execArguments(node, argv), options);
+    return new TestProcess(KRG_ENTER, enterArgs, {
       cwd: options.cwd ?? ROOT,
       env: options.env ?? process.env,
       stdin: options.stdin,
@@ -188,33 +188,33 @@ export class Lab {
 
   /** Power loss. */
   async kill(node: string): Promise<void> {
-    await this.must(['kill', node]);
+    await this.runKrglab(['kill', node]);
   }
 
   async boot(node: string): Promise<void> {
-    await this.must(['boot', node]);
+    await this.runKrglab(['boot', node]);
   }
 
-  async cut(from: string, to: string, options: { oneWay?: boolean } = {}): Promise<void> {
-    await this.must(['cut', from, to, ...(options.oneWay === true ? ['--one-way'] : [])]);
+  async partition(from: string, to: string, options: { oneWay?: boolean } = {}): Promise<void> {
+    await this.runKrglab(['cut', from, to, ...(options.oneWay === true ? ['--one-way'] : [])]);
   }
 
   /** Ends the cuts between two nodes, or all. */
   async heal(from?: string, to?: string): Promise<void> {
-    await this.must(['heal', ...[from, to].filter((node) => node !== undefined)]);
+    await this.runKrglab(['heal', ...[from, to].filter((node) => node !== undefined)]);
   }
 
   async status(): Promise<string> {
-    return this.must(['status']);
+    return this.runKrglab(['status']);
   }
 
   async stop(): Promise<void> {
-    if (running.delete(this)) await this.end();
+    if (runningLabs.delete(this)) await this.end();
   }
 
   protected async end(): Promise<void> {
-    await this.must(['stop']);
-    this.unguard();
+    await this.runKrglab(['stop']);
+    this.stopWatchdog();
   }
 
   /** The PID of a node's first process as the machine sees it. */
@@ -226,9 +226,11 @@ export class Lab {
   }
 
   /** A krglab command about this lab; throws unless it succeeds. */
-  async must(args: readonly string[]): Promise<string> {
-    const result = await spawnKrglab(['--name', this.name, ...args], { stdin: '' }).result(LIFE_TIMEOUT_MS);
-    return succeeded(`krglab ${args.join(' ')}`, result);
+  async runKrglab(args: readonly string[]): Promise<string> {
+    const result = await spawnKrglab(['--name', this.name, ...args], { stdin: '' }).result(
+      LIFECYCLE_TIMEOUT_MS,
+    );
+    return stdoutOrThrow(`krglab ${args.join(' ')}`, result);
   }
 
   /**
@@ -236,7 +238,7 @@ export class Lab {
    * run by SIGTERM (scripts/lib/survivors.sh) does not end it. It looks twice, because a start that was under
    * way may come into being after the first look.
    */
-  guard(): void {
+  startWatchdog(): void {
     const script = 'trap "" TERM; read -r _ && exit; for _ in 1 2; do "$0" --name "$1" stop; sleep 2; done';
     this.guardian = spawn('sh', ['-c', script, KRGLAB, this.name], {
       detached: true,
@@ -246,7 +248,7 @@ export class Lab {
     (this.guardian.stdin as unknown as { unref: () => void }).unref();
   }
 
-  unguard(): void {
+  stopWatchdog(): void {
     this.guardian?.stdin?.end('done\n');
     this.guardian = undefined;
   }
@@ -266,11 +268,13 @@ export class Lab {
   }
 }
 
-function succeeded(what: string, result: CommandResult): string {
+function stdoutOrThrow(description: string, result: CommandResult): string {
   if (result.code === 0) return result.stdout.replace(/\n$/, '');
-  throw new Error(`${what} ended with ${result.code ?? result.signal}: ${result.stderr}${result.stdout}`);
+  throw new Error(
+    `${description} ended with ${result.code ?? result.signal}: ${result.stderr}${result.stdout}`,
+  );
 }
 
 afterAll(async () => {
-  for (const lab of [...running]) await lab.stop();
+  for (const lab of [...runningLabs]) await lab.stop();
 });

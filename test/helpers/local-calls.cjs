@@ -7,11 +7,11 @@ const { connect } = require('../../dist/cli/client');
 const [pid, awaitMs] = process.argv.slice(2).map(Number);
 const actor = { uid: 0, gid: 0, pid: 1 };
 const agent = connect('/run/krg/krgd.sock');
-const questions = {
+const calls = {
   ListProcesses: () => agent.listProcesses({ pids: [pid] }),
   Nodes: () => agent.nodes(),
   Log: () => agent.log({ last: 1 }),
-  Past: () => agent.past({ pid }),
+  History: () => agent.past({ pid }),
   Watch: () =>
     new Promise((resolve) => {
       const stop = new AbortController();
@@ -27,7 +27,7 @@ const questions = {
   Remove: () => agent.remove(63),
   Power: () => agent.power('nosuchending'),
   Balance: () => agent.balance(false),
-  Expel: () => agent.expel({ node: 'nosuchnode' }, () => undefined, new AbortController().signal),
+  Drain: () => agent.expel({ node: 'nosuchnode' }, () => undefined, new AbortController().signal),
   'Capabilities, to look': () => agent.capabilities({ pid, changes: [], actor }),
   'Capabilities, to change': () =>
     agent.capabilities({ pid, changes: [{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }], actor }),
@@ -36,27 +36,27 @@ const questions = {
   'Act, a signal': () => agent.act({ act: 'kill', value: 0, actor, targets: [{ kind: 'process', id: pid }] }),
   'Act, a priority': () =>
     agent.act({ act: 'renice', value: 5, actor, targets: [{ kind: 'process', id: pid }] }),
-  Await: () =>
+  AwaitExit: () =>
     Promise.race([
       agent.awaitEnd(pid),
       new Promise((resolve) => setTimeout(resolve, awaitMs, { ok: true, value: {} })),
     ]), // nobody ends it meanwhile
 };
 
-const verdict = (answer) => {
-  if (!answer.ok)
-    return answer.error.kind === 'not-permitted'
-      ? `no: ${answer.error.sentence}`
-      : `yes, but ${answer.error.kind}`;
-  if ((answer.value?.cantmove ?? '') !== '') return `no: ${answer.value.cantmove}`;
-  const [result] = answer.value?.results ?? [];
+const verdict = (reply) => {
+  if (!reply.ok)
+    return reply.error.kind === 'not-permitted'
+      ? `no: ${reply.error.sentence}`
+      : `yes, but ${reply.error.kind}`;
+  if ((reply.value?.cantmove ?? '') !== '') return `no: ${reply.value.cantmove}`;
+  const [result] = reply.value?.results ?? [];
   return (result?.errno ?? 0) === 0 ? 'yes' : `no: errno ${result.errno}`;
 };
 
 (async () => {
-  const said = {};
-  for (const [name, ask] of Object.entries(questions)) said[name] = verdict(await ask());
-  process.stdout.write(`${JSON.stringify(said)}\n`);
+  const verdicts = {};
+  for (const [name, call] of Object.entries(calls)) verdicts[name] = verdict(await call());
+  process.stdout.write(`${JSON.stringify(verdicts)}\n`);
   agent.close();
   process.exit(0);
 })();

@@ -4,24 +4,24 @@ import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from './eventually';
 import { startLab, type ExecOptions, type Lab } from './lab';
-import type { Running } from './running';
+import type { TestProcess } from './running';
 import { scratchDirectory } from './scratch';
 
 /** Outside of the tree, and kept: fetching a Debian takes minutes. */
 const CACHE = '/var/cache/krg-tests';
 // What every installed Debian has, and minbase has not.
 const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps';
-const FOR_A_MACHINE = [
+const MACHINE_SETUP = [
   'useradd -m -s /bin/bash alice',
   'systemctl mask apt-daily.timer apt-daily-upgrade.timer', // they take dpkg's lock whenever they like
   'rm -f /var/lib/dbus/machine-id /etc/apt/sources.list', // each machine has an id of its own, and reaches no archive
   ': >/etc/machine-id',
   'echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast', // on a busy disk apt takes ten times as long otherwise
 ].join(' && ');
-const BOOT_LIMIT_MS = 60_000;
+const BOOT_TIMEOUT_MS = 60_000;
 
 /** Why this machine cannot play several; undefined when it can. */
-export function whyNoMachines(): string | undefined {
+export function machinesSkipReason(): string | undefined {
   if (process.getuid?.() !== 0) return 'only root can start machines';
   return existsSync('/usr/sbin/debootstrap') ? undefined : 'debootstrap is not installed';
 }
@@ -32,19 +32,25 @@ export async function startMachines(suites: readonly string[], files: string): P
   const roots = suites.map((suite, index) => `n${index + 1}=${debianTree(suite)}`);
   const shares = nodes.map((node) => `${node}=${files}`);
   const lab = await startLab({ nodes: nodes.length, systemd: true, roots, shares });
-  for (const node of nodes) await hasBooted(lab, node);
+  for (const node of nodes) await waitForBoot(lab, node);
   return lab;
 }
 
 /** Waits until systemd has started everything, without a failure. */
-export async function hasBooted(lab: Lab, node: string): Promise<void> {
+export async function waitForBoot(lab: Lab, node: string): Promise<void> {
   const state = (): Promise<string> =>
     lab.exec(node, ['systemctl', 'is-system-running'], { cwd: '/' }).then(({ stdout }) => stdout.trim());
-  await eventually(state, (said) => said === 'running', BOOT_LIMIT_MS);
+  await eventually(state, (output) => output === 'running', BOOT_TIMEOUT_MS);
 }
 
 /** Starts a command line as if the user had logged in to the machine and typed it. */
-export function login(lab: Lab, node: string, user: string, command: string, options?: ExecOptions): Running {
+export function login(
+  lab: Lab,
+  node: string,
+  user: string,
+  command: string,
+  options?: ExecOptions,
+): TestProcess {
   return lab.spawn(node, ['su', '-l', user, '-c', command], { env: {}, cwd: '/', ...options });
 }
 
@@ -61,9 +67,9 @@ function debianTree(suite: string): string {
   const { path, remove } = machineFiles();
   const fresh = join(path, suite);
   // What debootstrap mounts and starts ends with it.
-  const alone = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const unshareFlags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const make = 'debootstrap --variant=minbase --include="$1" "$2" "$3" && chroot "$3" sh -c "$4"';
-  execFileSync('unshare', [...alone, 'sh', '-c', make, 'sh', PACKAGES, suite, fresh, FOR_A_MACHINE], {
+  execFileSync('unshare', [...unshareFlags, 'sh', '-c', make, 'sh', PACKAGES, suite, fresh, MACHINE_SETUP], {
     stdio: 'pipe',
     maxBuffer: Infinity,
   });

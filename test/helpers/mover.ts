@@ -5,7 +5,7 @@ import type { Lab } from './lab';
 
 // argv: seed, directory, program and arguments. Three at a time move descendants
 // of the program to random nodes while it runs; stderr tells how many moves were made, and the refusals.
-const MOVER = `
+const MIGRATION_DRIVER = `
 import os, random, subprocess, sys, threading, time
 child = subprocess.Popen(sys.argv[3:], cwd=sys.argv[2], stderr=subprocess.STDOUT)
 def below(root):
@@ -33,40 +33,49 @@ print(len(moves), file=sys.stderr)
 for line in sorted(refusals): print(line, file=sys.stderr)
 sys.exit(child.returncode)`;
 
-export interface Shown {
+export interface RunOutput {
   readonly code: number | null;
   /** Standard output and standard error of the script. */
   readonly text: string;
 }
 
-export interface Both {
-  readonly undisturbed: Shown;
-  readonly moved: Shown;
+export interface RunComparison {
+  readonly baseline: RunOutput;
+  readonly migrated: RunOutput;
   /** How many moves were made, and the refusals there were. */
-  readonly moves: number;
+  readonly migrationCount: number;
   readonly refusals: readonly string[];
 }
 
 /** Runs a bash script both ways at once in node n1, each in a directory of its own below `directory`. */
-export async function withAndWithoutMoves(
+export async function runWithAndWithoutMigrations(
   lab: Lab,
   directory: string,
   script: string,
   seed = 1,
-): Promise<Both> {
+): Promise<RunComparison> {
   const run = (name: string, argv: readonly string[]): ReturnType<Lab['exec']> => {
     mkdirSync(`${directory}/${name}`, { recursive: true });
     return lab.exec('n1', argv, { timeoutMs: 100_000 });
   };
-  const [undisturbed, moved] = await Promise.all([
+  const [baseline, migrated] = await Promise.all([
     run('undisturbed', ['bash', '-c', `cd ${directory}/undisturbed; exec bash -c "$0" 2>&1`, script]),
-    run('moved', ['/usr/bin/python3', '-c', MOVER, String(seed), `${directory}/moved`, 'bash', '-c', script]),
+    run('moved', [
+      '/usr/bin/python3',
+      '-c',
+      MIGRATION_DRIVER,
+      String(seed),
+      `${directory}/moved`,
+      'bash',
+      '-c',
+      script,
+    ]),
   ]);
-  const [moves = '', ...refusals] = moved.stderr.trim().split('\n');
+  const [migrationCount = '', ...refusals] = migrated.stderr.trim().split('\n');
   return {
-    undisturbed: { code: undisturbed.code, text: undisturbed.stdout },
-    moved: { code: moved.code, text: moved.stdout },
-    moves: Number(moves),
+    baseline: { code: baseline.code, text: baseline.stdout },
+    migrated: { code: migrated.code, text: migrated.stdout },
+    migrationCount: Number(migrationCount),
     refusals,
   };
 }

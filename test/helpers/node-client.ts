@@ -15,14 +15,14 @@ export function connectTo(lab: Lab, node: string): LocalAgent {
  * Asks a node's agent as the tools do, in a few milliseconds: a tool takes half a second of CPU to start.
  * What is typed and printed has tests of its own in test/cluster/cli.
  */
-export async function askAgent<Answer>(
+export async function callAgent<Reply>(
   lab: Lab,
   node: string,
-  ask: (agent: LocalAgent) => Promise<Answer>,
-): Promise<Answer> {
+  call: (agent: LocalAgent) => Promise<Reply>,
+): Promise<Reply> {
   const agent = connectTo(lab, node);
   try {
-    return await ask(agent);
+    return await call(agent);
   } finally {
     agent.close();
   }
@@ -30,11 +30,11 @@ export async function askAgent<Answer>(
 
 /** What a node's agent first tells who watches the cluster: everything. */
 export function watchOnce(lab: Lab, node: string): Promise<ClusterChange__Output> {
-  return askAgent(lab, node, (agent) => {
+  return callAgent(lab, node, (agent) => {
     const stop = new AbortController();
     return new Promise((resolve, reject) => {
-      const hear = (change: ClusterChange__Output): void => (resolve(change), stop.abort());
-      void agent.watch(hear, stop.signal).then((done) => reject(new Error(JSON.stringify(done))));
+      const onChange = (change: ClusterChange__Output): void => (resolve(change), stop.abort());
+      void agent.watch(onChange, stop.signal).then((done) => reject(new Error(JSON.stringify(done))));
     });
   });
 }

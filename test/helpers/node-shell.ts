@@ -1,14 +1,14 @@
 // A shell that stays open in a node: a command costs milliseconds there instead of a krglab each. For short
 // commands only.
 import type { Lab } from './lab';
-import type { Running } from './running';
+import type { TestProcess } from './running';
 
-const ANSWER_LIMIT_MS = 60_000;
+const COMMAND_TIMEOUT_MS = 60_000;
 
 export class NodeShell {
-  private shell: Running | undefined;
+  private shell: TestProcess | undefined;
   private count = 0;
-  private last: Promise<unknown> = Promise.resolve();
+  private queue: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly lab: Lab,
@@ -20,20 +20,20 @@ export class NodeShell {
    * its status.
    */
   run(script: string): Promise<string> {
-    const answer = this.last.then(() => this.ask(script));
-    this.last = answer.catch(() => undefined);
-    return answer;
+    const result = this.queue.then(() => this.execute(script));
+    this.queue = result.catch(() => undefined);
+    return result;
   }
 
-  private async ask(script: string): Promise<string> {
+  private async execute(script: string): Promise<string> {
     if (this.shell === undefined || this.shell.hasEnded) this.shell = this.lab.spawn(this.node, ['bash']);
     const { shell } = this;
-    const mark = `--${++this.count}--`;
+    const marker = `--${++this.count}--`;
     const from = shell.stdout.length;
-    shell.stdin.write(`{ ${script}\n} </dev/null 2>/dev/null; printf '\\n%s\\n' '${mark}'\n`);
-    const end = new RegExp(`\\n${mark}\\n`);
-    await shell.printed(end, ANSWER_LIMIT_MS);
-    return shell.stdout.slice(from).replace(new RegExp(`\\n?\\n${mark}\\n[^]*$`), '');
+    shell.stdin.write(`{ ${script}\n} </dev/null 2>/dev/null; printf '\\n%s\\n' '${marker}'\n`);
+    const end = new RegExp(`\\n${marker}\\n`);
+    await shell.waitForOutput(end, COMMAND_TIMEOUT_MS);
+    return shell.stdout.slice(from).replace(new RegExp(`\\n?\\n${marker}\\n[^]*$`), '');
   }
 
   /** Ends the shell; the next command opens a new one, as after the node was booted. */

@@ -11,9 +11,9 @@ const definitions = require('../../proto/generated/krg.json').nested.krg.nested;
 const { packageDefinition } = require('../../dist/proto');
 
 const ACTOR = { uid: 60001, gid: 60001, pid: 0 }; // in whose name a node asks: nobody's
-const AT_ONCE = 64;
-const ANSWER_MS = 250; // some wait for what never comes
-const MOST_FRAME = 1000;
+const CONCURRENCY = 64;
+const REPLY_TIMEOUT_MS = 250; // some wait for what never comes
+const MAX_BATCH_SIZE = 1000;
 const [, , count, seed, ...addresses] = process.argv;
 const isNode = addresses.length > 0;
 // In these whoever may ask is obeyed, and nodes end, are removed or emptied, files of this machine written,
@@ -21,12 +21,13 @@ const isNode = addresses.length > 0;
 const HARMFUL = isNode
   ? ['Power']
   : process.getuid() === 0
-    ? ['Power', 'Remove', 'Expel', 'Act', 'Checkpoint']
+    ? ['Power', 'Remove', 'Drain', 'Control', 'Checkpoint']
     : [];
 
 // Mostly what could be, so that most messages are read to their end and some are believed.
-const often = (usual, odd) => fc.oneof({ weight: 60, arbitrary: usual }, { weight: 1, arbitrary: odd });
-const words = fc.constantFrom(
+const mostly = (usual, unusual) =>
+  fc.oneof({ weight: 60, arbitrary: usual }, { weight: 1, arbitrary: unusual });
+const commonStrings = fc.constantFrom(
   '',
   '..',
   '../../etc/passwd',
@@ -60,19 +61,19 @@ const words = fc.constantFrom(
   '%s%n',
   'x'.repeat(5000),
 );
-const text = often(
-  words,
+const text = mostly(
+  commonStrings,
   fc.oneof(
     fc.constantFrom('a\0b', 'x'.repeat(200_000), '\ud800'),
     // fast-check's own strings of all characters take two seconds to prepare
     fc.array(fc.nat(0x10ffff), { maxLength: 40 }).map((points) => String.fromCodePoint(...points)),
   ),
 );
-const uint32 = often(
+const uint32 = mostly(
   fc.constantFrom(0, 1, 2, 3, 7, 63, 131172, 131173, 131174),
   fc.constantFrom(64, 65536, 65600, 4194303, 4194304, 8388609, 2 ** 28, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1),
 );
-const double = often(
+const double = mostly(
   fc.constantFrom(0, 1, 2, 3, 4),
   fc.constantFrom(-1, 0.5, 1e-300, 1e300, Infinity, -Infinity, NaN, 2 ** 53),
 );
@@ -84,77 +85,77 @@ const plain = {
   bytes: fc.uint8Array({ maxLength: 64 }).map((bytes) => Buffer.from(bytes)),
   int32: fc.constantFrom(0, 1, 9, 15, 19, -1, -20, 64, 1000, 2 ** 31 - 1, -(2 ** 31)),
   sint32: fc.constantFrom(0, -1, 2 ** 31 - 1),
-  uint64: often(fc.constantFrom(0, 1, 4096, 2 ** 30), fc.constantFrom(2 ** 40, 2 ** 53, 2 ** 63)),
+  uint64: mostly(fc.constantFrom(0, 1, 4096, 2 ** 30), fc.constantFrom(2 ** 40, 2 ** 53, 2 ** 63)),
 };
 const SHORT = { uint32: 0, double: 0 }; // so many of them that they are as much as a message may have
-const WHO = /^(pid|unit|description|move)$/; // without these nothing is done
-const known = new Map();
+const REQUIRED_FIELDS = /^(pid|unit|description|move)$/; // without these nothing is done
+const arbitraryCache = new Map();
 
-function messageOf(type) {
+function messageArbitrary(type) {
   if (type === 'Actor') return fc.constant(ACTOR);
-  if (!known.has(type)) {
+  if (!arbitraryCache.has(type)) {
     const fields = Object.entries(definitions[type].fields ?? {}).map(([name, field]) => {
-      const value = plain[field.type] ?? messageOf(field.type);
+      const value = plain[field.type] ?? messageArbitrary(field.type);
       if (field.keyType !== undefined) return [name, fc.dictionary(text, value, { maxKeys: 3 })];
       if (field.rule === 'repeated')
         return [
           name,
-          often(
+          mostly(
             fc.array(value, { maxLength: 5 }),
-            value.map((one) => new Array(field.type in SHORT ? 30_000 : 100).fill(one)),
+            value.map((item) => new Array(field.type in SHORT ? 30_000 : 100).fill(item)),
           ),
         ];
-      return [name, field.type in plain || WHO.test(name) ? value : fc.option(value)];
+      return [name, field.type in plain || REQUIRED_FIELDS.test(name) ? value : fc.option(value)];
     });
-    known.set(
+    arbitraryCache.set(
       type,
       fc.record(Object.fromEntries(fields), {
-        requiredKeys: fields.map(([name]) => name).filter((name) => WHO.test(name)),
+        requiredKeys: fields.map(([name]) => name).filter((name) => REQUIRED_FIELDS.test(name)),
       }),
     );
   }
-  return known.get(type);
+  return arbitraryCache.get(type);
 }
 
 // Now and then a message is cut or has wrong bytes in it.
-const damage = fc.oneof(
+const corruption = fc.oneof(
   { weight: 4, arbitrary: fc.constant(undefined) },
   { weight: 1, arbitrary: fc.tuple(fc.nat(100), fc.nat(255)) },
 );
-const damaged = (bytes, wrong) => {
-  if (wrong === undefined || bytes.length === 0) return bytes;
-  bytes[wrong[0] % bytes.length] = wrong[1];
-  return wrong[1] % 4 === 0 ? bytes.subarray(0, wrong[0] % bytes.length) : bytes;
+const corrupt = (bytes, mutation) => {
+  if (mutation === undefined || bytes.length === 0) return bytes;
+  bytes[mutation[0] % bytes.length] = mutation[1];
+  return mutation[1] % 4 === 0 ? bytes.subarray(0, mutation[0] % bytes.length) : bytes;
 };
 
 const framed = (bytes) => {
-  const front = Buffer.alloc(5);
-  front.writeUInt32BE(bytes.length, 1);
-  return Buffer.concat([front, bytes]);
+  const header = Buffer.alloc(5);
+  header.writeUInt32BE(bytes.length, 1);
+  return Buffer.concat([header, bytes]);
 };
 
-const said = {};
-const note = (what) => {
-  said[what] = (said[what] ?? 0) + 1;
+const counters = {};
+const increment = (counter) => {
+  counters[counter] = (counters[counter] ?? 0) + 1;
 };
 
-function ask(session, at, messages) {
+function sendCall(session, path, messages) {
   return new Promise((resolve) => {
     const stream = session.request({
       ':method': 'POST',
-      ':path': at,
+      ':path': path,
       'content-type': 'application/grpc',
       te: 'trailers',
-      'grpc-timeout': `${ANSWER_MS}m`,
+      'grpc-timeout': `${REPLY_TIMEOUT_MS}m`,
     });
-    const timer = setTimeout(() => stream.close(http2.constants.NGHTTP2_CANCEL), 2 * ANSWER_MS);
-    const hear = (headers) =>
-      headers['grpc-status'] === undefined ? undefined : note(`status ${headers['grpc-status']}`);
+    const timer = setTimeout(() => stream.close(http2.constants.NGHTTP2_CANCEL), 2 * REPLY_TIMEOUT_MS);
+    const onHeaders = (headers) =>
+      headers['grpc-status'] === undefined ? undefined : increment(`status ${headers['grpc-status']}`);
     stream
-      .on('response', hear)
-      .on('trailers', hear)
+      .on('response', onHeaders)
+      .on('trailers', onHeaders)
       .on('error', () => {
-        note('broken');
+        increment('broken');
         session.destroy(); // it may have had too much, and would take nothing more
       })
       .on('close', () => {
@@ -169,7 +170,7 @@ function ask(session, at, messages) {
 
 const credentials = () =>
   Object.fromEntries(['ca', 'cert', 'key'].map((name) => [name, readFileSync(`/run/krg/tls/${name}.pem`)]));
-const secure = (address, protocol) =>
+const connectTls = (address, protocol) =>
   tls.connect({
     host: address,
     port: 7700,
@@ -179,11 +180,11 @@ const secure = (address, protocol) =>
   });
 
 function sessionTo(address) {
-  const connected = address === undefined ? net.connect('/run/krg/krgd.sock') : secure(address, 'h2');
-  connected.on('error', () => note('refused'));
+  const connected = address === undefined ? net.connect('/run/krg/krgd.sock') : connectTls(address, 'h2');
+  connected.on('error', () => increment('refused'));
   return http2
     .connect('http://krg', { createConnection: () => connected })
-    .on('error', () => note('session ended'));
+    .on('error', () => increment('session ended'));
 }
 
 // All there is on the port of nodes, or on the socket of the tools.
@@ -193,12 +194,12 @@ const methods = (isNode ? ['Peer', 'TaskHost'] : ['Local', 'Tasks']).flatMap((se
     .map(([name, method]) => [service, name, method]),
 );
 
-async function askMuch(address, number, offset) {
+async function fuzzRpcs(address, number, offset) {
   const calls = fc.sample(
     fc.constantFrom(...methods).chain(([service, name, { requestType, requestStream }]) =>
       fc.tuple(
         fc.constant([service, name]),
-        fc.array(fc.tuple(messageOf(requestType), damage), {
+        fc.array(fc.tuple(messageArbitrary(requestType), corruption), {
           minLength: 1,
           maxLength: requestStream ? 4 : 1,
         }),
@@ -211,19 +212,19 @@ async function askMuch(address, number, offset) {
     for (let call = calls.pop(); call !== undefined; call = calls.pop()) {
       if (session.destroyed || session.closed) session = sessionTo(address);
       const [[service, name], messages] = call;
-      const bytes = messages.map(([message, wrong]) =>
-        damaged(packageDefinition[`krg.${service}`][name].requestSerialize(message), wrong),
+      const bytes = messages.map(([message, mutation]) =>
+        corrupt(packageDefinition[`krg.${service}`][name].requestSerialize(message), mutation),
       );
-      await ask(session, `/krg.${service}/${name}`, bytes);
-      note('messages');
+      await sendCall(session, `/krg.${service}/${name}`, bytes);
+      increment('messages');
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
   session.destroy();
 }
 
 /** Opens a connection, says something that may be anything, and waits until it is closed, or closes it. */
-function blurt(socket, pieces) {
+function sendRaw(socket, pieces) {
   return new Promise((resolve) => {
     socket
       .on('error', () => undefined)
@@ -232,22 +233,22 @@ function blurt(socket, pieces) {
         resolve();
       })
       .resume();
-    const timer = setTimeout(() => socket.destroy(), ANSWER_MS);
+    const timer = setTimeout(() => socket.destroy(), REPLY_TIMEOUT_MS);
     for (const piece of pieces) socket.write(piece);
     socket.end();
-    note('blurted');
+    increment('blurted');
   });
 }
 
 const frame = fc
   .tuple(fc.nat(90), fc.uint8Array({ maxLength: 40 }), fc.constantFrom(0, 0, 0, 0, 1, 2 ** 20, 2 ** 32 - 60))
   .map(([type, bytes, more]) => {
-    const front = Buffer.alloc(5);
-    front.writeUInt32LE(bytes.length + 1 + more, 0);
-    front.writeUInt8(type, 4);
-    return Buffer.concat([front, bytes]);
+    const header = Buffer.alloc(5);
+    header.writeUInt32LE(bytes.length + 1 + more, 0);
+    header.writeUInt8(type, 4);
+    return Buffer.concat([header, bytes]);
   });
-const word = fc.oneof(
+const token = fc.oneof(
   text,
   fc.constantFrom(
     'run',
@@ -270,30 +271,30 @@ const word = fc.oneof(
     '99999999999',
   ),
 );
-const line = fc.array(word, { maxLength: 8 }).map((words) => `${words.join(' ')}\n`);
+const line = fc.array(token, { maxLength: 8 }).map((tokens) => `${tokens.join(' ')}\n`);
 
-async function blurtMuch(open, piece, number) {
+async function fuzzRaw(open, piece, number) {
   const all = fc.sample(fc.array(piece, { minLength: 1, maxLength: 6 }), {
     numRuns: number,
     seed: Number(seed),
   });
   const worker = async () => {
-    for (let pieces = all.pop(); pieces !== undefined; pieces = all.pop()) await blurt(open(), pieces);
+    for (let pieces = all.pop(); pieces !== undefined; pieces = all.pop()) await sendRaw(open(), pieces);
   };
   await Promise.all(Array.from({ length: 8 }, worker));
 }
 
 (async () => {
   const lines = Math.ceil(Number(count) / 50);
-  for (let done = 0; done < Number(count); done += MOST_FRAME) {
-    const number = Math.min(MOST_FRAME, Number(count) - done);
+  for (let done = 0; done < Number(count); done += MAX_BATCH_SIZE) {
+    const number = Math.min(MAX_BATCH_SIZE, Number(count) - done);
     for (const address of isNode ? addresses : [undefined])
-      await askMuch(address, Math.ceil(number / (addresses.length || 1)), done);
+      await fuzzRpcs(address, Math.ceil(number / (addresses.length || 1)), done);
   }
-  if (isNode) await blurtMuch(() => secure(addresses[0], 'krg-relay'), frame, lines);
+  if (isNode) await fuzzRaw(() => connectTls(addresses[0], 'krg-relay'), frame, lines);
   else
     for (const name of ['run.sock', 'view.sock', 'krgd.sock'])
-      await blurtMuch(() => net.connect(`/run/krg/${name}`), line, lines);
-  process.stdout.write(`${JSON.stringify(said)}\n`);
+      await fuzzRaw(() => net.connect(`/run/krg/${name}`), line, lines);
+  process.stdout.write(`${JSON.stringify(counters)}\n`);
   process.exit(0);
 })();

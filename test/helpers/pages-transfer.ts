@@ -9,11 +9,11 @@ import {
   type KeyedCertificate,
 } from '../../agent/cluster/certificates';
 import { defaults } from '../../agent/config/defaults';
-import { makeEager } from '../../agent/criu/image-pagemaps';
+import { clearLazyFlags } from '../../agent/criu/image-pagemaps';
 import type { Lab } from './lab';
-import { appeared, eventually } from './migration';
+import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
-import type { Running } from './running';
+import type { TestProcess } from './running';
 
 const ROOT = join(__dirname, '../..');
 const NATIVE = join(ROOT, 'native/build');
@@ -21,8 +21,8 @@ const CRIU = existsSync(join(ROOT, 'dist/criu-command'))
   ? readFileSync(join(ROOT, 'dist/criu-command'), 'utf8').trim()
   : defaults.criu.command;
 const CGROUPS = '/sys/fs/cgroup/unified';
-const LEAST_BYTES = 1 << 20; // smaller mappings travel in the images
-const FRAME_LIMIT_MS = 30_000;
+const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings travel in the images
+const FRAME_TIMEOUT_MS = 30_000;
 
 /** Types of frames; docs/native-protocol.md. */
 export const PAGES = {
@@ -49,13 +49,13 @@ export async function writeCertificates(directory: string): Promise<void> {
   const authority = await createAuthority('test', now);
   writeFileSync(join(directory, 'ca.pem'), authority.certPem);
   for (const nodeId of [1, 2]) {
-    const own: KeyedCertificate = await issueNodeCertificate(
+    const certificate: KeyedCertificate = await issueNodeCertificate(
       authority,
       { nodeId, nodeName: `n${nodeId}`, address: `10.77.0.${nodeId}` },
       now,
     );
-    writeFileSync(join(directory, `n${nodeId}.pem`), own.certPem);
-    writeFileSync(join(directory, `n${nodeId}.key`), own.keyPem, { mode: 0o600 });
+    writeFileSync(join(directory, `n${nodeId}.pem`), certificate.certPem);
+    writeFileSync(join(directory, `n${nodeId}.key`), certificate.keyPem, { mode: 0o600 });
   }
 }
 
@@ -69,37 +69,37 @@ function pagesAddress(role: string, id: string): string {
 }
 
 /** One krg-pages and a connection to it, as an agent has one. */
-export class PagesEnd {
+export class PagesEndpoint {
   private constructor(
     readonly node: string,
-    private readonly bridge: Running,
+    private readonly bridge: TestProcess,
   ) {}
 
-  static async connect(lab: Lab, node: string, role: string, id: string): Promise<PagesEnd> {
+  static async connect(lab: Lab, node: string, role: string, id: string): Promise<PagesEndpoint> {
     const bridge = lab.spawn(node, ['node', join(__dirname, 'pages-bridge.cjs'), pagesAddress(role, id)]);
-    await bridge.printed(/^connected$/m);
-    return new PagesEnd(node, bridge);
+    await bridge.waitForOutput(/^connected$/m);
+    return new PagesEndpoint(node, bridge);
   }
 
-  say(type: number, ...strings: string[]): void {
+  send(type: number, ...strings: string[]): void {
     this.bridge.stdin.write(`${[type, ...strings].join(' ')}\n`);
   }
 
   /** The first frame of a type, or the first behind what is there already. */
-  async heard(type: number, options: { fresh?: boolean; limitMs?: number } = {}): Promise<Buffer> {
+  async waitForFrame(type: number, options: { fresh?: boolean; timeoutMs?: number } = {}): Promise<Buffer> {
     const from = options.fresh === true ? this.bridge.stdout.length : 0;
     const pattern = new RegExp(`^${type} (.*)\n`, 'm');
     const text = await eventually(
       () => Promise.resolve(this.bridge.stdout.slice(from)),
-      (said) => pattern.test(said) || /^78 |^closed/m.test(said),
-      options.limitMs ?? FRAME_LIMIT_MS,
+      (output) => pattern.test(output) || /^78 |^closed/m.test(output),
+      options.timeoutMs ?? FRAME_TIMEOUT_MS,
     );
     const match = pattern.exec(text);
     if (match === null) throw new Error(`krg-pages in ${this.node} ended: ${this.failure}`);
     return Buffer.from(match[1] ?? '', 'hex');
   }
 
-  hears(type: number): boolean {
+  hasReceived(type: number): boolean {
     return new RegExp(`^${type} `, 'm').test(this.bridge.stdout);
   }
 
@@ -107,36 +107,36 @@ export class PagesEnd {
     return Buffer.from(/^78 (.*)$/m.exec(this.bridge.stdout)?.[1] ?? '', 'hex').toString();
   }
 
-  async closed(): Promise<void> {
-    await this.bridge.printed(/^closed$/m, FRAME_LIMIT_MS);
+  async waitForClose(): Promise<void> {
+    await this.bridge.waitForOutput(/^closed$/m, FRAME_TIMEOUT_MS);
   }
 
   /** The agent goes; krg-pages stays. */
-  drop(): void {
+  disconnect(): void {
     this.bridge.stdin.end();
   }
 }
 
 /** What serve says in the end. */
-export interface Served {
+export interface ServeStats {
   readonly outcome: number;
-  readonly answered: number;
-  readonly sent: number;
-  readonly absent: number;
-  readonly copied: number;
-  readonly literal: number;
+  readonly servedBytes: number;
+  readonly sentBytes: number;
+  readonly absentPages: number;
+  readonly duplicatePages: number;
+  readonly literalPages: number;
   readonly ms: number;
 }
 
-export function readServed(frame: Buffer): Served {
+export function parseServeStats(frame: Buffer): ServeStats {
   const number = (index: number): number => Number(frame.readBigUInt64LE(1 + 8 * index));
   return {
     outcome: frame[0] ?? 0,
-    answered: number(0),
-    sent: number(1),
-    absent: number(2),
-    copied: number(3),
-    literal: number(4),
+    servedBytes: number(0),
+    sentBytes: number(1),
+    absentPages: number(2),
+    duplicatePages: number(3),
+    literalPages: number(4),
     ms: number(5),
   };
 }
@@ -149,8 +149,8 @@ export class Transfer {
   pid = 0;
   /** Put before the commands of the source. */
   environment = '';
-  serve!: PagesEnd;
-  fetch!: PagesEnd;
+  serve!: PagesEndpoint;
+  fetch!: PagesEndpoint;
   private readonly images: string;
 
   constructor(
@@ -170,7 +170,7 @@ export class Transfer {
   get target(): NodeShell {
     return this.shells[1];
   }
-  get said(): string {
+  get output(): string {
     return readFileSync(join(this.directory, 'out'), 'utf8');
   }
   get imageBytes(): number {
@@ -183,26 +183,26 @@ export class Transfer {
   }
 
   /** Starts test/victims/lazy.c in n1; resolves when its memory is full. */
-  async startVictim(program: string, mode: string, mib: number, contents: string): Promise<void> {
+  async startFixture(program: string, mode: string, mib: number, contents: string): Promise<void> {
     const group = this.cgroup('source');
     const script = `echo $$ >${group}/cgroup.procs; echo $$ >${this.directory}/pid; exec ${program} ${mode} ${mib} ${contents}`;
     await this.source.run(
       `mkdir ${group}; setsid sh -c '${script}' </dev/null >${this.directory}/out 2>&1 &`,
     );
-    this.pid = Number(await appeared(join(this.directory, 'pid')));
-    await this.saying(/^ready$/m);
+    this.pid = Number(await waitForFileLine(join(this.directory, 'pid')));
+    await this.waitForOutput(/^ready$/m);
   }
 
-  async saying(pattern: RegExp, limitMs = 60_000): Promise<void> {
+  async waitForOutput(pattern: RegExp, timeoutMs = 60_000): Promise<void> {
     await eventually(
-      () => Promise.resolve(this.said),
-      (said) => pattern.test(said),
-      limitMs,
+      () => Promise.resolve(this.output),
+      (output) => pattern.test(output),
+      timeoutMs,
     );
   }
 
   /** Both krg-pages up, and joined; `before` the source knocks at the target's port. */
-  async join(peer = 'krg-node-1', before?: (port: number) => Promise<unknown>): Promise<void> {
+  async connect(peer = 'krg-node-1', before?: (port: number) => Promise<unknown>): Promise<void> {
     const token = randomBytes(32).toString('hex');
     const files = (node: string): string[] => [
       `ca=${this.scratch}/ca.pem`,
@@ -215,10 +215,10 @@ export class Transfer {
       this.target.run(startPages('fetch', this.id)),
     ]);
     await this.reconnect();
-    this.fetch.say(PAGES.listen, ...files('n2'), `peer=${peer}`, `directory=${this.directory}/target`);
-    const port = (await this.fetch.heard(PAGES.listening)).readUInt16LE(0);
+    this.fetch.send(PAGES.listen, ...files('n2'), `peer=${peer}`, `directory=${this.directory}/target`);
+    const port = (await this.fetch.waitForFrame(PAGES.listening)).readUInt16LE(0);
     await before?.(port);
-    this.serve.say(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', `port=${port}`);
+    this.serve.send(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', `port=${port}`);
   }
 
   /** Freezes the victim and dumps it without the memory that goes another way. Returns the ranges. */
@@ -230,21 +230,22 @@ export class Transfer {
     const maps = await this.source.run(`cat /proc/${this.pid}/maps`);
     const ranges = [...maps.matchAll(/^([0-9a-f]+)-([0-9a-f]+) rw-p 00000000 00:00 0 *(\[heap\])?$/gm)]
       .filter(
-        ([, start = '', end = '']) => Number.parseInt(end, 16) - Number.parseInt(start, 16) >= LEAST_BYTES,
+        ([, start = '', end = '']) =>
+          Number.parseInt(end, 16) - Number.parseInt(start, 16) >= MIN_MAPPING_BYTES,
       )
       .map(([, start = '', end = '']) => `${start}-${end}`);
     writeFileSync(join(this.directory, 'skip'), ranges.map((range) => `${this.pid} ${range}\n`).join(''));
-    this.serve.say(PAGES.memory, `member=${this.pid}:${this.pid}`);
-    await this.serve.heard(PAGES.opened);
-    this.serve.say(PAGES.images, `directory=${this.images}`, 'phase=begin');
+    this.serve.send(PAGES.memory, `member=${this.pid}:${this.pid}`);
+    await this.serve.waitForFrame(PAGES.opened);
+    this.serve.send(PAGES.images, `directory=${this.images}`, 'phase=begin');
     const status = await this.source.run(
       `${this.environment} LD_PRELOAD=${NATIVE}/krg-skip.so KRG_SKIP=${this.directory}/skip ${CRIU} dump -t ${this.pid} -D ${this.images} -o dump.log -v2 ` +
         `--shell-job --leave-running --freeze-cgroup ${group} --manage-cgroups=ignore; echo $?`,
     );
     if (status !== '0')
       throw new Error(`dump: ${readFileSync(join(this.images, 'dump.log'), 'utf8').slice(-2000)}`);
-    makeEager(this.images);
-    this.serve.say(PAGES.images, `directory=${this.images}`, 'phase=end');
+    clearLazyFlags(this.images);
+    this.serve.send(PAGES.images, `directory=${this.images}`, 'phase=end');
     return ranges;
   }
 
@@ -256,8 +257,8 @@ export class Transfer {
     const group = this.cgroup('target');
     await this.target.run(`mkdir ${group}`);
     const missing = ranges.map((range) => `range=${this.pid}:${range}`);
-    this.fetch.say(PAGES.expect, ...missing, `cgroup=${group}`, 'end=1');
-    await this.fetch.heard(PAGES.arrived);
+    this.fetch.send(PAGES.expect, ...missing, `cgroup=${group}`, 'end=1');
+    await this.fetch.waitForFrame(PAGES.arrived);
     const hold = join(this.directory, 'hold');
     writeFileSync(
       hold,
@@ -275,15 +276,15 @@ export class Transfer {
   }
 
   /** Resolves when criu holds the restored victim. */
-  async held(): Promise<void> {
+  async waitUntilPaused(): Promise<void> {
     await eventually(
       () => Promise.resolve(existsSync(join(this.directory, 'holding'))),
-      (there) => there,
+      (exists) => exists,
     );
   }
 
   /** Sends a signal to the restored victim. */
-  async tell(signal: string): Promise<void> {
+  async sendSignal(signal: string): Promise<void> {
     await this.target.run(`kill -${signal} ${this.pid}`);
   }
 
@@ -291,23 +292,23 @@ export class Transfer {
     return (await this.target.run(`test -d /proc/${this.pid} && echo yes`)) === 'yes';
   }
 
-  async completed(): Promise<Served> {
-    await this.fetch.heard(PAGES.complete, { limitMs: 60_000 });
-    return readServed(await this.serve.heard(PAGES.complete));
+  async waitForCompletion(): Promise<ServeStats> {
+    await this.fetch.waitForFrame(PAGES.complete, { timeoutMs: 60_000 });
+    return parseServeStats(await this.serve.waitForFrame(PAGES.complete));
   }
 
   /** As an agent after its restart. */
   async reconnect(): Promise<void> {
     [this.serve, this.fetch] = await Promise.all([
-      PagesEnd.connect(this.lab, 'n1', 'serve', this.id),
-      PagesEnd.connect(this.lab, 'n2', 'fetch', this.id),
+      PagesEndpoint.connect(this.lab, 'n1', 'serve', this.id),
+      PagesEndpoint.connect(this.lab, 'n2', 'fetch', this.id),
     ]);
   }
 
   /** Both sides end, original and body too. */
   async finish(): Promise<void> {
-    for (const end of [this.serve, this.fetch]) end.say(PAGES.end);
-    await Promise.all([this.serve.closed(), this.fetch.closed()]);
+    for (const end of [this.serve, this.fetch]) end.send(PAGES.end);
+    await Promise.all([this.serve.waitForClose(), this.fetch.waitForClose()]);
     await this.clear();
   }
 

@@ -5,12 +5,12 @@ import { connect as connectHttp, constants, type ClientHttp2Session } from 'node
 import { createServer, type AddressInfo } from 'node:net';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { packageDefinition } from '../../proto';
-import { servePeers, type PeerParts } from '../../agent/services/peer-service';
+import { servePeers, type PeerServiceDeps } from '../../agent/services/peer-service';
 import type { PeerListener } from '../../agent/cluster/peer-listener';
 import type { TlsFiles } from '../../agent/cluster/peer-client';
 
 /** How a call ended: gRPC's status and words; or `closed`, without an answer. */
-export interface Answer {
+export interface RpcStatus {
   readonly status: number | 'closed';
   readonly details: string;
 }
@@ -40,20 +40,20 @@ export async function freePort(): Promise<number> {
  * Something that has every part and method. Calling any of them is told to `reach`, with its way there, and
  * fails at once.
  */
-export function everything(reach: (path: string) => void, path = '', known: object = {}): unknown {
+export function recordingProxy(onCall: (path: string) => void, path = '', overrides: object = {}): unknown {
   return new Proxy(
-    Object.assign(() => undefined, known),
+    Object.assign(() => undefined, overrides),
     {
       get: (target, key) =>
-        key in target && key in known
+        key in target && key in overrides
           ? (target as unknown as Record<PropertyKey, unknown>)[key]
           : key === 'then' || typeof key === 'symbol'
             ? undefined
-            : everything(reach, `${path}.${key}`),
-      apply: (_target, _this, said: readonly unknown[]) => {
-        reach(path);
-        const [first] = said,
-          last = said.at(-1);
+            : recordingProxy(onCall, `${path}.${key}`),
+      apply: (_target, _this, args: readonly unknown[]) => {
+        onCall(path);
+        const [first] = args,
+          last = args.at(-1);
         if (typeof last === 'function')
           (last as (error: object) => void)({ code: 13, details: 'reached' }); // the callback of a call
         else if (first instanceof EventEmitter)
@@ -65,23 +65,23 @@ export function everything(reach: (path: string) => void, path = '', known: obje
 }
 
 /** Serves as node 1 on a port of this machine. */
-export async function serveNothing(
+export async function serveStubAgent(
   port: number,
   tls: TlsFiles,
   parts: object,
-  reach: (path: string) => void,
+  onCall: (path: string) => void,
 ): Promise<PeerListener> {
   const self = { id: 1, name: 'n1', address: '127.0.0.1', port };
-  const agent = everything(reach, 'agent', {
-    peers: everything(reach, 'peers', { self }),
+  const agent = recordingProxy(onCall, 'agent', {
+    peers: recordingProxy(onCall, 'peers', { self }),
     roster: undefined,
     ...parts,
   });
-  return servePeers(everything(reach, '', { agent, ...parts }) as PeerParts, tls);
+  return servePeers(recordingProxy(onCall, '', { agent, ...parts }) as PeerServiceDeps, tls);
 }
 
 /** A connection to it, which proves itself with these certificates or none. */
-export function visit(port: number, credentials: SecureContextOptions): ClientHttp2Session {
+export function openSession(port: number, credentials: SecureContextOptions): ClientHttp2Session {
   const session = connectHttp(`https://127.0.0.1:${port}`, {
     secureContext: createSecureContext(credentials),
     checkServerIdentity: () => undefined,
@@ -91,21 +91,21 @@ export function visit(port: number, credentials: SecureContextOptions): ClientHt
 }
 
 /** Asks one thing and says no more. */
-export function ask(session: ClientHttp2Session, path: string, message: Buffer): Promise<Answer> {
+export function callUnary(session: ClientHttp2Session, path: string, message: Buffer): Promise<RpcStatus> {
   return new Promise((resolve) => {
     const {
       HTTP2_HEADER_METHOD: method,
-      HTTP2_HEADER_PATH: at,
+      HTTP2_HEADER_PATH: pathHeader,
       HTTP2_HEADER_CONTENT_TYPE: type,
       HTTP2_HEADER_TE: te,
     } = constants;
     const stream = session.request({
       [method]: 'POST',
-      [at]: path,
+      [pathHeader]: path,
       [type]: 'application/grpc',
       [te]: 'trailers',
     });
-    const hear = (headers: Readonly<Record<string, string | undefined>>): void => {
+    const onHeaders = (headers: Readonly<Record<string, string | undefined>>): void => {
       if (headers['grpc-status'] !== undefined)
         resolve({
           status: Number(headers['grpc-status']),
@@ -113,13 +113,13 @@ export function ask(session: ClientHttp2Session, path: string, message: Buffer):
         });
     };
     stream
-      .on('response', (headers) => hear(headers as never))
-      .on('trailers', (headers) => hear(headers as never))
+      .on('response', (headers) => onHeaders(headers as never))
+      .on('trailers', (headers) => onHeaders(headers as never))
       .on('error', () => undefined)
       .on('close', () => resolve({ status: 'closed', details: '' }))
       .resume();
-    const front = Buffer.alloc(5);
-    front.writeUInt32BE(message.length, 1);
-    stream.end(Buffer.concat([front, message]));
+    const header = Buffer.alloc(5);
+    header.writeUInt32BE(message.length, 1);
+    stream.end(Buffer.concat([header, message]));
   });
 }

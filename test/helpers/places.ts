@@ -7,67 +7,67 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { FRAME } from '../../agent/native/frames';
-import { RoomEnd, strings } from './room';
+import { SandboxEndpoint, encodeStrings } from './room';
 
 export const UID = 1234; // nobody else's here
-export const UNIT = 4242;
-const FILES = join(__dirname, '../../native/build/krg-files');
+export const TREE_PID = 4242;
+const USER_FILES = join(__dirname, '../../native/build/krg-files');
 const run = promisify(execFile);
 
 /** krg-files, as an agent runs it. Rejects with what it says. */
-export const runFiles = async (...words: string[]): Promise<unknown> => run(FILES, words);
+export const runUserFiles = async (...args: string[]): Promise<unknown> => run(USER_FILES, args);
 
 /** A network that a host gives to programs of this machine. */
-export class Place {
+export class ProxiedNetwork {
   private constructor(
-    readonly home: RoomEnd,
-    readonly host: RoomEnd,
+    readonly home: SandboxEndpoint,
+    readonly remote: SandboxEndpoint,
     readonly holder: ChildProcess,
     readonly homeSockets: string,
-    readonly hostSockets: string,
+    readonly remoteSockets: string,
   ) {}
 
-  static async open(): Promise<Place> {
+  static async open(): Promise<ProxiedNetwork> {
     const token = `token=${randomBytes(32).toString('hex')}`;
-    const [homeSockets, hostSockets] = ['home', 'host'].map((end) =>
+    const [homeSockets, remoteSockets] = ['home', 'host'].map((end) =>
       `krg-test-${end}-${randomBytes(8).toString('hex')}`.padEnd(107, '.'),
     ) as [string, string];
-    const home = await RoomEnd.start('home', 'krg-network');
-    const listen = strings('address=127.0.0.1', token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
-    const port = (await home.ask(FRAME.listen, listen, FRAME.listening)).readUInt16LE();
+    const home = await SandboxEndpoint.start('home', 'krg-network');
+    const listen = encodeStrings('address=127.0.0.1', token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
+    const port = (await home.request(FRAME.listen, listen, FRAME.listening)).readUInt16LE();
     const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
     await once(holder.stdout ?? holder, 'data');
-    const host = await RoomEnd.start('host', 'krg-network');
-    const linked = host.hear(FRAME.linked);
-    const connect = ['host=127.0.0.1', `port=${port}`, `room=${holder.pid}`, `sockets=${hostSockets}`];
-    await host.ask(FRAME.connect, strings(token, ...connect), FRAME.room);
+    const remote = await SandboxEndpoint.start('host', 'krg-network');
+    const linked = remote.receive(FRAME.connected);
+    const connect = ['host=127.0.0.1', `port=${port}`, `room=${holder.pid}`, `sockets=${remoteSockets}`];
+    await remote.request(FRAME.connect, encodeStrings(token, ...connect), FRAME.sandbox);
     await linked;
-    return new Place(home, host, holder, homeSockets, hostSockets);
+    return new ProxiedNetwork(home, remote, holder, homeSockets, remoteSockets);
   }
 
   /** The home has decided where the unit is. */
-  settle(isThere: boolean, unit = UNIT): void {
+  settle(hasArrived: boolean, treePid = TREE_PID): void {
     const verdict = Buffer.alloc(5);
-    verdict.writeUInt8(Number(isThere));
-    verdict.writeUInt32LE(unit, 1);
-    this.home.link.send(FRAME.came, verdict);
+    verdict.writeUInt8(Number(hasArrived));
+    verdict.writeUInt32LE(treePid, 1);
+    this.home.link.send(FRAME.migrationEnd, verdict);
   }
 
   /** Waits for connections that only one side has closed, a minute at most, as a kernel does. */
   async close(): Promise<void> {
-    await Promise.all([this.host.end(), this.home.end()]);
+    await Promise.all([this.remote.end(), this.home.end()]);
     this.holder.kill('SIGKILL');
   }
 }
 
 /** A Python program that does what it is told, a line at a time, and answers with a line. */
 export class Program {
-  private heard = '';
+  private buffered = '';
   private constructor(readonly process: ChildProcess) {
-    process.stdout?.on('data', (data: Buffer) => (this.heard += String(data)));
+    process.stdout?.on('data', (data: Buffer) => (this.buffered += String(data)));
   }
 
-  static async start(place?: Place): Promise<Program> {
+  static async start(network?: ProxiedNetwork): Promise<Program> {
     const loop = `
 import socket, sys, hashlib, os
 for line in sys.stdin:
@@ -76,18 +76,18 @@ for line in sys.stdin:
     except OSError as error: print(error.strerror, flush=True)`;
     const python = ['/usr/bin/python3', '-c', loop];
     const user = ['setpriv', '--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
-    const enter = place === undefined ? [] : ['nsenter', '--target', String(place.holder.pid), '--net'];
+    const enter = network === undefined ? [] : ['nsenter', '--target', String(network.holder.pid), '--net'];
     const [name = '', ...rest] = [...enter, ...user, ...python];
     const program = new Program(spawn(name, rest, { cwd: '/', stdio: ['pipe', 'pipe', 'inherit'] }));
-    await program.say('1');
+    await program.evaluate('1');
     return program;
   }
 
-  async say(line: string): Promise<string> {
+  async evaluate(line: string): Promise<string> {
     this.process.stdin?.write(`${line}\n`);
-    while (!this.heard.includes('\n')) await once(this.process.stdout ?? this.process, 'data');
-    const [answer = ''] = this.heard.split('\n');
-    this.heard = this.heard.slice(answer.length + 1);
+    while (!this.buffered.includes('\n')) await once(this.process.stdout ?? this.process, 'data');
+    const [answer = ''] = this.buffered.split('\n');
+    this.buffered = this.buffered.slice(answer.length + 1);
     return answer;
   }
 
@@ -101,49 +101,62 @@ for line in sys.stdin:
 }
 
 /** A program, the two ends of its connection `it` as krg-files wants them, and its far end, which is here. */
-export interface Connected {
+export interface ConnectedProgram {
   readonly program: Program;
-  readonly ways: readonly string[];
-  readonly far: Socket;
+  readonly addresses: readonly string[];
+  readonly peerSocket: Socket;
 }
 
-export async function connected(address = '127.0.0.1'): Promise<Connected> {
+export async function startConnected(address = '127.0.0.1'): Promise<ConnectedProgram> {
   const server = createServer({ allowHalfOpen: true }).listen(0, address);
   await once(server, 'listening');
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const { port } = server.address() as AddressInfo;
   const program = await Program.start();
-  await program.say(`it = socket.create_connection(('${address}', ${port}))`);
-  const [far] = await accepted;
+  await program.evaluate(`it = socket.create_connection(('${address}', ${port}))`);
+  const [peerSocket] = await accepted;
   server.close();
   const host = address.includes(':') ? `[${address}]` : address;
-  return { program, ways: [`${host}:${await program.say('it.getsockname()[1]')}`, `${host}:${port}`], far };
+  return {
+    program,
+    addresses: [`${host}:${await program.evaluate('it.getsockname()[1]')}`, `${host}:${port}`],
+    peerSocket,
+  };
 }
 
 /** Its socket `it` stays at home for it when it goes there. */
-export const lend = async (program: Program, place: Place): Promise<unknown> =>
-  runFiles('lend', place.homeSockets, String(UNIT), `${program.pid}:${await program.say('it.fileno()')}`);
+export const lendSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
+  runUserFiles(
+    'lend',
+    network.homeSockets,
+    String(TREE_PID),
+    `${program.pid}:${await program.evaluate('it.fileno()')}`,
+  );
 /** Its socket `it` is ready to be had elsewhere. */
-export const leave = async (program: Program, from: Place, to?: Place): Promise<void> => {
-  const socket = `${program.pid}:${await program.say('it.fileno()')}`;
-  await runFiles('leave', from.hostSockets, String(UNIT), socket);
-  if (to !== undefined) await runFiles('pass', from.homeSockets, to.homeSockets, String(UNIT));
+export const detachSocket = async (
+  program: Program,
+  from: ProxiedNetwork,
+  to?: ProxiedNetwork,
+): Promise<void> => {
+  const socket = `${program.pid}:${await program.evaluate('it.fileno()')}`;
+  await runUserFiles('leave', from.remoteSockets, String(TREE_PID), socket);
+  if (to !== undefined) await runUserFiles('pass', from.homeSockets, to.homeSockets, String(TREE_PID));
 };
 
 /** A new program has the connection `it` of the last one, in that place. */
-export async function follow(
-  last: Program,
-  place: Place,
-  ways: readonly string[],
+export async function takeOverSocket(
+  previous: Program,
+  network: ProxiedNetwork,
+  addresses: readonly string[],
   state = '',
 ): Promise<Program> {
-  const next = await Program.start(place);
-  const family = ways[0]?.startsWith('[') === true ? 'AF_INET6' : 'AF_INET';
-  await next.say(
+  const next = await Program.start(network);
+  const family = addresses[0]?.startsWith('[') === true ? 'AF_INET6' : 'AF_INET';
+  await next.evaluate(
     `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
   );
-  const word = `${next.pid}:${await next.say('it.fileno()')}${state}`;
-  await runFiles('connect', word, ...ways);
-  last.end();
+  const socketArg = `${next.pid}:${await next.evaluate('it.fileno()')}${state}`;
+  await runUserFiles('connect', socketArg, ...addresses);
+  previous.end();
   return next;
 }

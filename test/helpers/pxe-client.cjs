@@ -7,12 +7,12 @@ const { connect } = require('node:net');
 const { networkInterfaces } = require('node:os');
 
 const [firmware, isIpxe] = [Number(process.argv[2]), process.argv[3] === '--ipxe'];
-const OWN = networkInterfaces().eth0[0].address;
+const OWN_ADDRESS = networkInterfaces().eth0[0].address;
 const [DISCOVER, REQUEST] = [1, 3];
 const [MENU, BOOT_ITEM] = [9, 71]; // of option 43
 const BLOCK = 1408;
-const [WAIT_MS, LOOK_MS] = [8000, 20]; // firmware asks again sooner, and waits for longer
-const SILENCE_MS = 10_000;
+const [WAIT_MS, POLL_INTERVAL_MS] = [8000, 20]; // firmware asks again sooner, and waits for longer
+const IDLE_TIMEOUT_MS = 10_000;
 
 const option = (number, ...bytes) => Buffer.of(number, bytes.length, ...bytes);
 const textOf = (bytes) => bytes.toString('latin1').split('\0')[0];
@@ -21,7 +21,7 @@ function dhcpMessage(kind, ...more) {
   const head = Buffer.alloc(240);
   head.set([1, 1, 6, 0, 1, 2, 3, 4]);
   head.writeUInt16BE(0x8000, 10); // answer to everybody
-  if (kind === REQUEST) head.set(OWN.split('.').map(Number), 12); // by then it has an address
+  if (kind === REQUEST) head.set(OWN_ADDRESS.split('.').map(Number), 12); // by then it has an address
   head.set([2, 0, 0, 0, 0, 66], 28);
   head.writeUInt32BE(0x63825363, 236);
   const vendor = `PXEClient:Arch:${String(firmware).padStart(5, '0')}:UNDI:003016`;
@@ -41,15 +41,15 @@ function dhcpMessage(kind, ...more) {
 
 function optionsIn(bytes) {
   const options = new Map();
-  for (let at = 0; at < bytes.length && bytes[at] !== 255; at += 2 + bytes[at + 1])
-    options.set(bytes[at], bytes.subarray(at + 2, at + 2 + bytes[at + 1]));
+  for (let offset = 0; offset < bytes.length && bytes[offset] !== 255; offset += 2 + bytes[offset + 1])
+    options.set(bytes[offset], bytes.subarray(offset + 2, offset + 2 + bytes[offset + 1]));
   return options;
 }
 
 /** What comes after a question, until that is enough. */
-async function ask(packet, port, to, isEnough) {
+async function sendAndCollect(packet, port, to, isEnough) {
   const answers = [];
-  const sockets = [undefined, OWN].map((address) =>
+  const sockets = [undefined, OWN_ADDRESS].map((address) =>
     createSocket({ type: 'udp4', reuseAddr: true })
       .on('message', (answer, { address: from }) =>
         answers.push({
@@ -64,8 +64,8 @@ async function ask(packet, port, to, isEnough) {
   await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.once('listening', resolve))));
   sockets[1].setBroadcast(true);
   sockets[1].send(packet, port, to);
-  for (let waitedMs = 0; waitedMs < WAIT_MS && !isEnough(answers); waitedMs += LOOK_MS)
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  for (let waitedMs = 0; waitedMs < WAIT_MS && !isEnough(answers); waitedMs += POLL_INTERVAL_MS)
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   for (const socket of sockets) socket.close();
   return answers;
 }
@@ -74,7 +74,7 @@ const fetchByTftp = (server, name) =>
   new Promise((resolve, reject) => {
     const socket = createSocket('udp4');
     const blocks = [];
-    const timer = setTimeout(() => reject(new Error(`${name}: silence`)), SILENCE_MS);
+    const timer = setTimeout(() => reject(new Error(`${name}: silence`)), IDLE_TIMEOUT_MS);
     const end = (result) => (clearTimeout(timer), socket.close(), result());
     socket.on('message', (packet, { port }) => {
       timer.refresh();
@@ -111,20 +111,25 @@ async function main() {
   const addressIn = (offers) => offers.find((offer) => offer.address !== '0.0.0.0')?.address;
   const pxeIn = (offers) =>
     offers.find(({ options }) => textOf(options.get(60) ?? Buffer.alloc(0)) === 'PXEClient');
-  const isWhole = (offers) => addressIn(offers) !== undefined && pxeIn(offers) !== undefined;
-  const offers = await ask(dhcpMessage(DISCOVER), 67, '255.255.255.255', isWhole);
+  const isComplete = (offers) => addressIn(offers) !== undefined && pxeIn(offers) !== undefined;
+  const offers = await sendAndCollect(dhcpMessage(DISCOVER), 67, '255.255.255.255', isComplete);
   const [address, pxe] = [addressIn(offers), pxeIn(offers)];
   if (pxe === undefined) return { address };
   const item = optionsIn(pxe.options.get(43) ?? Buffer.alloc(0))
     .get(MENU)
     ?.subarray(0, 2);
   const chosen = item === undefined ? [] : [option(43, BOOT_ITEM, 4, ...item, 0, 0, 255)];
-  const [answer] = await ask(dhcpMessage(REQUEST, ...chosen), 4011, pxe.from, ({ length }) => length > 0);
+  const [answer] = await sendAndCollect(
+    dhcpMessage(REQUEST, ...chosen),
+    4011,
+    pxe.from,
+    ({ length }) => length > 0,
+  );
   const fetched = {};
-  const keep = (name, bytes) => (fetched[name] = createHash('sha256').update(bytes).digest('hex'));
+  const recordChecksum = (name, bytes) => (fetched[name] = createHash('sha256').update(bytes).digest('hex'));
   const byTftp = async (name) => {
     const bytes = await fetchByTftp(pxe.from, name);
-    keep(name, bytes);
+    recordChecksum(name, bytes);
     return bytes.toString('latin1');
   };
   let script = await byTftp(answer.file);
@@ -135,7 +140,7 @@ async function main() {
   }
   if (answer.file.endsWith('.kpxe')) return { address, boots: answer.file, fetched };
   for (const [, host, port, name] of script.matchAll(/(?:http:\/\/|\(http,)([\d.]+):(\d+)\)?\/(\S+)/g))
-    keep(name, await fetchByHttp(host, Number(port), name));
+    recordChecksum(name, await fetchByHttp(host, Number(port), name));
   return { address, boots: answer.file, fetched, words: script.match(/krg\.\S+/g) };
 }
 

@@ -5,7 +5,7 @@ import { connect, type TLSSocket } from 'node:tls';
 const MAGIC = 0x326d6f6f72677268n;
 const HELLO_BYTES = 24;
 const HEADER_BYTES = 40;
-const ANSWER_HEADER_BYTES = 16;
+const REPLY_HEADER_BYTES = 16;
 
 /** Numbers of linux/fuse.h. */
 export const FUSE = {
@@ -25,15 +25,15 @@ export const FUSE = {
 } as const;
 
 /** What a home says by itself, by the numbers of linux/fuse.h. */
-export const NOTICE = { inode: 2, entry: 3 } as const;
+export const INVALIDATION = { inode: 2, entry: 3 } as const;
 
-export interface Notice {
+export interface Invalidation {
   readonly code: number;
   /** The file; of a name the directory. */
   readonly node: number;
 }
 
-export interface Answer {
+export interface FuseReply {
   readonly error: number;
   readonly body: Buffer;
 }
@@ -44,7 +44,7 @@ export class RawFuse {
   /** The process that asks. */
   pid = 0;
   /** Those that came before the last answer. */
-  readonly notices: Notice[] = [];
+  readonly invalidations: Invalidation[] = [];
 
   private constructor(readonly socket: TLSSocket) {
     socket.on('data', (chunk) => {
@@ -69,12 +69,12 @@ export class RawFuse {
     hello.writeBigUInt64LE(MAGIC, 0);
     hello.writeBigUInt64LE(session, 8);
     socket.write(hello);
-    const answer = await fuse.take(HELLO_BYTES);
-    if (answer.readBigUInt64LE(8) !== session) throw new Error('another has its place');
+    const reply = await fuse.readExactly(HELLO_BYTES);
+    if (reply.readBigUInt64LE(8) !== session) throw new Error('another has its place');
     return fuse;
   }
 
-  private async take(size: number): Promise<Buffer> {
+  private async readExactly(size: number): Promise<Buffer> {
     while (this.received.length < size) {
       if (this.socket.destroyed) throw new Error('the connection closed');
       await once(this.socket, 'more');
@@ -96,22 +96,22 @@ export class RawFuse {
   }
 
   /** The answer to one request. */
-  async ask(opcode: number, node: number | bigint, body: Buffer): Promise<Answer> {
+  async request(opcode: number, node: number | bigint, body: Buffer): Promise<FuseReply> {
     this.send(opcode, node, body);
     for (;;) {
-      const header = await this.take(ANSWER_HEADER_BYTES);
-      const rest = await this.take(header.readUInt32LE(0) - ANSWER_HEADER_BYTES);
+      const header = await this.readExactly(REPLY_HEADER_BYTES);
+      const rest = await this.readExactly(header.readUInt32LE(0) - REPLY_HEADER_BYTES);
       const error = header.readInt32LE(4);
       if (header.readBigUInt64LE(8) === this.unique) return { error, body: rest };
-      this.notices.push({ code: error, node: Number(rest.readBigUInt64LE(0)) });
+      this.invalidations.push({ code: error, node: Number(rest.readBigUInt64LE(0)) });
     }
   }
 
   /** The node of a path, 0 if there is none. */
-  async find(path: string): Promise<number> {
+  async lookupPath(path: string): Promise<number> {
     let node = 1; // in which the home's / is found by name
     for (const name of ['home', ...path.split('/').filter((part) => part !== '')]) {
-      const { error, body } = await this.ask(FUSE.lookup, node, Buffer.from(`${name}\0`));
+      const { error, body } = await this.request(FUSE.lookup, node, Buffer.from(`${name}\0`));
       if (error !== 0) throw new Error(`${path}: ${error}`);
       node = Number(body.readBigUInt64LE(0));
       if (node === 0) return 0;

@@ -15,22 +15,22 @@ export const MESSAGE = {
 } as const;
 
 export class RawNetwork {
-  private heard = Buffer.alloc(0);
+  private buffered = Buffer.alloc(0);
 
   private constructor(readonly socket: TLSSocket) {
     socket.on('error', () => socket.destroy());
   }
 
   /** What is said next of these flows, in their order: the first message of this type about each. */
-  async hear(type: number, flows: readonly number[]): Promise<Buffer[]> {
+  async receive(type: number, flows: readonly number[]): Promise<Buffer[]> {
     const found = new Map<number, Buffer>();
     while (!flows.every((flow) => found.has(flow))) {
-      this.heard = Buffer.concat([this.heard, ...((await once(this.socket, 'data')) as [Buffer])]);
-      for (let size = 0; this.heard.length >= 4; this.heard = this.heard.subarray(size)) {
-        size = 4 + this.heard.readUInt32LE(0);
-        if (this.heard.length < size) break;
-        const flow = this.heard.readUInt32LE(5);
-        if (this.heard[4] === type && !found.has(flow)) found.set(flow, this.heard.subarray(9, size));
+      this.buffered = Buffer.concat([this.buffered, ...((await once(this.socket, 'data')) as [Buffer])]);
+      for (let size = 0; this.buffered.length >= 4; this.buffered = this.buffered.subarray(size)) {
+        size = 4 + this.buffered.readUInt32LE(0);
+        if (this.buffered.length < size) break;
+        const flow = this.buffered.readUInt32LE(5);
+        if (this.buffered[4] === type && !found.has(flow)) found.set(flow, this.buffered.subarray(9, size));
       }
     }
     return flows.map((flow) => found.get(flow) ?? Buffer.alloc(0));
@@ -48,7 +48,7 @@ export class RawNetwork {
     return new RawNetwork(socket);
   }
 
-  say(type: number, flow: number, body: Buffer): void {
+  send(type: number, flow: number, body: Buffer): void {
     const header = Buffer.alloc(9);
     header.writeUInt32LE(5 + body.length, 0);
     header.writeUInt8(type, 4);
@@ -58,25 +58,25 @@ export class RawNetwork {
 }
 
 /** Of a connection to a service in /run. */
-export function endsToService(name: string): Buffer {
+export function serviceEndpoints(name: string): Buffer {
   const address = Buffer.alloc(20);
   address.writeUInt8(1, 0);
   return Buffer.concat([address, address, Buffer.from(name)]);
 }
 
 /** A number of 64 bits. */
-export function wide(value: number): Buffer {
+export function encodeUint64(value: number): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64LE(BigInt(value));
   return bytes;
 }
 
 /** Of a connection from any port to this one of 127.0.0.1. */
-export function endsTo(port: number): Buffer {
-  const ends = [0, port].map((one) => {
+export function loopbackEndpoints(port: number): Buffer {
+  const endpoints = [0, port].map((endpointPort) => {
     const address = Buffer.alloc(20);
-    address.set([4, 0, one >> 8, one & 255, 127, 0, 0, 1]);
+    address.set([4, 0, endpointPort >> 8, endpointPort & 255, 127, 0, 0, 1]);
     return address;
   });
-  return Buffer.concat(ends);
+  return Buffer.concat(endpoints);
 }

@@ -19,8 +19,8 @@ function inOrder(values: readonly Value[]): string {
 
 /** Matches a `Refusal` object, in `toEqual` or `toMatchObject`. */
 export function refusalLike(code: RefusalCode, ...values: readonly Value[]): object {
-  const sentence = expect.stringMatching(new RegExp(inOrder(values))) as string;
-  return expect.objectContaining({ kind: REFUSALS[code].kind, code, sentence }) as object;
+  const message = expect.stringMatching(new RegExp(inOrder(values))) as string;
+  return expect.objectContaining({ kind: REFUSALS[code].kind, code, message }) as object;
 }
 
 /** Matches any text that contains the refusal as users see it: `message [code]`. */

@@ -2,19 +2,19 @@
 // same everywhere and that nothing was touched.
 import type { Lab } from './lab';
 import { eventually } from './migration';
-import type { Running } from './running';
+import type { TestProcess } from './running';
 
-export interface Victim {
+export interface Fixture {
   readonly pid: number;
-  readonly child: Running;
+  readonly child: TestProcess;
 }
 
 /** Starts a command in n1 that prints "ready PID" when it is as it shall be. */
-export async function startVictim(lab: Lab, argv: readonly string[]): Promise<Victim> {
+export async function startFixture(lab: Lab, argv: readonly string[]): Promise<Fixture> {
   const child = lab.spawn('n1', argv);
   const text = await eventually(
     () => Promise.resolve(child.stdout + child.stderr),
-    (said) => /^ready \d+$/m.test(said) || child.stderr !== '',
+    (migrateOutput) => /^ready \d+$/m.test(migrateOutput) || child.stderr !== '',
   );
   const pid = Number(/^ready (\d+)$/m.exec(text)?.[1]);
   if (!(pid > 0)) throw new Error(`the victim did not become ready: ${text}`);
@@ -26,32 +26,38 @@ export async function startVictim(lab: Lab, argv: readonly string[]): Promise<Vi
  * it was.
  */
 export async function refusalOf(lab: Lab, pid: number): Promise<string> {
-  const { said, shown } = await bothAnswers(lab, pid);
-  expect(said).toBe(`migrate: ${pid} (${said.split(/[()]/)[1] ?? ''}) cannot migrate: ${shown}`);
-  return shown;
+  const { migrateOutput, psReason } = await collectRefusal(lab, pid);
+  expect(migrateOutput).toBe(
+    `migrate: ${pid} (${migrateOutput.split(/[()]/)[1] ?? ''}) cannot migrate: ${psReason}`,
+  );
+  return psReason;
 }
 
 /** The same where the target refuses, which krgps cannot know. */
-export async function targetsRefusalOf(lab: Lab, pid: number): Promise<string> {
-  const { said, shown } = await bothAnswers(lab, pid);
-  expect(shown).toBe('not by itself: it has not CAN_MIGRATE');
-  return said.replace(`migrate: n2 cannot accept ${pid}: `, '');
+export async function targetRefusalOf(lab: Lab, pid: number): Promise<string> {
+  const { migrateOutput, psReason } = await collectRefusal(lab, pid);
+  expect(psReason).toBe('not by itself: it has not CAN_MIGRATE');
+  return migrateOutput.replace(`migrate: n2 cannot accept ${pid}: `, '');
 }
 
 // Start time and cgroup stay when nothing was tried: what is dumped gets into another cgroup. One command,
 // for each costs a while.
-async function bothAnswers(lab: Lab, pid: number): Promise<{ said: string; shown: string }> {
+async function collectRefusal(lab: Lab, pid: number): Promise<{ migrateOutput: string; psReason: string }> {
   const state = `cut -d' ' -f22 /proc/${pid}/stat; tail -1 /proc/${pid}/cgroup`;
   const script = `before=$(${state}); migrate ${pid} n2 2>&1; echo $?; krgps --no-headers -o cantmove -p ${pid}; [ "$before" = "$(${state})" ] && echo untouched`;
-  const [said = '', code, shown = '', untouched] = (await lab.output('n1', ['bash', '-c', script])).split(
-    '\n',
-  );
-  expect({ said, code, untouched }).toEqual({ said, code: '1', untouched: 'untouched' });
-  return { said, shown: shown.trim() };
+  const [migrateOutput = '', code, psReason = '', untouched] = (
+    await lab.output('n1', ['bash', '-c', script])
+  ).split('\n');
+  expect({ said: migrateOutput, code, untouched }).toEqual({
+    said: migrateOutput,
+    code: '1',
+    untouched: 'untouched',
+  });
+  return { migrateOutput, psReason: psReason.trim() };
 }
 
 /** Ends a victim by its PID at home. */
-export async function endVictim(lab: Lab, { pid, child }: Victim): Promise<void> {
+export async function killFixture(lab: Lab, { pid, child }: Fixture): Promise<void> {
   await lab.exec('n1', ['kill', '-9', String(pid)]);
   child.kill('SIGTERM');
   await child.result();

@@ -10,18 +10,19 @@ import { FRAME } from '../../agent/native/frames';
 import { NativeLink } from '../../agent/native/native-link';
 import { eventually } from './eventually';
 
-const TREE = join(__dirname, '../..').replace(/\/dist$/, ''); // the bench runs it from there
-const NATIVE = join(TREE, 'native/build');
-export const VICTIMS = join(TREE, 'test/victims/room');
+const REPO_ROOT = join(__dirname, '../..').replace(/\/dist$/, ''); // the bench runs it from there
+const NATIVE = join(REPO_ROOT, 'native/build');
+export const HOMEFS_FIXTURES = join(REPO_ROOT, 'test/victims/room');
 export const PYTHON = '/usr/bin/python3'; // in the room as well, where PATH leads elsewhere
 const ENVIRONMENT = { PATH: '/usr/bin:/bin' };
 const ADDRESS_BYTES = 107;
-const FRAME_LIMIT_MS = 30_000;
+const FRAME_TIMEOUT_MS = 30_000;
 
-export const strings = (...pairs: string[]): Buffer => Buffer.from(pairs.map((pair) => `${pair}\0`).join(''));
+export const encodeStrings = (...pairs: string[]): Buffer =>
+  Buffer.from(pairs.map((pair) => `${pair}\0`).join(''));
 
 /** One end of a room's files (krg-room) or network (krg-network), and a connection to it as an agent has one. */
-export class RoomEnd {
+export class SandboxEndpoint {
   private constructor(
     private readonly kind: string,
     private readonly id: string,
@@ -29,14 +30,17 @@ export class RoomEnd {
     public link: NativeLink,
   ) {}
 
-  static async start(kind: 'home' | 'host', name: 'krg-room' | 'krg-network' = 'krg-room'): Promise<RoomEnd> {
+  static async start(
+    kind: 'home' | 'host',
+    name: 'krg-room' | 'krg-network' = 'krg-room',
+  ): Promise<SandboxEndpoint> {
     const id = randomBytes(8).toString('hex');
     const address = `${name}-${kind}-${id}`.padEnd(ADDRESS_BYTES, '.');
     const env = { KRG_ADDRESS: address, PATH: process.env['PATH'] };
     const program = spawn(join(NATIVE, name), [kind, id], { stdio: 'inherit', env });
     const [code] = (await once(program, 'exit')) as [number];
     if (code !== 0) throw new Error(`${name} ${kind} exited with ${code}`);
-    return new RoomEnd(kind, id, address, await dial(address));
+    return new SandboxEndpoint(kind, id, address, await dial(address));
   }
 
   /** Another agent takes the place of the last one. */
@@ -45,16 +49,16 @@ export class RoomEnd {
   }
 
   /** Payload of the next frame of this type. */
-  async hear(type: number): Promise<Buffer> {
-    const frame = await this.link.expect([type, FRAME.broke], FRAME_LIMIT_MS);
+  async receive(type: number): Promise<Buffer> {
+    const frame = await this.link.expect([type, FRAME.fatal], FRAME_TIMEOUT_MS);
     if (frame.type !== type) throw new Error(`krg-room ${this.kind}: ${frame.payload.toString()}`);
     return frame.payload;
   }
 
-  async ask(type: number, payload?: Buffer, answer = type): Promise<Buffer> {
-    const heard = this.hear(answer);
+  async request(type: number, payload?: Buffer, replyType = type): Promise<Buffer> {
+    const reply = this.receive(replyType);
     this.link.send(type, payload);
-    return heard;
+    return reply;
   }
 
   /** Its processes. */
@@ -74,8 +78,8 @@ export class RoomEnd {
   }
 
   /** All at once but for `kept`, so that nobody follows. */
-  kill(kept: number): void {
-    for (const pid of this.pids().map(Number)) if (pid !== kept) process.kill(pid, 'SIGKILL');
+  kill(sparedPid: number): void {
+    for (const pid of this.pids().map(Number)) if (pid !== sparedPid) process.kill(pid, 'SIGKILL');
   }
 
   /** What its worker, or its only process, holds of the machine's memory. */
@@ -87,7 +91,7 @@ export class RoomEnd {
   async end(): Promise<void> {
     if (this.link.closed) return;
     const closed = once(this.link, 'close');
-    this.link.send(FRAME.end);
+    this.link.send(FRAME.shutdown);
     await closed;
   }
 }
@@ -114,33 +118,33 @@ function readProc(pid: string, name: string): string {
 }
 
 /** Passes connections on to a port, until it is cut. */
-export class Wire {
-  private readonly ends = new Set<Socket>();
-  private whole = true;
+export class TcpProxy {
+  private readonly sockets = new Set<Socket>();
+  private isUp = true;
 
   private constructor(
     private readonly server: Server,
     target: number,
   ) {
-    server.on('connection', (near) => {
-      if (!this.whole) return void near.destroy();
-      const far = connect(target, '127.0.0.1');
+    server.on('connection', (client) => {
+      if (!this.isUp) return void client.destroy();
+      const upstream = connect(target, '127.0.0.1');
       for (const [from, to] of [
-        [near, far],
-        [far, near],
+        [client, upstream],
+        [upstream, client],
       ] as const) {
-        this.ends.add(from);
+        this.sockets.add(from);
         from.setNoDelay(true);
-        from.on('error', () => undefined).on('close', () => this.ends.delete(from) && to.destroy());
+        from.on('error', () => undefined).on('close', () => this.sockets.delete(from) && to.destroy());
         from.pipe(to);
       }
     });
   }
 
-  static async to(target: number): Promise<Wire> {
+  static async to(target: number): Promise<TcpProxy> {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
-    return new Wire(server, target);
+    return new TcpProxy(server, target);
   }
 
   get port(): number {
@@ -148,26 +152,26 @@ export class Wire {
   }
 
   /** Bytes on the way are lost. `whole`: the next connection is let through. */
-  cut(whole: boolean): void {
-    this.whole = whole;
-    for (const end of this.ends) end.destroy();
+  disconnect(isUp: boolean): void {
+    this.isUp = isUp;
+    for (const end of this.sockets) end.destroy();
   }
 
-  mend(): void {
-    this.whole = true;
+  restore(): void {
+    this.isUp = true;
   }
 
   close(): void {
     this.server.close();
-    this.cut(false);
+    this.disconnect(false);
   }
 }
 
-interface Wishes {
+interface SandboxOptions {
   readonly uid: number;
   readonly hide?: readonly string[];
   /** The home directory of a user of whose files only some are lent. */
-  readonly lendsIn?: string;
+  readonly exportHome?: string;
   /** How many files whoever starts the home's end may have open. */
   readonly openFiles?: number;
 }
@@ -176,53 +180,58 @@ interface Wishes {
 export async function startHome({
   uid,
   hide = [],
-  lendsIn,
+  exportHome,
   openFiles,
-}: Wishes): Promise<{ home: RoomEnd; port: number; token: Buffer }> {
-  const home = await RoomEnd.start('home');
+}: SandboxOptions): Promise<{ home: SandboxEndpoint; port: number; token: Buffer }> {
+  const home = await SandboxEndpoint.start('home');
   if (openFiles !== undefined)
     for (const pid of home.pids())
       execFileSync('prlimit', ['--pid', pid, `--nofile=${openFiles}:${openFiles}`]);
   const token = randomBytes(32);
-  const order = ['address=127.0.0.1', `token=${token.toString('hex')}`, `user=${uid}:${uid}:${uid}`];
-  const listening = await home.ask(
+  const settings = ['address=127.0.0.1', `token=${token.toString('hex')}`, `user=${uid}:${uid}:${uid}`];
+  const listening = await home.request(
     FRAME.listen,
-    strings(
-      ...order,
+    encodeStrings(
+      ...settings,
       ...hide.map((path) => `hide=${path}`),
-      ...(lendsIn === undefined ? [] : ['lends=1', `home=${lendsIn}`]),
+      ...(exportHome === undefined ? [] : ['lends=1', `home=${exportHome}`]),
     ),
     FRAME.listening,
   );
   return { home, port: listening.readUInt16LE(), token };
 }
 
-export class Room {
+export class Sandbox {
   private constructor(
     readonly uid: number,
-    readonly home: RoomEnd,
-    readonly host: RoomEnd,
-    readonly wire: Wire,
-    readonly holder: number,
+    readonly home: SandboxEndpoint,
+    readonly remote: SandboxEndpoint,
+    readonly proxy: TcpProxy,
+    readonly holderPid: number,
   ) {}
 
-  static async open(wishes: Wishes): Promise<Room> {
-    const { home, port, token } = await startHome(wishes);
-    const [host, wire] = await Promise.all([RoomEnd.start('host'), Wire.to(port)]);
-    const order = ['host=127.0.0.1', `port=${wire.port}`, `token=${token.toString('hex')}`, 'name=elsewhere'];
-    const room = await host.ask(
+  static async open(options: SandboxOptions): Promise<Sandbox> {
+    const { home, port, token } = await startHome(options);
+    const [remote, proxy] = await Promise.all([SandboxEndpoint.start('host'), TcpProxy.to(port)]);
+    const settings = [
+      'host=127.0.0.1',
+      `port=${proxy.port}`,
+      `token=${token.toString('hex')}`,
+      'name=elsewhere',
+    ];
+    const reply = await remote.request(
       FRAME.connect,
-      strings(...order, `user=${wishes.uid}:${wishes.uid}`),
-      FRAME.room,
+      encodeStrings(...settings, `user=${options.uid}:${options.uid}`),
+      FRAME.sandbox,
     );
-    return new Room(wishes.uid, home, host, wire, room.readUInt32LE());
+    return new Sandbox(options.uid, home, remote, proxy, reply.readUInt32LE());
   }
 
   /** Starts a command in the room; `directory` is its descriptor 3, as the home has it; `cgroup`: the directory of its own. */
   start(command: readonly string[], { uid = this.uid, directory = '/', cgroup = '' } = {}): ChildProcess {
-    const ids = [this.holder, uid, uid].map(String);
+    const ids = [this.holderPid, uid, uid].map(String);
     const fd = openSync(directory, 'r');
-    const program = spawn(PYTHON, [join(VICTIMS, 'enter.py'), ...ids, ...command], {
+    const program = spawn(PYTHON, [join(HOMEFS_FIXTURES, 'enter.py'), ...ids, ...command], {
       stdio: ['pipe', 'pipe', 'pipe', fd],
       cwd: '/',
       env: cgroup === '' ? ENVIRONMENT : { ...ENVIRONMENT, CGROUP: cgroup },
@@ -232,28 +241,30 @@ export class Room {
   }
 
   /** What one of test/victims/room prints there. */
-  run(script: string, ...words: string[]): Promise<string> {
-    return output(this.start([PYTHON, join(VICTIMS, script), ...words], { directory: words[0] }));
+  run(script: string, ...args: string[]): Promise<string> {
+    return collectOutput(
+      this.start([PYTHON, join(HOMEFS_FIXTURES, script), ...args], { directory: args[0] }),
+    );
   }
 
   async close(): Promise<void> {
-    this.wire.close();
-    await Promise.all([this.host.end(), this.home.end()]);
+    this.proxy.close();
+    await Promise.all([this.remote.end(), this.home.end()]);
   }
 }
 
 /** Starts a command outside, as that user. */
-export function runAs(uid: number, [program = '', ...words]: readonly string[]): ChildProcess {
-  return spawn(program, words, { uid, gid: uid, stdio: 'pipe', cwd: '/', env: ENVIRONMENT });
+export function runAs(uid: number, [program = '', ...args]: readonly string[]): ChildProcess {
+  return spawn(program, args, { uid, gid: uid, stdio: 'pipe', cwd: '/', env: ENVIRONMENT });
 }
 
 /** What one of test/victims/room prints outside. */
-export function runOutside(uid: number, script: string, ...words: string[]): Promise<string> {
-  return output(runAs(uid, [PYTHON, join(VICTIMS, script), ...words]));
+export function runOutside(uid: number, script: string, ...args: string[]): Promise<string> {
+  return collectOutput(runAs(uid, [PYTHON, join(HOMEFS_FIXTURES, script), ...args]));
 }
 
 /** All that a program prints, errors included. */
-export async function output(program: ChildProcess): Promise<string> {
+export async function collectOutput(program: ChildProcess): Promise<string> {
   let text = '';
   for (const stream of [program.stdout, program.stderr])
     stream?.on('data', (chunk) => (text += String(chunk)));

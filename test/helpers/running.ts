@@ -10,7 +10,7 @@ export interface CommandResult {
   readonly stderr: string;
 }
 
-export interface RunningOptions {
+export interface TestProcessOptions {
   readonly cwd?: string | undefined;
   readonly env?: NodeJS.ProcessEnv | undefined;
   /** As whom it runs; default: as the test. */
@@ -23,9 +23,9 @@ export interface RunningOptions {
 }
 
 const OUTPUT_TIMEOUT_MS = 15_000;
-const POLL_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
-export class Running {
+export class TestProcess {
   readonly child: ChildProcess;
   stdout = '';
   stderr = '';
@@ -34,7 +34,7 @@ export class Running {
   constructor(
     readonly command: string,
     readonly args: readonly string[],
-    options: RunningOptions = {},
+    options: TestProcessOptions = {},
   ) {
     this.child = spawn(command, args, {
       cwd: options.cwd,
@@ -98,7 +98,7 @@ export class Running {
   }
 
   /** Waits until stdout matches; throws when the process ends first or the time is up. */
-  async printed(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
+  async waitForOutput(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
     const end = performance.now() + timeoutMs;
     for (;;) {
       const ended = this.hasEnded;
@@ -110,7 +110,7 @@ export class Running {
         );
       }
       await new Promise((resolve) => {
-        setTimeout(resolve, POLL_MS);
+        setTimeout(resolve, POLL_INTERVAL_MS);
       });
     }
   }

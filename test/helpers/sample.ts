@@ -7,7 +7,7 @@ const random = mulberry32(Number(process.env['KRG_SEED'] ?? 1));
 /** `count` of the cases, in their order. */
 export function sample<Case>(cases: readonly Case[], count: number): readonly Case[] {
   if (process.env['KRG_LONG'] !== undefined) return cases;
-  const left = [...cases];
-  while (left.length > count) left.splice(Math.floor(random() * left.length), 1);
-  return left;
+  const remaining = [...cases];
+  while (remaining.length > count) remaining.splice(Math.floor(random() * remaining.length), 1);
+  return remaining;
 }

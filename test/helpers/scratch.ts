@@ -21,21 +21,21 @@ export function scratchRoot(): string {
 /** A directory of the test's own in `root`, and its removal. A guardian removes it when the test is killed. */
 export function scratchDirectory(root = scratchRoot()): { path: string; remove: () => void } {
   const path = mkdtempSync(join(root, 'krg-test-'));
-  return { path, remove: guard(REMOVE, path) };
+  return { path, remove: startCleanupWatchdog(REMOVE, path) };
 }
 
 /** A cgroup of the test's own, and its removal with all below it, likewise. */
 export function scratchCgroup(): { path: string; remove: () => void } {
   const path = mkdtempSync(join(findCgroup2Mount() ?? '', 'krg-test-'));
-  return { path, remove: guard(REMOVE_CGROUP, path) };
+  return { path, remove: startCleanupWatchdog(REMOVE_CGROUP, path) };
 }
 
-function guard(script: string, path: string): () => void {
-  const guardian = spawn('sh', ['-c', script, 'sh', path], {
+function startCleanupWatchdog(script: string, path: string): () => void {
+  const watchdog = spawn('sh', ['-c', script, 'sh', path], {
     detached: true,
     stdio: ['pipe', 'ignore', 'ignore'],
   });
-  guardian.unref();
-  (guardian.stdin as unknown as { unref: () => void }).unref();
-  return () => void guardian.stdin.end();
+  watchdog.unref();
+  (watchdog.stdin as unknown as { unref: () => void }).unref();
+  return () => void watchdog.stdin.end();
 }

@@ -1,7 +1,7 @@
 // What the task test/victims/lines.mjs has to write, whatever becomes of it meanwhile: each line once, and in
 // order.
 
-export function expectWhole(stdout: string): void {
+export function expectAllLines(stdout: string): void {
   const written = stdout.trimEnd().split('\n');
   const count = written.length - 1;
   expect(written.slice(0, -1)).toEqual(Array.from({ length: count }, (_, index) => `line ${index + 1}`));

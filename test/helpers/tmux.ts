@@ -11,7 +11,7 @@ export class Terminal {
   /** Opens a window of 90 by 24 with an interactive bash in the node, and waits for its prompt. */
   async open(lab: Lab, node: string): Promise<void> {
     this.#tmux('new-session', '-d', '-x', '90', '-y', '24', `${lab.execCommand(node)} bash --norc`);
-    await this.prompt();
+    await this.waitForPrompt();
   }
 
   /** Keys in tmux's names (`Enter`, `C-c`, `F5`); anything else is typed as it stands. */
@@ -28,7 +28,7 @@ export class Terminal {
     this.type(`clear; printf '\\e]2;${title}\\a'; ${line}`, 'Enter');
     await eventually(
       () => Promise.resolve(this.#tmux('display-message', '-p', '#{pane_title}').trim()),
-      (shown) => shown === title,
+      (output) => output === title,
     );
   }
 
@@ -37,10 +37,10 @@ export class Terminal {
   }
 
   /** The screen, once it satisfies; fails with the last one. */
-  async shows(wanted: RegExp | ((screen: string) => boolean)): Promise<string> {
+  async waitForScreen(expected: RegExp | ((screen: string) => boolean)): Promise<string> {
     return eventually(
       () => Promise.resolve(this.#tmux('capture-pane', '-p')),
-      (text) => (wanted instanceof RegExp ? wanted.test(text) : wanted(text)),
+      (text) => (expected instanceof RegExp ? expected.test(text) : expected(text)),
     );
   }
 
@@ -54,7 +54,7 @@ export class Terminal {
   }
 
   /** The screen with its colours, as escape sequences. */
-  coloured(): string {
+  screenWithColors(): string {
     return this.#tmux('capture-pane', '-p', '-e');
   }
 
@@ -64,8 +64,8 @@ export class Terminal {
   }
 
   /** The shell has its terminal back. */
-  async prompt(): Promise<string> {
-    return this.shows(/bash-\S+[#$]\n*$/);
+  async waitForPrompt(): Promise<string> {
+    return this.waitForScreen(/bash-\S+[#$]\n*$/);
   }
 
   close(): void {

@@ -1,7 +1,7 @@
 // Tests of a room's network need a kernel that makes TUNs, as those of most distributions do.
 import { closeSync, openSync } from 'node:fs';
 
-function whyNoTun(): string | undefined {
+function tunSkipReason(): string | undefined {
   try {
     closeSync(openSync('/dev/net/tun', 'r+'));
     return undefined;
@@ -10,8 +10,8 @@ function whyNoTun(): string | undefined {
   }
 }
 
-const obstacle = whyNoTun();
-if (obstacle !== undefined) console.warn(`krg-skip-ok: ${obstacle}`);
+const skipReason = tunSkipReason();
+if (skipReason !== undefined) console.warn(`krg-skip-ok: ${skipReason}`);
 
 /** `test`, or what skips one where there is no TUN. */
-export const withTun: typeof test = obstacle === undefined ? test : test['skip'];
+export const withTun: typeof test = skipReason === undefined ? test : test['skip'];

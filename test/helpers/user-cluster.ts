@@ -4,17 +4,17 @@ import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Running, type CommandResult } from './running';
+import { TestProcess, type CommandResult } from './running';
 
 const BIN = join(__dirname, '../../bin');
 const NOBODY = 65534;
-const START_LIMIT_MS = 30_000;
+const START_TIMEOUT_MS = 30_000;
 const isRoot = process.getuid?.() === 0;
 const asUser = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
 
 /** One agent and its home directory. */
-export class UserNode {
-  private agent: Running | undefined;
+export class RootlessNode {
+  private agent: TestProcess | undefined;
 
   /** `bin`: where the commands are. */
   constructor(
@@ -24,8 +24,8 @@ export class UserNode {
   ) {}
 
   /** Starts a command of krg's that speaks to this node's agent. */
-  spawn(command: string, ...args: readonly string[]): Running {
-    return new Running(join(this.bin, command), args, {
+  spawn(command: string, ...args: readonly string[]): TestProcess {
+    return new TestProcess(join(this.bin, command), args, {
       cwd: this.home,
       env: { PATH: process.env.PATH, HOME: this.home },
       stdin: '',
@@ -47,7 +47,7 @@ export class UserNode {
 
   async start(): Promise<void> {
     this.agent = this.spawn('krgd', '--user');
-    const end = performance.now() + START_LIMIT_MS;
+    const end = performance.now() + START_TIMEOUT_MS;
     while (!this.agent.stderr.includes('is up and hosts tasks')) {
       if (this.agent.hasEnded || performance.now() > end)
         throw new Error(`krgd --user did not start on ${this.name}: ${this.agent.stderr}`);
@@ -69,21 +69,21 @@ export class UserNode {
  * Makes a cluster of `count` nodes, n1 to nN, and starts their agents; `bin`: where the commands are, if not
  * in this tree.
  */
-export async function startUserCluster(
+export async function startRootlessCluster(
   count: number,
   bin?: string,
-): Promise<{ readonly nodes: readonly UserNode[]; readonly directory: string; stop(): Promise<void> }> {
+): Promise<{ readonly nodes: readonly RootlessNode[]; readonly directory: string; stop(): Promise<void> }> {
   const directory = mkdtempSync(join(tmpdir(), 'krg-user-'));
   if (isRoot) chownSync(directory, NOBODY, NOBODY);
   chmodSync(directory, 0o755);
-  const nodes: UserNode[] = [];
+  const nodes: RootlessNode[] = [];
   const stop = async (): Promise<void> => {
     for (const node of nodes) await node.stop();
     rmSync(directory, { recursive: true, force: true });
   };
   try {
     for (let id = 1; id <= count; id += 1) {
-      const node = new UserNode(`n${id}`, mkdtempSync(join(directory, `n${id}-`)), bin);
+      const node = new RootlessNode(`n${id}`, mkdtempSync(join(directory, `n${id}-`)), bin);
       if (isRoot) chownSync(node.home, NOBODY, NOBODY);
       nodes.push(node);
       const options = [
@@ -112,7 +112,7 @@ export async function startUserCluster(
 }
 
 /** Writes a file that the user of the cluster can read. */
-export function writeFor(directory: string, name: string, text: string): string {
+export function writeReadableFile(directory: string, name: string, text: string): string {
   const file = join(directory, name);
   writeFileSync(file, text, { mode: 0o644 });
   return file;

@@ -7,16 +7,16 @@ const { packageDefinition } = require('../../dist/proto');
 
 const { Local } = grpc.loadPackageDefinition(packageDefinition).krg;
 const client = new Local('unix:/run/krg/krgd.sock', grpc.credentials.createInsecure());
-const read = client.watch();
+const firstWatch = client.watch();
 const refused = [];
-const others = Array.from({ length: Number(process.argv[2]) }, () =>
+const unreadWatches = Array.from({ length: Number(process.argv[2]) }, () =>
   client.watch().on('error', ({ details }) => refused.push(details)),
 );
 
-read.once('data', ({ viewer, processes }) => {
+firstWatch.once('data', ({ viewer, processes }) => {
   setTimeout(() => {
-    const seen = processes.filter(({ wants }) => wants > 0.5).map(({ comm }) => comm);
-    const told = { viewer, seen, open: others.length - refused.length, refused: refused[0] };
-    process.stdout.write(`${JSON.stringify(told)}\n`, () => process.exit(0));
+    const observed = processes.filter(({ wants }) => wants > 0.5).map(({ comm }) => comm);
+    const report = { viewer, observed, open: unreadWatches.length - refused.length, refused: refused[0] };
+    process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
   }, 1000);
 });

@@ -3,14 +3,14 @@ import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { victimArguments, type Memory } from '../../bench/measures/gap-victim';
-import { holesFrom, readNotes } from '../../bench/report/holes';
-import { until } from '../../bench/measures/lab';
+import { fixtureArguments, type MemoryProfile } from '../../bench/measures/gap-victim';
+import { readPausesFrom, readPauseLogHeader } from '../../bench/report/holes';
+import { pollUntil } from '../../bench/measures/lab';
 
-const HOLE_MS = 5; // shorter ones than 2 ms are none
+const STOP_MS = 5; // shorter ones than 2 ms are none
 const folder = mkdtempSync(join(tmpdir(), 'krg-victim-'));
 const program = join(folder, 'gap');
-const notes = join(folder, 'notes');
+const recordPath = join(folder, 'notes');
 
 beforeAll(() => {
   execFileSync('gcc', [
@@ -23,38 +23,39 @@ beforeAll(() => {
     join(__dirname, '..', '..', 'bench', 'victims', 'gap.c'),
   ]);
 });
-afterEach(() => rmSync(notes, { force: true }));
+afterEach(() => rmSync(recordPath, { force: true }));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-const read = (): Buffer | undefined => (existsSync(notes) ? readFileSync(notes) : undefined);
-const beats = (): number => readNotes(read() ?? Buffer.alloc(24)).beats;
+const readRecord = (): Buffer | undefined => (existsSync(recordPath) ? readFileSync(recordPath) : undefined);
+const heartbeats = (): number => readPauseLogHeader(readRecord() ?? Buffer.alloc(24)).heartbeats;
 
-test.each<Memory>([{ sizeMib: 8 }, { sizeMib: 8, dirtyMbS: 50, order: 'random' }, { sizeMib: 8, oneIn: 16 }])(
-  '%j is resident, and a stop is a hole',
-  async (memory) => {
-    const child = spawn(program, [notes, ...victimArguments(memory)], { stdio: 'ignore' });
-    try {
-      await until(() => beats() > 5 || undefined);
-      const status = readFileSync(`/proc/${child.pid}/status`, 'latin1');
-      expect(Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1])).toBeGreaterThanOrEqual(memory.sizeMib * 1024);
-      const { pid, holes } = readNotes(readFileSync(notes));
-      expect(pid).toBe(child.pid);
-      child.kill('SIGSTOP');
-      await until(() => readFileSync(`/proc/${child.pid}/stat`, 'latin1').includes(') T ') || undefined);
-      const stoppedMs = Date.now();
-      await until(() => Date.now() >= stoppedMs + HOLE_MS || undefined);
-      const goesMs = Date.now(); // before: the hole may end before kill has returned
-      child.kill('SIGCONT');
-      const before = beats();
-      await until(() => beats() > before + 5 || undefined);
-      const longest = Math.max(
-        ...holesFrom(readFileSync(notes), holes)
-          .filter(({ endMs }) => endMs >= goesMs)
-          .map(({ realMs }) => realMs),
-      );
-      expect(longest).toBeGreaterThanOrEqual(goesMs - stoppedMs - 1);
-    } finally {
-      child.kill('SIGKILL');
-    }
-  },
-);
+test.each<MemoryProfile>([
+  { sizeMib: 8 },
+  { sizeMib: 8, dirtyMbS: 50, order: 'random' },
+  { sizeMib: 8, nonZeroPageInterval: 16 },
+])('%j is resident, and a stop is a hole', async (memory) => {
+  const child = spawn(program, [recordPath, ...fixtureArguments(memory)], { stdio: 'ignore' });
+  try {
+    await pollUntil(() => heartbeats() > 5 || undefined);
+    const status = readFileSync(`/proc/${child.pid}/status`, 'latin1');
+    expect(Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1])).toBeGreaterThanOrEqual(memory.sizeMib * 1024);
+    const { pid, pauseCount } = readPauseLogHeader(readFileSync(recordPath));
+    expect(pid).toBe(child.pid);
+    child.kill('SIGSTOP');
+    await pollUntil(() => readFileSync(`/proc/${child.pid}/stat`, 'latin1').includes(') T ') || undefined);
+    const stoppedMs = Date.now();
+    await pollUntil(() => Date.now() >= stoppedMs + STOP_MS || undefined);
+    const resumedMs = Date.now(); // before: the hole may end before kill has returned
+    child.kill('SIGCONT');
+    const before = heartbeats();
+    await pollUntil(() => heartbeats() > before + 5 || undefined);
+    const longest = Math.max(
+      ...readPausesFrom(readFileSync(recordPath), pauseCount)
+        .filter(({ endMs }) => endMs >= resumedMs)
+        .map(({ realMs }) => realMs),
+    );
+    expect(longest).toBeGreaterThanOrEqual(resumedMs - stoppedMs - 1);
+  } finally {
+    child.kill('SIGKILL');
+  }
+});

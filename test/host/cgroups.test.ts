@@ -7,8 +7,8 @@ test.each([
   ['kill', 'done'],
   ['thaw', 'done'],
   ['freeze', 'ENOENT'],
-])('a cgroup that vanishes before its agent can %s it does not end that agent', (what, expected) => {
-  const program = `(async () => require(process.argv[1]).Cgroups.${what}('/nowhere'))().then(() => 'done', ({ code }) => code).then((outcome) => setTimeout(console.log, 50, outcome))`;
+])('a cgroup that vanishes before its agent can %s it does not end that agent', (method, expected) => {
+  const program = `(async () => require(process.argv[1]).Cgroups.${method}('/nowhere'))().then(() => 'done', ({ code }) => code).then((outcome) => setTimeout(console.log, 50, outcome))`;
   const outcome = execFileSync(
     process.execPath,
     ['-e', program, join(__dirname, '../../dist/agent/linux/cgroups.js')],

@@ -13,7 +13,7 @@ import { eventually, scratchDirectory } from '../helpers/migration';
 const nativeDirectory = join(__dirname, '../../native/build');
 const scratch = scratchDirectory();
 const sockets = new NativeSockets(nativeDirectory, scratch.path);
-const YES = '08061801';
+const NOTIFY_ACK_HEX = '08061801';
 
 const shims: NativeLink[] = [];
 
@@ -27,7 +27,7 @@ afterAll(() => {
  * A CRIU. In `script`, `hear` takes one packet and prints it in hex, `say` sends one that is given in octal
  * escapes.
  */
-function criu(name: string, script: string): string {
+function writeFakeCriu(name: string, script: string): string {
   const path = join(scratch.path, name);
   writeFileSync(
     path,
@@ -42,26 +42,26 @@ function read(name: string): string {
   return existsSync(join(scratch.path, name)) ? readFileSync(join(scratch.path, name), 'latin1').trim() : '';
 }
 
-function worker(name: string, script: string): CriuWorker {
+function startWorker(name: string, script: string): CriuWorker {
   return new CriuWorker({
     nativeDirectory,
-    enter: [],
-    command: [criu(name, script)],
+    commandPrefix: [],
+    command: [writeFakeCriu(name, script)],
     environment: ['KRG_TEST=a b'],
   });
 }
 
-const LONG_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 test('a request goes there as it is, with the environment, and the answer comes back before the worker has ended', async () => {
-  const one = worker(
+  const criuWorker = startWorker(
     'good',
     'hear > request; echo "$KRG_TEST" > variable; say "\\010\\001\\020\\001"; hear > /dev/null',
   );
-  expect(one.usable).toBe(true);
-  expect(await one.ask(Buffer.from('0801120208ff', 'hex'), LONG_MS)).toBe(0);
+  expect(criuWorker.isUsable).toBe(true);
+  expect(await criuWorker.request(Buffer.from('0801120208ff', 'hex'), TIMEOUT_MS)).toBe(0);
   expect([read('request'), read('variable')]).toEqual(['0801120208ff', 'a b']);
-  one.stop();
+  criuWorker.stop();
 });
 
 test.each([
@@ -70,101 +70,107 @@ test.each([
   ['no answer, and success', 'hear > /dev/null', null],
   ['a signal', 'kill -9 $$', 137],
 ])('%s', async (_what, script, status) => {
-  expect(await worker('bad', script).ask(Buffer.from([8, 1]), LONG_MS)).toBe(status);
+  expect(await startWorker('bad', script).request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(status);
 });
 
 test('one that takes too long is killed', async () => {
-  expect(await worker('stuck', 'hear > /dev/null; exec sleep 1000').ask(Buffer.from([8, 1]), 100)).toBe(137);
+  expect(
+    await startWorker('stuck', 'hear > /dev/null; exec sleep 1000').request(Buffer.from([8, 1]), 100),
+  ).toBe(137);
 });
 
 test('one that is not needed ends, and cannot be asked any more', async () => {
-  const one = worker('idle', 'exec sleep 1000');
-  one.stop();
-  expect(await one.ask(Buffer.from([8, 1]), LONG_MS)).toBe(137);
-  expect(one.usable).toBe(false);
+  const criuWorker = startWorker('idle', 'exec sleep 1000');
+  criuWorker.stop();
+  expect(await criuWorker.request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(137);
+  expect(criuWorker.isUsable).toBe(false);
 });
 
 const SHIM_PID = 4_194_300; // above what this machine gives to anybody
-const CONVERSATION =
+const RESTORE_SCRIPT =
   'hear > request; stage pre-restore; hear > first; stage post-restore; hear > second; stage post-resume; hear > third; exit 0';
 
-function strings(texts: readonly string[]): Buffer {
+function encodeStrings(texts: readonly string[]): Buffer {
   return Buffer.from(texts.map((text) => `${text}\0`).join(''));
 }
 
 async function startShim(
-  incarnation: number,
+  generation: number,
   script: string,
-  more: readonly string[] = [],
+  extraArgs: readonly string[] = [],
 ): Promise<NativeLink> {
   for (const name of ['request', 'first', 'second', 'third']) writeFileSync(join(scratch.path, name), '');
-  const id = String(incarnation);
+  const id = String(generation);
   const env = { ...process.env, KRG_ADDRESS: sockets.address('shim', id) };
   execFileSync(join(nativeDirectory, 'krg-shim'), [String(SHIM_PID), id], { env });
   const shim = await sockets.open('shim', id);
   shims.push(shim);
   shim.send(
     FRAME.plan,
-    strings([`log=${join(scratch.path, 'log')}`, `arg=${criu(`shim-${incarnation}`, script)}`, ...more]),
+    encodeStrings([
+      `log=${join(scratch.path, 'log')}`,
+      `arg=${writeFakeCriu(`shim-${generation}`, script)}`,
+      ...extraArgs,
+    ]),
   );
   return shim;
 }
 
-const START = strings([`root=${SHIM_PID}`, `pids=${SHIM_PID}`, 'request=0802']);
+const START = encodeStrings([`root=${SHIM_PID}`, `pids=${SHIM_PID}`, 'request=0802']);
 
 test('a shim says yes to every stage but the last that can be undone, and to that one when it is told to go', async () => {
-  const shim = await startShim(1, CONVERSATION);
-  const held = shim.expect([FRAME.held, FRAME.failed], LONG_MS);
+  const shim = await startShim(1, RESTORE_SCRIPT);
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await held).type).toBe(FRAME.held);
-  expect([read('request'), read('first'), read('second')]).toEqual(['0802', YES, '']);
-  const still = shim.expect([FRAME.held, FRAME.failed], LONG_MS);
-  shim.send(FRAME.held);
-  expect((await still).type).toBe(FRAME.held);
-  const running = shim.expect([FRAME.running, FRAME.failed], LONG_MS);
-  shim.send(FRAME.go);
+  expect((await paused).type).toBe(FRAME.paused);
+  expect([read('request'), read('first'), read('second')]).toEqual(['0802', NOTIFY_ACK_HEX, '']);
+  const stillPaused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.paused);
+  expect((await stillPaused).type).toBe(FRAME.paused);
+  const running = shim.expect([FRAME.running, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.release);
   expect((await running).type).toBe(FRAME.running);
   await eventually(
     () => Promise.resolve(read('third')),
-    (text) => text === YES,
+    (text) => text === NOTIFY_ACK_HEX,
   );
-  expect(read('second')).toBe(YES);
-  const over = shim.until(() => false, LONG_MS);
-  shim.send(FRAME.leave);
-  await expect(over).rejects.toThrow('closed');
+  expect(read('second')).toBe(NOTIFY_ACK_HEX);
+  const closed = shim.until(() => false, TIMEOUT_MS);
+  shim.send(FRAME.quit);
+  await expect(closed).rejects.toThrow('closed');
 });
 
 test('a shim that is told to abort answers CRIU by hanging up, and ends when CRIU has', async () => {
   const shim = await startShim(
     2,
-    `${CONVERSATION.replace('hear > second;', 'hear > second; echo undone > third; exit 1;')}`,
+    `${RESTORE_SCRIPT.replace('hear > second;', 'hear > second; echo undone > third; exit 1;')}`,
   );
-  const held = shim.expect([FRAME.held, FRAME.failed], LONG_MS);
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await held).type).toBe(FRAME.held);
-  const over = shim.until(() => false, LONG_MS);
+  expect((await paused).type).toBe(FRAME.paused);
+  const closed = shim.until(() => false, TIMEOUT_MS);
   shim.send(FRAME.abort);
-  await expect(over).rejects.toThrow('closed');
+  await expect(closed).rejects.toThrow('closed');
   expect([read('second'), read('third')]).toEqual(['', 'undone']);
 });
 
 test('a shim whose CRIU is killed while it holds does not say that it still holds', async () => {
   const shim = await startShim(5, 'echo $$ > pid; hear > request; stage post-restore; exec sleep 1000');
-  const held = shim.expect([FRAME.held, FRAME.failed], LONG_MS);
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await held).type).toBe(FRAME.held);
-  const heard: number[] = [];
-  shim.on('frame', (frame) => heard.push(frame.type));
-  const failed = shim.expect([FRAME.failed], LONG_MS);
+  expect((await paused).type).toBe(FRAME.paused);
+  const frameTypes: number[] = [];
+  shim.on('frame', (frame) => frameTypes.push(frame.type));
+  const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
   const pid = Number(read('pid'));
   process.kill(pid, 'SIGKILL');
   await eventually(
     () => Promise.resolve(readStat(pid)?.state ?? 'Z'),
     (state) => state === 'Z',
   );
-  shim.send(FRAME.held);
+  shim.send(FRAME.paused);
   await failed;
-  expect(heard).toEqual([FRAME.failed]);
+  expect(frameTypes).toEqual([FRAME.failed]);
   shim.close();
 });
 
@@ -180,12 +186,12 @@ test.each<[string, string, RegExp]>([
     /^criu ended without asking/,
   ],
   ['is killed', 'hear > request; kill -9 $$', /^criu was killed/],
-])('a shim whose CRIU %s says so', async (_what, script, sentence) => {
+])('a shim whose CRIU %s says so', async (_what, script, message) => {
   writeFileSync(join(scratch.path, 'log'), '');
   const shim = await startShim(3, script);
-  const failed = shim.expect([FRAME.held, FRAME.failed], LONG_MS);
+  const failed = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
-  expect((await failed).payload.subarray(4).toString()).toMatch(sentence);
+  expect((await failed).payload.subarray(4).toString()).toMatch(message);
   shim.close();
 });
 
@@ -198,7 +204,7 @@ test('a shim that was only planned goes with its agent, and its CRIU with it', a
   shim.close();
   await eventually(
     () => Promise.resolve(existsSync(`/proc/${pid}`)),
-    (is) => !is,
+    (exists) => !exists,
   );
 });
 
@@ -213,7 +219,7 @@ test("a file that root opens for a user's program stays root's, whatever number 
     'user=1000:1000:0:',
     `place=${scratch.path}`,
   ]);
-  const failed = shim.expect([FRAME.failed], LONG_MS);
+  const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
   expect((await failed).payload.subarray(4).toString()).toMatch(/^criu failed/);
   expect(statSync(log).uid).toBe(0);

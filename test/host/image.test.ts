@@ -12,20 +12,20 @@ afterAll(() => folder.remove());
 
 const run = (
   script: string,
-  words: readonly string[],
+  args: readonly string[],
   input = '',
 ): { status: number | null; stdout: Buffer; stderr: string } => {
-  const { status, stdout, stderr } = spawnSync(join(SCRIPTS, script), words, { input });
+  const { status, stdout, stderr } = spawnSync(join(SCRIPTS, script), args, { input });
   return { status, stdout, stderr: stderr.toString() };
 };
 
 describe('what somebody adds to it', () => {
-  const refusal = (addition: string): string => {
+  const expectRejection = (addition: string): string => {
     const { status, stderr } = run('make-image', [join(folder.path, 'image'), addition]);
     expect(status).not.toBe(0);
     return stderr;
   };
-  const file = (name: string, mode: number): string => {
+  const writeFile = (name: string, mode: number): string => {
     const path = join(folder.path, name);
     writeFileSync(path, 'psk=secret\n');
     chmodSync(path, mode);
@@ -35,20 +35,22 @@ describe('what somebody adds to it', () => {
   beforeAll(() => chmodSync(folder.path, 0o755));
 
   test('a file that not everybody may read is refused, also behind a link or in a folder that is closed', () => {
-    const secret = file('wifi.conf', 0o600);
-    const why =
+    const secret = writeFile('wifi.conf', 0o600);
+    const expectedMessage =
       'may not be read by everybody here, and everybody in the network can read what is in the image.\n';
-    expect(refusal(secret)).toBe(`${secret} ${why}`);
+    expect(expectRejection(secret)).toBe(`${secret} ${expectedMessage}`);
     const link = join(folder.path, 'link');
     symlinkSync(secret, link);
-    expect(refusal(link)).toBe(`${link} ${why}`);
+    expect(expectRejection(link)).toBe(`${link} ${expectedMessage}`);
     mkdirSync(join(folder.path, 'closed'), { mode: 0o700 });
-    expect(refusal(file('closed/motd', 0o644))).toContain(why);
+    expect(expectRejection(writeFile('closed/motd', 0o644))).toContain(expectedMessage);
   });
 
   test('what is neither a file nor the name of a package is said before anything is fetched', () => {
-    expect(refusal(`${folder.path}/nothing`)).toBe(`${folder.path}/nothing is no file.\n`);
-    expect(refusal('--allow-anything')).toMatch(/wanted a package of Debian, or a file with its path/);
+    expect(expectRejection(`${folder.path}/nothing`)).toBe(`${folder.path}/nothing is no file.\n`);
+    expect(expectRejection('--allow-anything')).toMatch(
+      /wanted a package of Debian, or a file with its path/,
+    );
   });
 });
 
@@ -87,26 +89,26 @@ test('an update that is broken off leaves nothing in memory', async () => {
   expect(existsSync(directory)).toBe(true);
   update.kill();
   await once(update, 'close'); // also of what it has started
-  const isLeft = existsSync(directory);
+  const stillExists = existsSync(directory);
   rmSync(directory, { recursive: true, force: true });
-  expect([directory, isLeft]).toEqual([expect.stringMatching(/^\/run\/krg-next\./), false]);
+  expect([directory, stillExists]).toEqual([expect.stringMatching(/^\/run\/krg-next\./), false]);
 });
 
 test('the same files are the same bytes, whenever and in whatever order they were written', () => {
-  const write = (name: string, files: readonly string[], at: number): Buffer => {
+  const packTree = (name: string, files: readonly string[], mtime: number): Buffer => {
     const tree = join(folder.path, name);
     mkdirSync(join(tree, 'etc'), { recursive: true });
     for (const path of files) {
       writeFileSync(join(tree, path), path);
-      utimesSync(join(tree, path), at, at);
+      utimesSync(join(tree, path), mtime, mtime);
     }
     const { status, stdout, stderr } = run('image/pack', [tree]);
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
     return stdout;
   };
   const names = ['init', 'etc/hosts', 'etc/motd'];
-  const packed = write('first', names, 1);
+  const packed = packTree('first', names, 1);
   expect(packed.toString('latin1')).toMatch(/^070701.*TRAILER!!!/s);
-  expect(packed.equals(write('second', [...names].reverse(), 1_700_000_000))).toBe(true);
-  expect(packed.equals(write('third', names.slice(1), 1))).toBe(false);
+  expect(packed.equals(packTree('second', [...names].reverse(), 1_700_000_000))).toBe(true);
+  expect(packed.equals(packTree('third', names.slice(1), 1))).toBe(false);
 });

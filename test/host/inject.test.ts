@@ -13,7 +13,7 @@ test('who becomes a deputy while it is stopped is left as soon as it listens', a
   const ownGroup = readFileSync('/proc/self/cgroup', 'utf8').match(/^0::(.*)$/m)?.[1] ?? '';
   const mount = readFileSync('/proc/mounts', 'utf8').match(/^\S+ (\S+) cgroup2 /m)?.[1] ?? '';
   try {
-    let passedMs = 0;
+    let elapsedMs = 0;
     for (const program of programs) {
       const pid = program.pid ?? 0;
       await eventually(
@@ -27,20 +27,20 @@ test('who becomes a deputy while it is stopped is left as soon as it listens', a
       );
       const address = `krg-test-${pid}`;
       const variables = [`KRG_DEPUTY=${pid}`, `KRG_ADDRESS=${address}`, 'KRG_CHANNELS=', 'KRG_COMM=sleep'];
-      const sinceMs = performance.now();
+      const startMs = performance.now();
       execFileSync(join(native, 'krg-inject'), [
         ...['--pid', String(pid), '--procs', join(mount, ownGroup, 'cgroup.procs')],
         ...['--exec', join(native, 'krg-deputy'), ...variables.flatMap((variable) => ['--env', variable])],
         ...['--', 'sleep', '600'],
       ]);
-      passedMs += performance.now() - sinceMs;
+      elapsedMs += performance.now() - startMs;
       expect(readFileSync('/proc/net/unix', 'utf8')).toContain(`@${address}`);
       await eventually(
         async () => readStat(pid)?.state,
         (state) => state === 'T',
       );
     }
-    expect(passedMs).toBeLessThan(800 * PROGRAMS); // an injector that never hears of it gives up after 1 s
+    expect(elapsedMs).toBeLessThan(800 * PROGRAMS); // an injector that never hears of it gives up after 1 s
   } finally {
     programs.forEach((program) => program.kill('SIGKILL'));
   }

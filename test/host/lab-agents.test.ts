@@ -8,7 +8,7 @@ beforeAll(async () => {
 });
 
 /** The node's row of krglab status. */
-async function rowOf(node: string): Promise<string> {
+async function statusRowOf(node: string): Promise<string> {
   return (await lab.status()).split('\n').find((line) => line.startsWith(node)) ?? '';
 }
 
@@ -19,9 +19,9 @@ const agentPid = async (node: string): Promise<string> =>
     "ps -e -o pid=,args= | awk '$2 ~ /node$/ && / [^ ]*agent.main.js / { print $1 }'",
   ]);
 
-async function until(look: () => Promise<boolean>): Promise<void> {
+async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
   for (let tries = 0; tries < 100; tries += 1) {
-    if (await look()) return;
+    if (await condition()) return;
     await new Promise((resolve) => {
       setTimeout(resolve, 100);
     });
@@ -30,7 +30,7 @@ async function until(look: () => Promise<boolean>): Promise<void> {
 }
 
 test('start returns when every agent sees all others', async () => {
-  for (const node of ['n1', 'n2', 'n3']) expect(await rowOf(node)).toMatch(/ up +n1 n2 n3$/);
+  for (const node of ['n1', 'n2', 'n3']) expect(await statusRowOf(node)).toMatch(/ up +n1 n2 n3$/);
   expect(await lab.output('n2', ['krgadm', 'nodes', 'status'])).toBe('1:online\n2:online\n3:online');
 });
 
@@ -50,14 +50,15 @@ test('an agent that ends is started again', async () => {
   const before = await agentPid('n3');
   expect(before).toMatch(/^\d+$/);
   await lab.output('n3', ['kill', '-KILL', before]);
-  await until(async () => /^\d+$/.test(await agentPid('n3')) && (await agentPid('n3')) !== before);
-  await until(async () => (await rowOf('n3')).endsWith('n1 n2 n3'));
+  await waitUntil(async () => /^\d+$/.test(await agentPid('n3')) && (await agentPid('n3')) !== before);
+  await waitUntil(async () => (await statusRowOf('n3')).endsWith('n1 n2 n3'));
 });
 
 test('boot returns when the node and the others see each other again', async () => {
   await lab.kill('n2');
   await lab.boot('n2');
-  expect(await rowOf('n2')).toMatch(/ up +n1 n2 n3$/);
+  expect(await statusRowOf('n2')).toMatch(/ up +n1 n2 n3$/);
   // what the others have heard of its end may still reach one of them, until it objects
-  for (const node of ['n1', 'n3']) await until(async () => (await rowOf(node)).endsWith(' n1 n2 n3'));
+  for (const node of ['n1', 'n3'])
+    await waitUntil(async () => (await statusRowOf(node)).endsWith(' n1 n2 n3'));
 });

@@ -2,7 +2,7 @@
 // when it ends.
 import { existsSync } from 'node:fs';
 import { startLab, type Lab } from '../helpers/lab';
-import { tracesOf } from '../helpers/lab-traces';
+import { leftoversOf } from '../helpers/lab-traces';
 
 let lab: Lab;
 
@@ -38,5 +38,5 @@ test('what a node writes to /etc and /var/lib is its own, and survives a loss of
 test('what is started in the background ends with the lab', async () => {
   await lab.output('n2', ['sh', '-c', 'setsid sleep 1000 </dev/null >/dev/null 2>&1 &']);
   await lab.stop();
-  expect(tracesOf(lab.name)).toEqual([]);
+  expect(leftoversOf(lab.name)).toEqual([]);
 });

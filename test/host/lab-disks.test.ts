@@ -3,22 +3,22 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { spawnKrglab, startLab, type Lab } from '../helpers/lab';
-import { tracesOf } from '../helpers/lab-traces';
+import { leftoversOf } from '../helpers/lab-traces';
 import { scratchDirectory } from '../helpers/scratch';
 import { makeSmallRoot } from '../helpers/small-root';
 
 let lab: Lab;
-let small: string;
+let minimalRoot: string;
 const shell = (node: string, script: string): Promise<string> =>
   lab.output(node, ['sh', '-c', script], { cwd: '/' });
 
 beforeAll(async () => {
-  small = mkdtempSync(join(tmpdir(), 'krg-root-'));
-  makeSmallRoot(small);
-  lab = await startLab({ nodes: 3, agent: false, disks: 'own', roots: [`n3=${small}`] });
+  minimalRoot = mkdtempSync(join(tmpdir(), 'krg-root-'));
+  makeSmallRoot(minimalRoot);
+  lab = await startLab({ nodes: 3, agent: false, disks: 'own', roots: [`n3=${minimalRoot}`] });
 });
 afterAll(() => {
-  rmSync(small, { recursive: true });
+  rmSync(minimalRoot, { recursive: true });
 });
 
 test("a node has the machine's files, and what it writes, changes or removes is its own", async () => {
@@ -52,13 +52,13 @@ test('a node can have the files of another distribution, with krg and nothing el
     await shell('n3', 'krglab --version; ls -d /usr/bin/python3 /usr/bin/gcc /home 2>&1 || true'),
   ).toMatch(/^\d[.\d]+\n(.*No such file.*\n?){3}$/);
   await shell('n3', 'echo x >/usr/probe');
-  expect(existsSync(join(small, 'usr/probe'))).toBe(false);
+  expect(existsSync(join(minimalRoot, 'usr/probe'))).toBe(false);
 });
 
 test('its disk is gone with the lab', async () => {
   await lab.stop();
-  expect(tracesOf(lab.name)).toEqual([]);
-  expect(existsSync('/usr/bin/env') && existsSync(join(small, 'usr/bin'))).toBe(true);
+  expect(leftoversOf(lab.name)).toEqual([]);
+  expect(existsSync('/usr/bin/env') && existsSync(join(minimalRoot, 'usr/bin'))).toBe(true);
 });
 
 test('a tree without what a node needs is refused with what is missing', async () => {

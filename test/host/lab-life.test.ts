@@ -5,46 +5,46 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { endCgroup, makeCgroup } from '../../lab/cgroups';
+import { destroyCgroup, makeCgroup } from '../../lab/cgroups';
 import { cgroup2Mount } from '../../lab/machine';
 import { eventually } from '../helpers/eventually';
 import { freshLabName, spawnKrglab, startLab, withLab } from '../helpers/lab';
-import { connects, serve } from '../helpers/lab-network';
-import { hostLinks, tracesOf } from '../helpers/lab-traces';
-import { Running, type CommandResult } from '../helpers/running';
+import { canConnect, serve } from '../helpers/lab-network';
+import { hostLinks, leftoversOf } from '../helpers/lab-traces';
+import { TestProcess, type CommandResult } from '../helpers/running';
 
 const krglab = async (...args: string[]): Promise<CommandResult> => spawnKrglab(args, { stdin: '' }).result();
 
 test('two labs run side by side, with the same addresses, and do not see each other', async () => {
-  const [one, two] = await Promise.all([startLab({ agent: false }), startLab({ agent: false })]);
-  const server = await serve(one, 'n2');
-  expect(await connects(one, 'n1', 'n2')).toBe(true);
-  expect(await connects(two, 'n1', 'n2')).toBe(false);
-  await two.stop();
-  expect(await connects(one, 'n1', 'n2')).toBe(true);
-  expect(tracesOf(two.name)).toEqual([]);
-  await one.stop();
+  const [first, second] = await Promise.all([startLab({ agent: false }), startLab({ agent: false })]);
+  const server = await serve(first, 'n2');
+  expect(await canConnect(first, 'n1', 'n2')).toBe(true);
+  expect(await canConnect(second, 'n1', 'n2')).toBe(false);
+  await second.stop();
+  expect(await canConnect(first, 'n1', 'n2')).toBe(true);
+  expect(leftoversOf(second.name)).toEqual([]);
+  await first.stop();
   expect((await server.result()).code).toBe(137);
 });
 
 test('stop leaves nothing, whatever runs in the nodes', async () => {
   const links = hostLinks();
   const lab = await startLab({ nodes: 3, agent: false });
-  const stubborn = lab.spawn('n1', [
+  const unkillable = lab.spawn('n1', [
     'sh',
     '-c',
     "trap '' TERM INT HUP; setsid sleep 1000 & echo up; while :; do sleep 1; done",
   ]);
-  await stubborn.printed(/up/);
+  await unkillable.waitForOutput(/up/);
   await lab.output('n2', [
     'sh',
     '-c',
     'cd "$(awk \'$3 == "cgroup2" { print $2 }\' /proc/mounts | tail -n 1)" && mkdir -p krg/unit && ' +
       '{ sleep 1000 & echo $! >krg/unit/cgroup.procs; echo 1 >krg/unit/cgroup.freeze; }',
   ]);
-  expect(tracesOf(lab.name).length).toBeGreaterThan(8);
+  expect(leftoversOf(lab.name).length).toBeGreaterThan(8);
   await lab.stop();
-  expect(tracesOf(lab.name)).toEqual([]);
+  expect(leftoversOf(lab.name)).toEqual([]);
   expect(hostLinks()).toEqual(links);
 });
 
@@ -61,43 +61,44 @@ test.each([
   start.kill('SIGINT');
   const result = await start.result();
   expect(result.code ?? result.signal).toBe(file === '' ? 'SIGINT' : 130);
-  expect(tracesOf(name)).toEqual([]);
+  expect(leftoversOf(name)).toEqual([]);
 });
 
 test('neither does that of krgview --demo, and it complains of nothing', async () => {
-  const krgview = new Running(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
+  const krgview = new TestProcess(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
   const name = `view${krgview.child.pid}`;
   while (!krgview.hasEnded && !existsSync(join('/run', `krglab-${name}`, 'hub/init.json')))
     await new Promise(setImmediate);
   krgview.kill('SIGINT');
   expect(await krgview.result()).toMatchObject({ code: 130, stderr: '' });
-  expect(tracesOf(name)).toEqual([]);
+  expect(leftoversOf(name)).toEqual([]);
 });
 
 test('a krgview --demo that is killed leaves nothing either', async () => {
-  const krgview = new Running(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
+  const krgview = new TestProcess(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
   const name = `view${krgview.child.pid}`;
   while (!krgview.hasEnded && !existsSync(join('/run', `krglab-${name}`, 'n1/init.json')))
     await new Promise(setImmediate);
   krgview.kill('SIGKILL');
   await eventually(
-    () => Promise.resolve(tracesOf(name)),
+    () => Promise.resolve(leftoversOf(name)),
     (traces) => traces.length === 0,
   );
 });
 
 // takes the kernel a while to end
-const LARGE = 'import time; large = b"x" * (300 << 20); print("up", flush=True); time.sleep(60)';
+const LARGE_PROCESS = 'import time; large = b"x" * (300 << 20); print("up", flush=True); time.sleep(60)';
 
 test('what enters the cgroup of a node that is being ended is ended, too', async () => {
   const cgroup = join(cgroup2Mount(), freshLabName());
   makeCgroup(cgroup);
-  const [inside, late] = [spawn('python3', ['-c', LARGE]), spawn('sleep', ['60'])];
+  const [inside, late] = [spawn('python3', ['-c', LARGE_PROCESS]), spawn('sleep', ['60'])];
   await once(inside.stdout, 'data');
-  const enter = ({ pid }: ChildProcess): void => writeFileSync(join(cgroup, 'cgroup.procs'), String(pid));
-  enter(inside);
-  const ended = endCgroup(cgroup);
-  enter(late);
+  const joinCgroup = ({ pid }: ChildProcess): void =>
+    writeFileSync(join(cgroup, 'cgroup.procs'), String(pid));
+  joinCgroup(inside);
+  const ended = destroyCgroup(cgroup);
+  joinCgroup(late);
   expect(await ended).toBe(true);
   expect(existsSync(cgroup)).toBe(false);
 });
@@ -110,7 +111,7 @@ test('stop ends a lab whose start was killed half-way', async () => {
   await start.result();
   expect((await krglab('--name', name, 'start', '--no-agent')).stderr).toMatch(/already running/);
   expect(await krglab('stop', '--name', name)).toMatchObject({ code: 0, stderr: '' });
-  expect(tracesOf(name)).toEqual([]);
+  expect(leftoversOf(name)).toEqual([]);
 });
 
 test('a node that cannot start takes the lab back, says why and what its log says', async () => {
@@ -127,7 +128,7 @@ test('a node that cannot start takes the lab back, says why and what its log say
     expect(result.stderr).toMatch(
       /^krglab: n\d did not start; the end of its log:\n {2}no mounting today\n$/,
     );
-    expect(tracesOf(name)).toEqual([]);
+    expect(leftoversOf(name)).toEqual([]);
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -164,11 +165,11 @@ describe('what cannot be is one sentence', () => {
       ['--name', 'krgtnone', 'status'],
       'no lab called krgtnone is running; "krglab --name krgtnone start" starts one',
     ],
-  ] as const)('%i: %j', async (code, args, sentence) => {
+  ] as const)('%i: %j', async (code, args, message) => {
     const result = await krglab(...args);
     expect(result).toMatchObject({ code, stdout: '' });
-    expect(result.stderr).toMatch(typeof sentence === 'string' ? `krglab: ${sentence}\n` : /./);
-    if (sentence instanceof RegExp) expect(result.stderr.replace(/^krglab: |\n$/g, '')).toMatch(sentence);
+    expect(result.stderr).toMatch(typeof message === 'string' ? `krglab: ${message}\n` : /./);
+    if (message instanceof RegExp) expect(result.stderr.replace(/^krglab: |\n$/g, '')).toMatch(message);
   });
 
   test('1: a second lab of the same name, an unknown node, a cable to oneself', async () => {

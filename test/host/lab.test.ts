@@ -2,9 +2,9 @@
 // behind.
 import { readFileSync } from 'node:fs';
 import { KRGLAB, startLab, type Lab } from '../helpers/lab';
-import { ADDRESS, connects, serve } from '../helpers/lab-network';
+import { ADDRESS, canConnect, serve } from '../helpers/lab-network';
 import { cgroupsOf, hostLinks } from '../helpers/lab-traces';
-import { Running } from '../helpers/running';
+import { TestProcess } from '../helpers/running';
 
 let lab: Lab;
 const links = hostLinks();
@@ -51,17 +51,19 @@ describe('a node', () => {
 
   test('gives its processes PIDs of its own range, on its own CPU', async () => {
     const script = 'echo $$ && taskset -cp $$ | sed "s/.*: //"';
-    const seen = await Promise.all(['n1', 'n2', 'n3'].map((node) => lab.output(node, ['sh', '-c', script])));
-    const [first, second, third] = seen.map((text) => text.split('\n')[1]);
+    const outputs = await Promise.all(
+      ['n1', 'n2', 'n3'].map((node) => lab.output(node, ['sh', '-c', script])),
+    );
+    const [first, second, third] = outputs.map((text) => text.split('\n')[1]);
     expect([first, second].sort()).toEqual(['0', '1']);
     expect(third).toBe(first);
-    expect(seen.map((text) => Number(text.split('\n')[0]) >>> 16)).toEqual([1, 2, 3]);
+    expect(outputs.map((text) => Number(text.split('\n')[0]) >>> 16)).toEqual([1, 2, 3]);
   });
 
   test('reaches the others and not the machine', async () => {
     const server = await serve(lab, 'n2');
-    expect(await connects(lab, 'n1', 'n2')).toBe(true);
-    expect(await connects(lab, 'n3', 'n2')).toBe(true);
+    expect(await canConnect(lab, 'n1', 'n2')).toBe(true);
+    expect(await canConnect(lab, 'n3', 'n2')).toBe(true);
     expect((await lab.output('n1', ['ip', 'route'])).trim()).toBe(
       `10.77.0.0/24 dev eth0 proto kernel scope link src ${ADDRESS.n1}`,
     );
@@ -110,7 +112,7 @@ describe('krglab exec', () => {
       const script = `trap 'echo ${signal}; exit 9' ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
       // dash forgets a signal that comes between its vfork and the exec
       const command = lab.spawn('n1', ['bash', '-c', script]);
-      await command.printed(/ready/);
+      await command.waitForOutput(/ready/);
       command.kill(signal);
       expect(await command.result()).toMatchObject({ code: 9, stdout: `ready\n${signal}\n` });
     },
@@ -132,7 +134,7 @@ describe('krglab exec', () => {
     const inner =
       'trap "echo interrupted; go=on" INT; tty; while [ "$(stty size)" != "33 99" ]; do sleep 0.05; done; echo ready; ' +
       'while [ -z "$go" ]; do sleep 0.05; done; read -r line; echo "got $line"; exit 5';
-    const run = new Running('python3', [
+    const run = new TestProcess('python3', [
       '-c',
       script,
       KRGLAB,

@@ -12,7 +12,7 @@ import { scratchDirectory } from '../helpers/migration';
 const nativeDirectory = join(__dirname, '../../native/build');
 const scratch = scratchDirectory();
 const sockets = new NativeSockets(nativeDirectory, scratch.path);
-const TAKE = `import socket, sys
+const SQUAT_SCRIPT = `import socket, sys
 s = socket.socket(socket.AF_UNIX)
 s.bind(chr(0) + sys.argv[1])
 s.listen()
@@ -20,50 +20,50 @@ print(flush=True)
 while True:
     c = s.accept()[0]
     print(c.recv(99), flush=True)`;
-const takers: ChildProcess[] = [];
+const squatters: ChildProcess[] = [];
 
 afterAll(() => {
-  takers.forEach((taker) => taker.kill());
+  squatters.forEach((squatter) => squatter.kill());
   sockets.close();
   scratch.remove();
 });
 
 /** Somebody who is at an address, and says what he hears. */
-async function take(address: string, uid: number): Promise<ChildProcess> {
-  const taker = spawn('python3', ['-c', TAKE, address], {
+async function squat(address: string, uid: number): Promise<ChildProcess> {
+  const squatter = spawn('python3', ['-c', SQUAT_SCRIPT, address], {
     uid,
     gid: uid,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  takers.push(taker);
-  await once(taker.stdout as never, 'data');
-  return taker;
+  squatters.push(squatter);
+  await once(squatter.stdout as never, 'data');
+  return squatter;
 }
 
-const heard = async (taker: ChildProcess): Promise<string> =>
-  String((await once(taker.stdout as never, 'data'))[0]).trim();
+const nextReceived = async (squatter: ChildProcess): Promise<string> =>
+  String((await once(squatter.stdout as never, 'data'))[0]).trim();
 
 test('a user at the address of a program of root gets no word, and root does', async () => {
-  const user = await take(sockets.address('shim', '1'), ATTACKER);
-  const nothing = heard(user);
+  const user = await squat(sockets.address('shim', '1'), ATTACKER);
+  const userReceived = nextReceived(user);
   await expect(sockets.open('shim', '1', { tries: 1 })).rejects.toThrow('krg-shim of 1 does not listen');
-  expect(await nothing).toBe("b''");
-  const root = await take(sockets.address('shim', '2'), 0);
-  const said = heard(root);
+  expect(await userReceived).toBe("b''");
+  const root = await squat(sockets.address('shim', '2'), 0);
+  const rootReceived = nextReceived(root);
   (await sockets.open('shim', '2')).send(FRAME.link);
-  expect(await said).toBe(String.raw`b'\x01\x00\x00\x00 '`);
+  expect(await rootReceived).toBe(String.raw`b'\x01\x00\x00\x00 '`);
 });
 
 test('a deputy is the process that became it, whoever else its user has', async () => {
-  const deputy = await take(sockets.address('deputy', '1'), ATTACKER);
-  await expect(sockets.open('deputy', '1', { tries: 1, hostPid: process.pid })).rejects.toThrow('listen');
-  (await sockets.open('deputy', '1', { tries: 1, hostPid: deputy.pid })).close();
+  const deputy = await squat(sockets.address('deputy', '1'), ATTACKER);
+  await expect(sockets.open('deputy', '1', { tries: 1, outerPid: process.pid })).rejects.toThrow('listen');
+  (await sockets.open('deputy', '1', { tries: 1, outerPid: deputy.pid })).close();
 });
 
 test('the next agent finds who is there, also when krg-door has ended; another place has other addresses', async () => {
   const other = scratchDirectory();
   const next = new NativeSockets(nativeDirectory, scratch.path);
-  const root = await take(sockets.address('shim', '3'), 0);
+  const root = await squat(sockets.address('shim', '3'), 0);
   (await next.open('shim', '3')).close();
   next.close();
   (await next.open('shim', '3')).close();
@@ -75,7 +75,7 @@ test('the next agent finds who is there, also when krg-door has ended; another p
   other.remove();
 });
 
-const CROWD = `import socket, sys, threading
+const FLOOD_SCRIPT = `import socket, sys, threading
 def connect():
     while True:
         with socket.socket(socket.AF_UNIX) as s: s.connect(sys.argv[1])
@@ -86,12 +86,14 @@ sys.stdin.read()`;
 test('who connects to one socket all the time does not keep others from the next', async () => {
   const end = (socket: Socket): void => void socket.destroy();
   const paths = ['one', 'next'].map((name) => join(scratch.path, name));
-  const doors = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));
-  const listener = new SocketListener(nativeDirectory, doors, console as never);
+  const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));
+  const listener = new SocketListener(nativeDirectory, endpoints, console as never);
   await listener.open();
-  const crowd = spawn('python3', ['-c', CROWD, paths[0] ?? ''], { stdio: ['pipe', 'pipe', 'ignore'] });
-  await once(crowd.stdout, 'data');
-  for (let time = 0; time < 20; time++) await once(connect(paths[1] ?? '').resume(), 'close');
-  crowd.kill();
+  const flooder = spawn('python3', ['-c', FLOOD_SCRIPT, paths[0] ?? ''], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
+  await once(flooder.stdout, 'data');
+  for (let attempt = 0; attempt < 20; attempt++) await once(connect(paths[1] ?? '').resume(), 'close');
+  flooder.kill();
   listener.close();
 });

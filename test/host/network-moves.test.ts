@@ -4,19 +4,27 @@ import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { connected, follow, leave, lend, Place, Program, runFiles } from '../helpers/places';
+import {
+  startConnected,
+  takeOverSocket,
+  detachSocket,
+  lendSocket,
+  ProxiedNetwork,
+  Program,
+  runUserFiles,
+} from '../helpers/places';
 import { withTun } from '../helpers/tun';
 
-const CLOSED_MS = 200; // the host has long told its home by then
+const CLOSE_DELAY_MS = 200; // the host has long told its home by then
 
-let places: [Place, Place];
+let nodes: [ProxiedNetwork, ProxiedNetwork];
 beforeAll(async () => {
-  places = [await Place.open(), await Place.open()];
+  nodes = [await ProxiedNetwork.open(), await ProxiedNetwork.open()];
 });
-afterAll(() => Promise.all(places.map((place) => place.close())));
+afterAll(() => Promise.all(nodes.map((place) => place.close())));
 
 /** Whoever connects says "hello", and resolves with what he hears. */
-async function call(port: number): Promise<string> {
+async function sendHello(port: number): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   socket.write('hello');
   const [data] = (await once(socket, 'data')) as [Buffer];
@@ -27,125 +35,125 @@ async function call(port: number): Promise<string> {
 withTun.each(['127.0.0.1', '::1'])(
   'a connection to %s goes on from place to place, with all that was unread',
   async (address) => {
-    const { program: first, ways, far } = await connected(address);
+    const { program: first, addresses, peerSocket } = await startConnected(address);
     const heard: Buffer[] = [];
-    far.on('data', (data: Buffer) => heard.push(data));
+    peerSocket.on('data', (data: Buffer) => heard.push(data));
     const sent = randomBytes(1 << 20);
-    far.write(sent);
-    expect(await first.say("it.sendall(b'one ')")).toBe('None');
-    expect(await first.say('hashlib.md5(it.recv(100, socket.MSG_WAITALL)).hexdigest()')).not.toBe('');
+    peerSocket.write(sent);
+    expect(await first.evaluate("it.sendall(b'one ')")).toBe('None');
+    expect(await first.evaluate('hashlib.md5(it.recv(100, socket.MSG_WAITALL)).hexdigest()')).not.toBe('');
 
-    const [one, two] = places;
-    await lend(first, one);
-    const second = await follow(first, one, ways);
-    one.settle(true);
-    await second.say("it.sendall(b'two ')");
+    const [firstNode, secondNode] = nodes;
+    await lendSocket(first, firstNode);
+    const second = await takeOverSocket(first, firstNode, addresses);
+    firstNode.settle(true);
+    await second.evaluate("it.sendall(b'two ')");
     const read = (from: number, bytes: number): string => sent.subarray(from, from + bytes).toString('hex');
-    expect(await second.say('it.recv(1000, socket.MSG_WAITALL).hex()')).toBe(read(100, 1000));
+    expect(await second.evaluate('it.recv(1000, socket.MSG_WAITALL).hex()')).toBe(read(100, 1000));
 
-    await leave(second, one, two);
-    const third = await follow(second, two, ways);
-    two.settle(true);
-    one.settle(false);
-    await third.say("it.sendall(b'three')");
-    expect(await third.say('it.recv(2000, socket.MSG_WAITALL).hex()')).toBe(read(1100, 2000));
-    const ended = once(far, 'end');
-    await third.say('it.shutdown(socket.SHUT_WR)');
+    await detachSocket(second, firstNode, secondNode);
+    const third = await takeOverSocket(second, secondNode, addresses);
+    secondNode.settle(true);
+    firstNode.settle(false);
+    await third.evaluate("it.sendall(b'three')");
+    expect(await third.evaluate('it.recv(2000, socket.MSG_WAITALL).hex()')).toBe(read(1100, 2000));
+    const ended = once(peerSocket, 'end');
+    await third.evaluate('it.shutdown(socket.SHUT_WR)');
     await ended;
     expect(Buffer.concat(heard).toString()).toBe('one two three');
-    far.end('bye');
-    expect(await third.say(`len(it.recv(${sent.length - 3100}, socket.MSG_WAITALL))`)).toBe(
+    peerSocket.end('bye');
+    expect(await third.evaluate(`len(it.recv(${sent.length - 3100}, socket.MSG_WAITALL))`)).toBe(
       String(sent.length - 3100),
     );
-    expect(await third.say('it.recv(9), it.recv(9)')).toBe("(b'bye', b'')");
+    expect(await third.evaluate('it.recv(9), it.recv(9)')).toBe("(b'bye', b'')");
     third.end();
   },
 );
 
 withTun('the end of what a program has left behind is heard by nobody', async () => {
-  const [one, two] = places;
-  const { program: first, ways, far } = await connected();
-  await lend(first, one);
-  const second = await follow(first, one, ways);
-  one.settle(true);
-  await leave(second, one, two);
-  const third = await follow(second, two, ways); // the second ends, and closes its socket
-  two.settle(true);
-  await new Promise((resolve) => setTimeout(resolve, CLOSED_MS));
-  one.settle(false);
-  const heard = once(far, 'data') as Promise<[Buffer]>;
-  await third.say("it.sendall(b'still here')");
+  const [firstNode, secondNode] = nodes;
+  const { program: first, addresses, peerSocket } = await startConnected();
+  await lendSocket(first, firstNode);
+  const second = await takeOverSocket(first, firstNode, addresses);
+  firstNode.settle(true);
+  await detachSocket(second, firstNode, secondNode);
+  const third = await takeOverSocket(second, secondNode, addresses); // the second ends, and closes its socket
+  secondNode.settle(true);
+  await new Promise((resolve) => setTimeout(resolve, CLOSE_DELAY_MS));
+  firstNode.settle(false);
+  const heard = once(peerSocket, 'data') as Promise<[Buffer]>;
+  await third.evaluate("it.sendall(b'still here')");
   expect(String((await heard)[0])).toBe('still here');
-  far.destroy();
+  peerSocket.destroy();
   third.end();
 });
 
 withTun('who has called a server is answered where it is by then', async () => {
-  const [one, two] = places;
+  const [firstNode, secondNode] = nodes;
   const listen = (port: string): string => `it = socket.create_server(('127.0.0.1', ${port}))`;
   const answer = "it.setblocking(True); other = it.accept()[0]; other.sendall(other.recv(9) + b' from HERE')";
   const first = await Program.start();
-  await first.say(listen('0'));
-  const port = await first.say('it.getsockname()[1]');
-  const early = [call(Number(port)), call(Number(port))];
-  await lend(first, one);
-  const second = await Program.start(one);
-  await second.say(listen(port));
-  one.settle(true);
+  await first.evaluate(listen('0'));
+  const port = await first.evaluate('it.getsockname()[1]');
+  const early = [sendHello(Number(port)), sendHello(Number(port))];
+  await lendSocket(first, firstNode);
+  const second = await Program.start(firstNode);
+  await second.evaluate(listen(port));
+  firstNode.settle(true);
   first.end();
-  await second.say(answer.replace('HERE', 'one'));
-  const late = [call(Number(port)), call(Number(port))];
-  await leave(second, one, two);
-  const third = await Program.start(two);
-  await third.say(listen(port));
-  two.settle(true);
-  one.settle(false);
+  await second.evaluate(answer.replace('HERE', 'one'));
+  const late = [sendHello(Number(port)), sendHello(Number(port))];
+  await detachSocket(second, firstNode, secondNode);
+  const third = await Program.start(secondNode);
+  await third.evaluate(listen(port));
+  secondNode.settle(true);
+  firstNode.settle(false);
   second.end();
-  for (let calls = 1; calls < 4; calls++) await third.say(answer.replace('HERE', 'two'));
+  for (let calls = 1; calls < 4; calls++) await third.evaluate(answer.replace('HERE', 'two'));
   const answers = await Promise.all([...early, ...late]);
   expect(answers.sort()).toEqual(['hello from one', ...Array<string>(3).fill('hello from two')]);
   third.end();
 });
 
 withTun('a program that does not move after all has lost nothing', async () => {
-  const [one, two] = places;
-  const { program: first, ways, far } = await connected();
+  const [firstNode, secondNode] = nodes;
+  const { program: first, addresses, peerSocket } = await startConnected();
   const heard: Buffer[] = [];
-  far.on('data', (data: Buffer) => heard.push(data));
-  far.write('abc');
-  const attempt = async (last: Program, place: Place): Promise<void> => {
+  peerSocket.on('data', (data: Buffer) => heard.push(data));
+  peerSocket.write('abc');
+  const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
     const next = await Program.start(place);
-    await next.say('it = socket.socket()');
-    await runFiles('connect', `${next.pid}:${await next.say('it.fileno()')}`, ...ways);
+    await next.evaluate('it = socket.socket()');
+    await runUserFiles('connect', `${next.pid}:${await next.evaluate('it.fileno()')}`, ...addresses);
     place.settle(false);
     next.end();
-    await last.say("it.sendall(b'here ')");
+    await last.evaluate("it.sendall(b'here ')");
   };
-  await lend(first, one);
-  await attempt(first, one);
-  expect(await first.say('it.recv(2)')).toBe("b'ab'");
-  await lend(first, one);
-  const second = await follow(first, one, ways);
-  one.settle(true);
-  far.write('def');
-  await leave(second, one, two);
-  await attempt(second, two);
-  one.settle(true);
-  expect(await second.say('it.recv(4, socket.MSG_WAITALL)')).toBe("b'cdef'");
-  await leave(second, one);
-  one.settle(true);
-  const ended = once(far, 'end');
-  await second.say('it.shutdown(socket.SHUT_WR)');
+  await lendSocket(first, firstNode);
+  await abortMigration(first, firstNode);
+  expect(await first.evaluate('it.recv(2)')).toBe("b'ab'");
+  await lendSocket(first, firstNode);
+  const second = await takeOverSocket(first, firstNode, addresses);
+  firstNode.settle(true);
+  peerSocket.write('def');
+  await detachSocket(second, firstNode, secondNode);
+  await abortMigration(second, secondNode);
+  firstNode.settle(true);
+  expect(await second.evaluate('it.recv(4, socket.MSG_WAITALL)')).toBe("b'cdef'");
+  await detachSocket(second, firstNode);
+  firstNode.settle(true);
+  const ended = once(peerSocket, 'end');
+  await second.evaluate('it.shutdown(socket.SHUT_WR)');
   await ended;
   expect(Buffer.concat(heard).toString()).toBe('here here ');
-  far.end();
+  peerSocket.end();
   second.end();
 });
 
 withTun('a member of a multicast group stays', async () => {
-  const [one] = places;
+  const [firstNode] = nodes;
   const program = await Program.start();
-  const lent = (): Promise<unknown> => lend(program, one);
+  const handOver = (): Promise<unknown> => lendSocket(program, firstNode);
   for (const [family, group] of [
     [
       'AF_INET',
@@ -156,47 +164,47 @@ withTun('a member of a multicast group stays', async () => {
       "IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, socket.inet_pton(10, 'ff02::1:2') + bytes([1, 0, 0, 0])",
     ],
   ]) {
-    await program.say(`it = socket.socket(socket.${family}, socket.SOCK_DGRAM); it.bind(('', 0))`);
-    await program.say(`it.setsockopt(socket.${group})`);
-    await expect(lent()).rejects.toThrow('it is a member of a multicast group');
+    await program.evaluate(`it = socket.socket(socket.${family}, socket.SOCK_DGRAM); it.bind(('', 0))`);
+    await program.evaluate(`it.setsockopt(socket.${group})`);
+    await expect(handOver()).rejects.toThrow('it is a member of a multicast group');
   }
   program.end();
 });
 
 withTun('datagrams find a program wherever it is', async () => {
-  const [one, two] = places;
-  const near = createSocket('udp4').bind(0, '127.0.0.1');
-  await once(near, 'listening');
+  const [firstNode, secondNode] = nodes;
+  const client = createSocket('udp4').bind(0, '127.0.0.1');
+  await once(client, 'listening');
   const bind = (port: string): string =>
     `it = socket.socket(type=socket.SOCK_DGRAM); it.bind(('127.0.0.1', ${port}))`;
   const answer = 'data, who = it.recvfrom(99); it.sendto(data + b" heard", who)';
   const heard = async (program: Program): Promise<string> => {
-    const message = once(near, 'message') as Promise<[Buffer]>;
-    await program.say(answer);
+    const message = once(client, 'message') as Promise<[Buffer]>;
+    await program.evaluate(answer);
     return String((await message)[0]);
   };
-  const ask = (program: Program, port: string): Promise<string> => {
-    near.send('hello', Number(port), '127.0.0.1');
+  const sendAndEcho = (program: Program, port: string): Promise<string> => {
+    client.send('hello', Number(port), '127.0.0.1');
     return heard(program);
   };
   const first = await Program.start();
-  await first.say(bind('0'));
-  const port = await first.say('it.getsockname()[1]');
-  near.send('early', Number(port), '127.0.0.1');
-  await lend(first, one);
-  const second = await Program.start(one);
-  await second.say(bind(port));
-  one.settle(true);
+  await first.evaluate(bind('0'));
+  const port = await first.evaluate('it.getsockname()[1]');
+  client.send('early', Number(port), '127.0.0.1');
+  await lendSocket(first, firstNode);
+  const second = await Program.start(firstNode);
+  await second.evaluate(bind(port));
+  firstNode.settle(true);
   first.end();
   expect(await heard(second)).toBe('early heard');
-  expect(await ask(second, port)).toBe('hello heard');
-  await leave(second, one, two);
-  const third = await Program.start(two);
-  await third.say(bind(port));
-  two.settle(true);
-  one.settle(false);
+  expect(await sendAndEcho(second, port)).toBe('hello heard');
+  await detachSocket(second, firstNode, secondNode);
+  const third = await Program.start(secondNode);
+  await third.evaluate(bind(port));
+  secondNode.settle(true);
+  firstNode.settle(false);
   second.end();
-  expect(await ask(third, port)).toBe('hello heard');
+  expect(await sendAndEcho(third, port)).toBe('hello heard');
   third.end();
-  near.close();
+  client.close();
 });

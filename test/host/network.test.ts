@@ -8,62 +8,66 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { FRAME } from '../../agent/native/frames';
 import { eventually } from '../helpers/eventually';
-import { output, RoomEnd, strings, Wire } from '../helpers/room';
+import { collectOutput, SandboxEndpoint, encodeStrings, TcpProxy } from '../helpers/room';
 import { withTun } from '../helpers/tun';
 
 const UID = 1234; // nobody else's here
-const USER = ['--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
-const OWN = '127.77.7.7'; // which the programs believe to be their home's
+const SETPRIV_ARGS = ['--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
+const HOME_ADDRESS = '127.77.7.7'; // which the programs believe to be their home's
 
-let home: RoomEnd;
-let host: RoomEnd;
-let wire: Wire;
+let home: SandboxEndpoint;
+let remote: SandboxEndpoint;
+let wire: TcpProxy;
 let holder: ChildProcess;
 
 beforeAll(async () => {
   const token = `token=${randomBytes(32).toString('hex')}`;
-  home = await RoomEnd.start('home', 'krg-network');
-  const order = strings('address=127.0.0.1', token, `user=${UID}:${UID}:`);
-  wire = await Wire.to((await home.ask(FRAME.listen, order, FRAME.listening)).readUInt16LE());
+  home = await SandboxEndpoint.start('home', 'krg-network');
+  const listenArgs = encodeStrings('address=127.0.0.1', token, `user=${UID}:${UID}:`);
+  wire = await TcpProxy.to((await home.request(FRAME.listen, listenArgs, FRAME.listening)).readUInt16LE());
   holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
   await once(holder.stdout ?? holder, 'data');
-  host = await RoomEnd.start('host', 'krg-network');
-  const place = [`room=${holder.pid}`, `own=${OWN}`, 'own=fd00::7'];
-  const linked = host.hear(FRAME.linked);
-  await host.ask(FRAME.connect, strings('host=127.0.0.1', `port=${wire.port}`, token, ...place), FRAME.room);
+  remote = await SandboxEndpoint.start('host', 'krg-network');
+  const sandboxArgs = [`room=${holder.pid}`, `own=${HOME_ADDRESS}`, 'own=fd00::7'];
+  const linked = remote.receive(FRAME.connected);
+  await remote.request(
+    FRAME.connect,
+    encodeStrings('host=127.0.0.1', `port=${wire.port}`, token, ...sandboxArgs),
+    FRAME.sandbox,
+  );
   await linked;
 });
 afterAll(async () => {
   wire.close();
-  await Promise.all([host.end(), home.end()]);
+  await Promise.all([remote.end(), home.end()]);
   holder.kill('SIGKILL');
 });
 
 /** Starts Python in the room, as its user. */
-function start(script: string, ...words: readonly (string | number)[]): ChildProcess {
-  const python = ['/usr/bin/python3', '-c', `import os, socket, sys\n${script}`, ...words.map(String)];
-  return spawn('nsenter', ['--target', String(holder.pid), '--net', 'setpriv', ...USER, ...python], {
+function startInSandbox(script: string, ...args: readonly (string | number)[]): ChildProcess {
+  const python = ['/usr/bin/python3', '-c', `import os, socket, sys\n${script}`, ...args.map(String)];
+  return spawn('nsenter', ['--target', String(holder.pid), '--net', 'setpriv', ...SETPRIV_ARGS, ...python], {
     cwd: '/',
   });
 }
-const run = (script: string, ...words: readonly (string | number)[]): Promise<string> =>
-  output(start(script, ...words));
+const runInSandbox = (script: string, ...args: readonly (string | number)[]): Promise<string> =>
+  collectOutput(startInSandbox(script, ...args));
 
-async function serve(address: string, answer: (socket: Socket) => void): Promise<[Server, number]> {
-  const server = createServer({ allowHalfOpen: true }, answer).listen(0, address);
+async function serve(address: string, onConnection: (socket: Socket) => void): Promise<[Server, number]> {
+  const server = createServer({ allowHalfOpen: true }, onConnection).listen(0, address);
   await once(server, 'listening');
   return [server, (server.address() as AddressInfo).port];
 }
 
 /** In MB. */
-function memoryOfHome(): number {
+function homeRssMib(): number {
   const sizes = home
     .pids()
     .map((pid) => /^VmRSS:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
   return sizes.reduce((sum, size) => sum + Number(size) / 1024, 0);
 }
 
-const GREET = `
+const CLIENT_SCRIPT = `
 made = socket.create_connection((sys.argv[1], int(sys.argv[2])), 20)
 print(made.getsockname()[1], made.recv(99).decode())`;
 
@@ -71,7 +75,7 @@ withTun.each(['127.0.0.1', '::1'])(
   "programs reach the home's own services at %s, from the port that they believe in",
   async (address) => {
     const [server, port] = await serve(address, (socket) => socket.end(String(socket.remotePort)));
-    expect(await run(GREET, address, port)).toMatch(/^(\d+) \1\n$/);
+    expect(await runInSandbox(CLIENT_SCRIPT, address, port)).toMatch(/^(\d+) \1\n$/);
     server.close();
   },
 );
@@ -84,7 +88,7 @@ for place in (('127.0.0.1', 1), ('::1', 1), ('127.0.0.1', 9)):
     try:
         made.connect(place); made.send(b'x'); made.recv(1)
     except OSError as error: print(error.strerror)`;
-  expect(await run(attempt)).toBe('Connection refused\n'.repeat(3));
+  expect(await runInSandbox(attempt)).toBe('Connection refused\n'.repeat(3));
 });
 
 withTun(
@@ -102,9 +106,9 @@ for i in range(160):
     if i % 40 == 0: print('sent', flush=True); time.sleep(0.2)
 made.shutdown(socket.SHUT_WR)
 print(made.recv(99, socket.MSG_WAITALL).decode() == sum.hexdigest(), made.recv(9))`;
-    const sender = start(send, port);
-    sender.stdout?.on('data', (said: Buffer) => String(said).includes('sent') && wire.cut(true));
-    expect((await output(sender)).split('\n').at(-2)).toBe("True b''");
+    const sender = startInSandbox(send, port);
+    sender.stdout?.on('data', (said: Buffer) => String(said).includes('sent') && wire.disconnect(true));
+    expect((await collectOutput(sender)).split('\n').at(-2)).toBe("True b''");
     server.close();
   },
   90_000,
@@ -115,34 +119,34 @@ withTun(
   async () => {
     const data = Buffer.alloc(1 << 20);
     const [server, port] = await serve('127.0.0.1', (socket) => {
-      const more = (): void => void socket.write(data, (error) => error ?? more());
+      const writeNext = (): void => void socket.write(data, (error) => error ?? writeNext());
       socket.on('error', () => undefined);
-      more();
+      writeNext();
     });
     const read = `
 import time
 made = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 60)
 for _ in range(60): made.recv(1 << 21, socket.MSG_WAITALL); print('read', flush=True); time.sleep(0.02)`;
-    const before = memoryOfHome();
-    const reader = start(read, port);
-    let cuts = 0;
+    const before = homeRssMib();
+    const reader = startInSandbox(read, port);
+    let disconnects = 0;
     reader.stdout?.on('data', () => {
-      cuts += 1;
-      wire.cut(true);
+      disconnects += 1;
+      wire.disconnect(true);
     });
     await once(reader, 'close');
-    expect(cuts).toBeGreaterThan(30);
-    expect(memoryOfHome() - before).toBeLessThan(4);
+    expect(disconnects).toBeGreaterThan(30);
+    expect(homeRssMib() - before).toBeLessThan(4);
     server.close();
   },
   90_000,
 );
 
 withTun('datagrams go both ways, and to who asks first', async () => {
-  const far = createSocket('udp4').bind(0, '127.0.0.1');
-  await once(far, 'listening');
-  far.on('message', (data, { port }) => far.send(`${data.length} from ${port}`, port, '127.0.0.1'));
-  const ask = `
+  const server = createSocket('udp4').bind(0, '127.0.0.1');
+  await once(server, 'listening');
+  server.on('message', (data, { port }) => server.send(`${data.length} from ${port}`, port, '127.0.0.1'));
+  const request = `
 made = socket.socket(type=socket.SOCK_DGRAM); made.settimeout(0.5); said = ''
 while said == '': # one may be lost, as the link may still be broken
     made.sendto(b'x' * 5000, ('127.0.0.1', int(sys.argv[1])))
@@ -151,28 +155,31 @@ while said == '': # one may be lost, as the link may still be broken
 made.settimeout(20)
 print(said, flush=True)
 data, who = made.recvfrom(99); made.sendto(data + b' yourself', who)`;
-  const program = start(ask, far.address().port);
+  const program = startInSandbox(request, server.address().port);
   const [said] = (await once(program.stdout ?? program, 'data')) as [Buffer];
   expect(String(said)).toMatch(/^5000 from \d+/);
   const port = String(said).trim().split(' ').at(-1);
-  const near = createSocket('udp4');
-  near.send('hello', Number(port), '127.0.0.1');
-  expect(String(((await once(near, 'message')) as [Buffer])[0])).toBe('hello yourself');
-  near.close();
-  far.close();
+  const client = createSocket('udp4');
+  client.send('hello', Number(port), '127.0.0.1');
+  expect(String(((await once(client, 'message')) as [Buffer])[0])).toBe('hello yourself');
+  client.close();
+  server.close();
 });
 
 withTun("a datagram is answered, though its port is somebody else's at home", async () => {
-  const [taken, far] = [createSocket('udp4').bind(0, '0.0.0.0'), createSocket('udp4').bind(0, '127.0.0.1')];
-  await Promise.all([once(taken, 'listening'), once(far, 'listening')]);
-  far.on('message', (_, { port }) => far.send('heard', port, '127.0.0.1'));
-  const ask = `
+  const [portOwner, server] = [
+    createSocket('udp4').bind(0, '0.0.0.0'),
+    createSocket('udp4').bind(0, '127.0.0.1'),
+  ];
+  await Promise.all([once(portOwner, 'listening'), once(server, 'listening')]);
+  server.on('message', (_, { port }) => server.send('heard', port, '127.0.0.1'));
+  const request = `
 made = socket.socket(type=socket.SOCK_DGRAM); made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
 made.bind(('0.0.0.0', int(sys.argv[2]))); made.settimeout(20)
 made.sendto(b'x', ('127.0.0.1', int(sys.argv[1]))); print(made.recv(99).decode())`;
-  expect(await run(ask, far.address().port, taken.address().port)).toBe('heard\n');
-  taken.close();
-  far.close();
+  expect(await runInSandbox(request, server.address().port, portOwner.address().port)).toBe('heard\n');
+  portOwner.close();
+  server.close();
 });
 
 withTun('a program hears at its home, where nobody else can have its port', async () => {
@@ -180,36 +187,36 @@ withTun('a program hears at its home, where nobody else can have its port', asyn
 made = socket.create_server(('0.0.0.0', 0)); print(made.getsockname()[1], flush=True)
 for _ in range(3):
     other, who = made.accept(); other.sendall(f'{who[0]} {who[1]}'.encode()); other.close()`;
-  const program = start(listen);
+  const program = startInSandbox(listen);
   const closed = once(program, 'close');
   const port = Number(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]);
-  const ask = async (): Promise<string | undefined> => {
+  const request = async (): Promise<string | undefined> => {
     const socket = connect(port, '127.0.0.1');
     return Promise.race([once(socket, 'data'), once(socket, 'error').then(() => undefined)]).then(
       (heard) => heard && `${String(heard[0])} ${socket.localPort}`,
       () => undefined,
     );
   };
-  expect(await eventually(ask, (heard) => heard !== undefined)).toMatch(/^127\.0\.0\.1 (\d+) \1$/);
-  const taken = createServer().listen(port, '0.0.0.0');
-  expect(((await once(taken, 'error')) as [NodeJS.ErrnoException])[0].code).toBe('EADDRINUSE');
-  expect(await run(GREET, '127.0.0.1', port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
-  expect(await run(GREET, OWN, port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
+  expect(await eventually(request, (heard) => heard !== undefined)).toMatch(/^127\.0\.0\.1 (\d+) \1$/);
+  const portOwner = createServer().listen(port, '0.0.0.0');
+  expect(((await once(portOwner, 'error')) as [NodeJS.ErrnoException])[0].code).toBe('EADDRINUSE');
+  expect(await runInSandbox(CLIENT_SCRIPT, '127.0.0.1', port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
+  expect(await runInSandbox(CLIENT_SCRIPT, HOME_ADDRESS, port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
   await closed;
-  await eventually(ask, (heard) => heard === undefined);
+  await eventually(request, (heard) => heard === undefined);
 });
 
 withTun("a program cannot have a port that is somebody else's at home", async () => {
   const listen = 'socket.create_server((sys.argv[1], int(sys.argv[2]))); print("heard")';
   const attempt = (address: string, port: number): Promise<string> =>
-    run(`try: ${listen}\nexcept OSError as error: print(error.errno == 98)`, address, port);
+    runInSandbox(`try: ${listen}\nexcept OSError as error: print(error.errno == 98)`, address, port);
   const [server, port] = await serve('127.0.0.1', (socket) => socket.end());
   await eventually(
     () => attempt('0.0.0.0', port),
     (said) => said === 'True\n',
   );
   expect(await attempt('127.0.0.1', port)).toBe('True\n');
-  expect(await attempt(OWN, port)).toBe('heard\n');
+  expect(await attempt(HOME_ADDRESS, port)).toBe('heard\n');
   server.close();
   await eventually(
     () => attempt('0.0.0.0', port),
@@ -220,7 +227,7 @@ withTun("a program cannot have a port that is somebody else's at home", async ()
 withTun(
   'who calls a home that has no descriptor left is turned away, not left to wait',
   async () => {
-    const program = start(`
+    const program = startInSandbox(`
 made = socket.create_server(('127.0.0.1', 0)); print(made.getsockname()[1], flush=True); all = []
 while True: all.append(made.accept()[0]); all[-1].sendall(b'hello')`);
     const port = Number(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]);
@@ -234,18 +241,18 @@ while True: all.append(made.accept()[0]); all[-1].sendall(b'hello')`);
     await eventually(call, (said) => said === 'hello');
     const [pid = ''] = home.pids();
     const open = readdirSync(`/proc/${pid}/fd`).map(Number);
-    const limit = (most: number): unknown =>
-      execFileSync('setpriv', [...USER, 'prlimit', '--pid', pid, `--nofile=${most}:`]);
-    limit(Math.max(...open) + 3);
+    const setFdLimit = (maxFds: number): unknown =>
+      execFileSync('setpriv', [...SETPRIV_ARGS, 'prlimit', '--pid', pid, `--nofile=${maxFds}:`]);
+    setFdLimit(Math.max(...open) + 3);
     const answers = await Promise.all(Array.from({ length: open.length + 3 }, call));
-    limit(1000);
+    setFdLimit(1000);
     expect(new Set(answers)).toEqual(new Set(['hello', 'turned away']));
     expect(await call()).toBe('hello');
     for (const caller of callers) caller.destroy();
     program.kill();
     await eventually(
       () => Promise.resolve(readdirSync(`/proc/${pid}/fd`).length),
-      (left) => left <= open.length,
+      (fdCount) => fdCount <= open.length,
     );
   },
   20_000,

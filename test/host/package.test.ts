@@ -14,15 +14,15 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startUserCluster, writeFor } from '../helpers/user-cluster';
+import { startRootlessCluster, writeReadableFile } from '../helpers/user-cluster';
 
 const ROOT = join(__dirname, '../..');
-const COUNT = join(__dirname, '../victims/tasks/sum.ts');
+const SUM_TASK = join(__dirname, '../victims/tasks/sum.ts');
 const folder = mkdtempSync(join(tmpdir(), 'krg-package-'));
 const prefix = join(folder, 'prefix');
 const root = join(folder, 'root');
-const command = (name: string): string => join(prefix, 'bin', name);
-const NPM = [
+const commandPath = (name: string): string => join(prefix, 'bin', name);
+const NPM_OPTIONS = [
   '--offline',
   '--ignore-scripts',
   '--no-audit',
@@ -42,19 +42,19 @@ const run = (
   });
   return { status, stdout, stderr };
 };
-const filesBelow = (path: string): string[] =>
+const listFiles = (path: string): string[] =>
   existsSync(path) ? readdirSync(path, { recursive: true, encoding: 'utf8' }) : [];
 
 beforeAll(() => {
   mkdirSync(root);
   mkdirSync(prefix);
-  execFileSync('npm', ['pack', ...NPM, `--pack-destination=${folder}`], { cwd: ROOT, stdio: 'pipe' });
+  execFileSync('npm', ['pack', ...NPM_OPTIONS, `--pack-destination=${folder}`], { cwd: ROOT, stdio: 'pipe' });
   execFileSync(
     'npm',
     [
       'install',
       '-g',
-      ...NPM,
+      ...NPM_OPTIONS,
       '--prefix',
       prefix,
       join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? ''),
@@ -69,13 +69,13 @@ test('every command of the tree is there, finds its parts and says its version',
   expect(readdirSync(join(prefix, 'bin')).sort()).toEqual(names);
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
   for (const name of ['krgadm', 'migrate', 'krgsh', 'mosmon', 'krgview'])
-    expect(run(command(name), '--version').stdout).toContain(version);
-  expect(run(command('krgps'), '-o', 'nonsense,node')).toMatchObject({
+    expect(run(commandPath(name), '--version').stdout).toContain(version);
+  expect(run(commandPath('krgps'), '-o', 'nonsense,node')).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('nonsense') as string,
   }); // krg-view, and from it dist/
-  expect(run(command('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: --nonsense is no option/);
-  expect(run(command('krgd'), '--config', join(folder, 'none.toml')).stderr).toContain('none.toml');
+  expect(run(commandPath('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: --nonsense is no option/);
+  expect(run(commandPath('krgd'), '--config', join(folder, 'none.toml')).stderr).toContain('none.toml');
   expect(run('node', join(prefix, 'lib/node_modules/krg/dist/cli/shell/become.js'), 'mtop').stdout).toBe(
     `exec ${join(prefix, 'bin/krgtop')}`,
   );
@@ -108,7 +108,7 @@ test('what only builds and tests is not in it', () => {
     'web',
   ]);
   expect(
-    filesBelow(join(prefix, 'lib/node_modules/krg/native')).filter((name) => /\.[odch]$/.test(name)),
+    listFiles(join(prefix, 'lib/node_modules/krg/native')).filter((name) => /\.[odch]$/.test(name)),
   ).toEqual([]);
 });
 
@@ -117,7 +117,7 @@ test('krgadm install puts units, pages, completion and CRIU in place, again and 
   mkdirSync(criu);
   writeFileSync(join(criu, 'criu'), '#!/bin/sh\necho Version: 4.2\n');
   chmodSync(join(criu, 'criu'), 0o755);
-  const install = (): unknown => run(command('krgadm'), 'install', '--root', root, '--criu-from', criu);
+  const install = (): unknown => run(commandPath('krgadm'), 'install', '--root', root, '--criu-from', criu);
   expect(install()).toMatchObject({ status: 0, stderr: '' });
   expect(install()).toMatchObject({ status: 0, stderr: '' });
   expect(run(join(root, 'opt/krg/criu/criu'), '--version').stdout).toBe('Version: 4.2\n');
@@ -129,8 +129,8 @@ test('krgadm install puts units, pages, completion and CRIU in place, again and 
   expect(readdirSync(join(root, 'usr/local/lib/tmpfiles.d'))).toEqual(['krg.conf']);
   expect(readdirSync(join(root, 'usr/local/lib/sysctl.d'))).toEqual(['60-krg.conf']);
   writeFileSync(join(root, 'usr/local/lib/tmpfiles.d/other.conf'), '');
-  expect(run(command('krgadm'), 'uninstall', '--root', root)).toMatchObject({ status: 0, stderr: '' });
-  expect(filesBelow(root).sort()).toEqual([
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({ status: 0, stderr: '' });
+  expect(listFiles(root).sort()).toEqual([
     'usr',
     'usr/local',
     'usr/local/lib',
@@ -138,7 +138,7 @@ test('krgadm install puts units, pages, completion and CRIU in place, again and 
     'usr/local/lib/tmpfiles.d/other.conf',
   ]);
   rmSync(join(root, 'usr'), { recursive: true });
-  expect(run(command('krgadm'), 'uninstall', '--root', root)).toMatchObject({
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({
     status: 1,
     stderr: `krgadm: nothing was installed below ${root} by krgadm install\n`,
   });
@@ -150,7 +150,7 @@ test('on a machine that reaches no archive of Debian it says where else a CRIU i
   const { status, stderr } = run(
     'env',
     `APT_CONFIG=${settings}`,
-    command('krgadm'),
+    commandPath('krgadm'),
     'install',
     '--root',
     root,
@@ -166,11 +166,11 @@ test('on a machine that reaches no archive of Debian it says where else a CRIU i
 test('what somebody else put there stays, and programs that need krg keep it', () => {
   mkdirSync(join(root, 'usr/local/lib/sysctl.d'), { recursive: true });
   writeFileSync(join(root, 'usr/local/lib/sysctl.d/60-krg.conf'), 'mine\n');
-  expect(run(command('krgadm'), 'install', '--root', root, '--no-criu')).toMatchObject({
+  expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu')).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('60-krg.conf is there and was not put there by krgadm install') as string,
   });
-  expect(filesBelow(root).sort()).toEqual([
+  expect(listFiles(root).sort()).toEqual([
     'usr',
     'usr/local',
     'usr/local/lib',
@@ -178,32 +178,32 @@ test('what somebody else put there stays, and programs that need krg keep it', (
     'usr/local/lib/sysctl.d/60-krg.conf',
   ]);
   rmSync(join(root, 'usr'), { recursive: true });
-  expect(run(command('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
+  expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
   mkdirSync(join(root, 'run/krg/state/homes'), { recursive: true });
   writeFileSync(join(root, 'run/krg/state/homes/65602.json'), '{}');
-  expect(run(command('krgadm'), 'uninstall', '--root', root)).toMatchObject({
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('programs need krg here: 65602 is away') as string,
   });
   mkdirSync(join(root, 'run/krg/state/bodies'));
   for (const record of ['homes/65603', 'bodies/65603', 'bodies/131072'])
     writeFileSync(join(root, `run/krg/state/${record}.json`), '{"pid":1,"comm":"awk"}');
-  expect(run(command('krgadm'), 'uninstall', '--root', root).stderr).toMatch(
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root).stderr).toMatch(
     /: 65602 is away, 65603 \(awk\) was away and is home again, and needs krg until it ends, 131072 \(awk\) is a guest; /,
   );
   rmSync(join(root, 'run/krg/state'), { recursive: true });
-  expect(run(command('krgadm'), 'uninstall', '--root', root, '--purge').status).toBe(0);
-  expect(filesBelow(root).filter((name) => name !== 'run')).toEqual([]);
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root, '--purge').status).toBe(0);
+  expect(listFiles(root).filter((name) => name !== 'run')).toEqual([]);
 });
 
 test('bash completes verbs, options and words, man finds every page', () => {
-  expect(run(command('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
+  expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
   const script = join(root, 'usr/local/share/bash-completion/completions/krgadm');
-  const complete = (words: string): string[] =>
+  const complete = (commandLine: string): string[] =>
     run(
       'bash',
       '-c',
-      `source ${script}; COMP_WORDS=(${words}); COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _krg_krgadm; printf '%s\\n' "\${COMPREPLY[@]}"`,
+      `source ${script}; COMP_WORDS=(${commandLine}); COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _krg_krgadm; printf '%s\\n' "\${COMPREPLY[@]}"`,
     )
       .stdout.trim()
       .split('\n');
@@ -213,7 +213,7 @@ test('bash completes verbs, options and words, man finds every page', () => {
   expect(complete('krgadm scheduler --node x')).toEqual(['']);
   const pages = join(root, 'usr/local/share/man');
   for (const name of readdirSync(join(ROOT, 'bin')))
-    expect(filesBelow(pages).some((page) => page.endsWith(`/${name}.1`) || page.endsWith(`/${name}.8`))).toBe(
+    expect(listFiles(pages).some((page) => page.endsWith(`/${name}.1`) || page.endsWith(`/${name}.8`))).toBe(
       true,
     );
   if (run('sh', '-c', 'command -v man').status !== 0)
@@ -222,14 +222,14 @@ test('bash completes verbs, options and words, man finds every page', () => {
 }, 60_000);
 
 // As npm does it for somebody in his own directory; resolves with where the commands are.
-function installFor(home: string): string {
-  const him = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
-  if (him.uid !== undefined) chownSync(home, him.uid, him.gid);
+function installAsUser(home: string): string {
+  const credentials = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
+  if (credentials.uid !== undefined) chownSync(home, credentials.uid, credentials.gid);
   const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '');
   execFileSync(
     'npm',
     ['install', '--offline', '--no-audit', '--no-fund', '--loglevel=error', '--prefix', home, tarball],
-    { cwd: home, env: { PATH: process.env['PATH'], HOME: home }, stdio: 'pipe', ...him },
+    { cwd: home, env: { PATH: process.env['PATH'], HOME: home }, stdio: 'pipe', ...credentials },
   );
   return join(home, 'node_modules/.bin');
 }
@@ -240,15 +240,15 @@ test('a user without root installs it, and a task of his hops ten times and has 
     nodes: [first],
     directory,
     stop,
-  } = await startUserCluster(2, installFor(mkdtempSync(join(folder, 'home-'))));
+  } = await startRootlessCluster(2, installAsUser(mkdtempSync(join(folder, 'home-'))));
   if (first === undefined) throw new Error('there is no node');
   try {
-    const run = first.spawn('krgrun', '--home', '--task', COUNT, '1000000', join(directory, 'end'));
+    const run = first.spawn('krgrun', '--home', '--task', SUM_TASK, '1000000', join(directory, 'end'));
     while ((await first.output('krgps', '-o', 'pid=')) === '');
     for (let hop = 1; hop <= 10; hop += 1)
       expect(await first.output('migrate', String(run.child.pid), hop % 2 === 1 ? 'n2' : 'n1')).toBe('');
     expect((await first.output('krgps', '-o', 'nmigs=')).trim()).toBe('10');
-    writeFor(directory, 'end', '');
+    writeReadableFile(directory, 'end', '');
     expect(await run.result()).toEqual({ code: 0, signal: null, stdout: '499999500000\n', stderr: '' });
   } finally {
     await stop();

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packMemory, unpackedCopy } from '../../agent/criu/packed-memory';
+import { compressMemory, makeDecompressedCopy } from '../../agent/criu/packed-memory';
 import { scratchDirectory } from '../helpers/scratch';
 
 const MIB = 1 << 20;
@@ -11,40 +11,43 @@ const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
 /** A save on a disk of its own that has so much room. */
-function saveOn(mebibytes: number): { readonly disk: string; readonly save: string } {
+function createCheckpointDisk(mebibytes: number): { readonly disk: string; readonly checkpoint: string } {
   const disk = mkdtempSync(join(scratch.path, 'disk-'));
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]);
-  const save = join(disk, 'v1');
-  mkdirSync(save);
-  return { disk, save };
+  const checkpoint = join(disk, 'v1');
+  mkdirSync(checkpoint);
+  return { disk, checkpoint };
 }
 
 test('copies that are made at once leave some of the disk to others', async () => {
-  const { disk, save } = saveOn(130);
-  writeFileSync(join(save, 'pages-1.img'), MEMORY);
-  await packMemory(save);
+  const { disk, checkpoint } = createCheckpointDisk(130);
+  writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
+  await compressMemory(checkpoint);
   writeFileSync(join(disk, 'others'), Buffer.alloc(20 * MIB));
-  const copies = await Promise.allSettled([unpackedCopy(save), unpackedCopy(save)]);
-  const [refused, ...more] = copies.flatMap((copy) =>
+  const copies = await Promise.allSettled([
+    makeDecompressedCopy(checkpoint),
+    makeDecompressedCopy(checkpoint),
+  ]);
+  const [refused, ...otherErrors] = copies.flatMap((copy) =>
     copy.status === 'rejected' ? [String(copy.reason)] : [],
   );
   expect(refused).toMatch(/pages-1.img.zst cannot be unpacked: the disk has no room for it/);
-  expect(more).toEqual([]);
+  expect(otherErrors).toEqual([]);
   expect(readdirSync(disk)).toHaveLength(3);
 });
 
 test('memory is not packed where that could fill the disk', async () => {
-  const { save } = saveOn(120);
-  writeFileSync(join(save, 'pages-1.img'), MEMORY);
-  await packMemory(save);
-  expect(readdirSync(save)).toEqual(['pages-1.img']);
+  const { checkpoint } = createCheckpointDisk(120);
+  writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
+  await compressMemory(checkpoint);
+  expect(readdirSync(checkpoint)).toEqual(['pages-1.img']);
 });
 
 test('memory that is mostly zeros takes no more when it is begun again', async () => {
-  const { save } = saveOn(100);
-  const file = join(save, 'pages-1.img');
+  const { checkpoint } = createCheckpointDisk(100);
+  const file = join(checkpoint, 'pages-1.img');
   writeFileSync(file, MEMORY.subarray(0, MIB));
   truncateSync(file, 200 * MIB);
-  await packMemory(save);
-  expect(readdirSync(await unpackedCopy(save))).toEqual(['pages-1.img']);
+  await compressMemory(checkpoint);
+  expect(readdirSync(await makeDecompressedCopy(checkpoint))).toEqual(['pages-1.img']);
 });

@@ -16,8 +16,8 @@ test('krg-pages waits for its address: one that is killed closes its connection 
   const id = `again-${process.pid}`;
   const sockets = new NativeSockets(nativeDirectory, scratch.path);
   const address = sockets.address('pages-serve', id);
-  const killed = createServer().listen(`\0${address}`);
-  await once(killed, 'listening');
+  const previousServer = createServer().listen(`\0${address}`);
+  await once(previousServer, 'listening');
   const next = spawn(join(nativeDirectory, 'krg-pages'), ['serve', id], {
     stdio: 'ignore',
     env: { KRG_ADDRESS: address },
@@ -27,10 +27,10 @@ test('krg-pages waits for its address: one that is killed closes its connection 
     () => Promise.resolve(readStat(next.pid ?? 0)?.state),
     (state) => state !== 'R' && state !== 'D',
   ); // it has tried in vain, and waits or has ended
-  killed.close();
+  previousServer.close();
   expect(await ended).toEqual([0, null]); // the rest of it is in the background
   const link = await sockets.open('pages-serve', id);
-  link.send(FRAME.end);
+  link.send(FRAME.shutdown);
   await once(link, 'close');
   sockets.close();
 });

@@ -18,17 +18,17 @@ const PROGRAMS = {
 
 test.each(Object.entries(PROGRAMS))('one in %s', async (_, program) => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-precopy-'));
-  const victim = spawn('python3', ['-c', program], {
+  const fixture = spawn('python3', ['-c', program], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  const pid = victim.pid ?? 0;
+  const pid = fixture.pid ?? 0;
   const status = (): string[] | null =>
     readFileSync(`/proc/${pid}/status`, 'latin1').match(/^(State:\t[^T]|SigBlk|TracerPid).*$/gm);
   try {
-    await once(victim.stdout, 'data');
-    const seen = (): string =>
+    await once(fixture.stdout, 'data');
+    const snapshot = (): string =>
       JSON.stringify({ status: status()?.slice(1), descriptors: readdirSync(`/proc/${pid}/fd`) });
-    const before = seen();
+    const before = snapshot();
     for (let kill = 0; kill <= KILLS; kill++) {
       const precopy = spawn(PRECOPY, [directory, join(directory, 'skip')], {
         stdio: ['pipe', 'pipe', 'ignore'],
@@ -36,17 +36,17 @@ test.each(Object.entries(PROGRAMS))('one in %s', async (_, program) => {
       const ended = once(precopy, 'exit');
       precopy.stdin.write(`member ${pid} ${pid} ${pid} 0\n`);
       if (kill === KILLS) expect(String(await once(precopy.stdout, 'data'))).toBe('ok 0\n');
-      else for (const since = performance.now(); performance.now() < since + kill * STEP_MS;);
+      else for (const startMs = performance.now(); performance.now() < startMs + kill * STEP_MS;);
       precopy.kill('SIGKILL');
       await ended;
     }
-    expect(victim.exitCode ?? victim.signalCode).toBeNull();
+    expect(fixture.exitCode ?? fixture.signalCode).toBeNull();
     await eventually(
-      () => Promise.resolve(seen()), // it puts itself back when it gets a CPU
-      (now) => now === before,
+      () => Promise.resolve(snapshot()), // it puts itself back when it gets a CPU
+      (current) => current === before,
     );
   } finally {
-    victim.kill('SIGKILL');
+    fixture.kill('SIGKILL');
     rmSync(directory, { recursive: true });
   }
 });

@@ -25,18 +25,26 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createServer, type TLSSocket } from 'node:tls';
 import { FRAME } from '../../agent/native/frames';
 import { UserFiles } from '../../agent/native/user-files';
-import { fetchFiles } from '../../agent/rooms/fetch-files';
+import { prefetchFiles } from '../../agent/rooms/fetch-files';
 import { HomeLocks } from '../../agent/rooms/home-locks';
 import { eventually, scratchDirectory } from '../helpers/migration';
-import { FUSE, NOTICE, RawFuse, type Notice } from '../helpers/raw-fuse';
-import { output, Room, RoomEnd, runAs, runOutside, startHome, strings } from '../helpers/room';
+import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
+import {
+  collectOutput,
+  Sandbox,
+  SandboxEndpoint,
+  runAs,
+  runOutside,
+  startHome,
+  encodeStrings,
+} from '../helpers/room';
 
 const NATIVE = join(__dirname, '../../native/build');
 const UID = 1234; // nobody else's here, and not known by name
 const LONG = process.env.KRG_LONG === '1';
 const SECONDS = LONG ? 60 : 2;
-const BREAKS = LONG ? 180 : 5;
-const BREAKS_LIMIT_MS = LONG ? 400_000 : 120_000; // on a busy machine a program may not even begin before all is whole again
+const FAULT_COUNT = LONG ? 180 : 5;
+const FAULT_TEST_TIMEOUT_MS = LONG ? 400_000 : 120_000; // on a busy machine a program may not even begin before all is whole again
 const SEEDS = Array.from({ length: LONG ? 200 : 2 }, (_, seed) => seed);
 
 const scratch = scratchDirectory();
@@ -46,130 +54,131 @@ mkdirSync(hidden);
 writeFileSync(join(hidden, 'key'), 'secret\n');
 
 /** A fresh directory of the user's. */
-function ownDirectory(): string {
+function createUserDirectory(): string {
   const path = mkdtempSync(join(scratch.path, 'of-user-'));
   chownSync(path, UID, UID);
   return path;
 }
 
-let room: Room;
-beforeAll(async () => (room = await Room.open({ uid: UID, hide: [hidden] })));
+let sandbox: Sandbox;
+beforeAll(async () => (sandbox = await Sandbox.open({ uid: UID, hide: [hidden] })));
 afterAll(async () => {
-  await room.close();
+  await sandbox.close();
   scratch.remove();
 });
 
 test('programs see of files what they see on a disk', async () => {
-  const [there, here] = await Promise.all([
-    room.run('semantics.py', ownDirectory()),
-    runOutside(UID, 'semantics.py', ownDirectory()),
+  const [remote, local] = await Promise.all([
+    sandbox.run('semantics.py', createUserDirectory()),
+    runOutside(UID, 'semantics.py', createUserDirectory()),
   ]);
-  expect(here.split('\n').length).toBeGreaterThan(35);
-  expect(there).toBe(here);
+  expect(local.split('\n').length).toBeGreaterThan(35);
+  expect(remote).toBe(local);
 });
 
 test('a new file has nothing of one that was removed', async () => {
-  expect(await room.run('anew.py', ownDirectory(), '100')).toBe('0 wrong\n');
+  expect(await sandbox.run('anew.py', createUserDirectory(), '100')).toBe('0 wrong\n');
 });
 
 test('a file has nothing of a removed one whose number on the disk it has got', async () => {
-  const own = await Room.open({ uid: UID });
-  for (const pid of own.home.pids())
+  const privateSandbox = await Sandbox.open({ uid: UID });
+  for (const pid of privateSandbox.home.pids())
     execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
-  own.home.killWorker(); // the next one keeps half as many files open
-  const [directory, aside] = [ownDirectory(), ownDirectory()];
-  const put = (text: string): void => {
-    writeFileSync(join(aside, text), text);
-    chownSync(join(aside, text), UID, UID);
-    renameSync(join(aside, text), join(directory, 'file'));
+  privateSandbox.home.killWorker(); // the next one keeps half as many files open
+  const [directory, stagingDir] = [createUserDirectory(), createUserDirectory()];
+  const replaceFile = (text: string): void => {
+    writeFileSync(join(stagingDir, text), text);
+    chownSync(join(stagingDir, text), UID, UID);
+    renameSync(join(stagingDir, text), join(directory, 'file'));
   };
   const run = (command: string): Promise<string> =>
-    output(own.start(['/bin/sh', '-c', `cd ${directory}; ${command}; ls -l >/dev/null`]));
+    collectOutput(privateSandbox.start(['/bin/sh', '-c', `cd ${directory}; ${command}; ls -l >/dev/null`]));
   const others = Array.from({ length: 150 }, (_, n) => join(directory, `other${n}`));
   for (const path of others) writeFileSync(path, '');
-  put('old');
+  replaceFile('old');
   expect(await run('cat <>file')).toBe('old');
   for (let times = 0; times < 3; times++) {
     for (const path of others) utimesSync(path, 0, times);
     await run(':');
   }
   rmSync(join(directory, 'file'));
-  put('new');
+  replaceFile('new');
   expect(await run('cat file')).toBe('new');
-  await own.close();
+  await privateSandbox.close();
 });
 
 test('what is done on one side is seen on the other', async () => {
-  expect(await room.run('news.py', ownDirectory(), '/proc/self/fd/3')).toBe('that was all\n');
+  expect(await sandbox.run('news.py', createUserDirectory(), '/proc/self/fd/3')).toBe('that was all\n');
 });
 
 test('programs read more files than whoever started the agent may have open', async () => {
-  const poor = await Room.open({ uid: UID, openFiles: 500 });
-  const directory = ownDirectory();
+  const limitedSandbox = await Sandbox.open({ uid: UID, openFiles: 500 });
+  const directory = createUserDirectory();
   for (let file = 0; file < 1000; file++) writeFileSync(join(directory, String(file)), 'x');
-  const read = await output(poor.start(['/bin/sh', '-c', `cat ${directory}/* | wc -c`]));
-  await poor.close();
+  const read = await collectOutput(limitedSandbox.start(['/bin/sh', '-c', `cat ${directory}/* | wc -c`]));
+  await limitedSandbox.close();
   expect(read).toBe('1000\n');
 });
 
 // A lock on one file is no reason to tell the home of others that are closed.
-const OPENER = `
+const OPEN_LOOP_SCRIPT = `
 import fcntl, os, sys
 lock = open(sys.argv[1] + '.lock', 'w'); fcntl.lockf(lock, fcntl.LOCK_EX)
 for _ in range(3000): os.close(os.open(sys.argv[1], os.O_RDONLY))`;
-const nothing = (): void => undefined;
-const nameTwice = (file: string): void => linkSync(file, `${file}.too`);
+const noop = (): void => undefined;
+const addHardLink = (file: string): void => linkSync(file, `${file}.too`);
 const close = (file: string): void => chmodSync(dirname(file), 0o300);
 const open = (file: string): void => chmodSync(dirname(file), 0o700);
 
 test.each([
-  ['with several names', nameTwice, nothing],
-  ['that have got another name', nothing, nameTwice],
+  ['with several names', addHardLink, noop],
+  ['that have got another name', noop, addHardLink],
   ['in directories that their user may read by now', close, open],
 ])('about files %s the home is not asked each time either', async (_, before, after) => {
-  const file = join(ownDirectory(), 'one');
+  const file = join(createUserDirectory(), 'one');
   writeFileSync(file, '');
   before(file);
-  await output(room.start(['/bin/sh', '-c', `: <${file}`]));
+  await collectOutput(sandbox.start(['/bin/sh', '-c', `: <${file}`]));
   after(file);
-  const asked = async (): Promise<number> => Number((await room.host.ask(FRAME.counts)).readBigUInt64LE());
-  const askedBefore = await asked();
-  expect(await output(room.start(['/usr/bin/python3', '-c', OPENER, file]))).toBe('');
-  expect((await asked()) - askedBefore).toBeLessThan(3000);
+  const requestCount = async (): Promise<number> =>
+    Number((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE());
+  const requestsBefore = await requestCount();
+  expect(await collectOutput(sandbox.start(['/usr/bin/python3', '-c', OPEN_LOOP_SCRIPT, file]))).toBe('');
+  expect((await requestCount()) - requestsBefore).toBeLessThan(3000);
 });
 
 describe('everything is done once, although', () => {
-  const breakOften = async (breakIt: () => void): Promise<string> => {
-    const rounds = room.run('rounds.py', ownDirectory(), String(SECONDS));
-    for (let times = 0; times < BREAKS; times++) {
+  const runWithFaults = async (injectFault: () => void): Promise<string> => {
+    const rounds = sandbox.run('rounds.py', createUserDirectory(), String(SECONDS));
+    for (let times = 0; times < FAULT_COUNT; times++) {
       await delay(300);
-      breakIt();
+      injectFault();
     }
     return rounds;
   };
 
   test.each<[string, () => void]>([
-    ['connections break', () => room.wire.cut(true)],
-    ["the home's worker is killed", () => room.home.killWorker()],
-    ["the host's worker is killed", () => room.host.killWorker()],
+    ['connections break', () => sandbox.proxy.disconnect(true)],
+    ["the home's worker is killed", () => sandbox.home.killWorker()],
+    ["the host's worker is killed", () => sandbox.remote.killWorker()],
   ])(
     '%s',
-    async (_, breakIt) => {
-      expect(await breakOften(breakIt)).toBe('nothing wrong\n');
+    async (_, injectFault) => {
+      expect(await runWithFaults(injectFault)).toBe('nothing wrong\n');
     },
-    BREAKS_LIMIT_MS,
+    FAULT_TEST_TIMEOUT_MS,
   );
 });
 
 test('a worker that is killed while it tells of changes does not leave programs waiting', async () => {
-  const directory = ownDirectory();
+  const directory = createUserDirectory();
   const change = 'while :; do mkdir a; mv a b; rmdir b; echo >>c; done';
   const use =
     'i=0; while [ $i -lt 30 ]; do mkdir d$i; echo >>c; cat c >/dev/null; rmdir d$i; i=$((i + 1)); done; echo done';
   const others = [1, 2, 3].map(() => runAs(UID, ['/bin/sh', '-c', `cd ${directory}; ${change}`]));
   const users = [1, 2, 3].map((n) =>
-    output(
-      room.start([
+    collectOutput(
+      sandbox.start([
         '/bin/sh',
         '-c',
         `mkdir ${directory}/${n}; cd ${directory}; ${use.replaceAll('d$i', `${n}d$i`)}`,
@@ -180,20 +189,20 @@ test('a worker that is killed while it tells of changes does not leave programs 
   const all = Promise.all(users).finally(() => (ended = true));
   for (let i = 0; i < 12 && !ended; i++) {
     await delay(400);
-    room.host.killWorker();
+    sandbox.remote.killWorker();
   }
   for (const other of others) other.kill('SIGKILL'); // nothing wakes who waits now
   expect(await Promise.race([all, delay(15000)])).toEqual(['done\n', 'done\n', 'done\n']);
 }, 40000);
 
 test.each(SEEDS)('whatever programs do, at random, has the same result (%i)', async (seed) => {
-  const run = ['anything.py', ownDirectory(), String(seed), '1500'] as const;
-  const there = await room.run(...run);
-  expect(there).toBe(await runOutside(UID, run[0], ownDirectory(), ...run.slice(2)));
+  const run = ['anything.py', createUserDirectory(), String(seed), '1500'] as const;
+  const remote = await sandbox.run(...run);
+  expect(remote).toBe(await runOutside(UID, run[0], createUserDirectory(), ...run.slice(2)));
 });
 
 // Maps a file, reads a part of it and waits.
-const READER = `
+const READER_SCRIPT = `
 import mmap, os, sys
 part = slice(4 << 20, 5 << 20)
 with open(sys.argv[1], 'rb') as file:
@@ -205,36 +214,44 @@ with open(sys.argv[1], 'rb') as file:
 `;
 
 test('what a program uses of its files can be fetched before it comes, and needs no home then', async () => {
-  const file = join(ownDirectory(), 'mapped');
+  const file = join(createUserDirectory(), 'mapped');
   writeFileSync(file, Buffer.alloc(8 << 20, 'x'));
   writeFileSync(`${file}.shared`, 'changed without a word');
   chownSync(`${file}.shared`, UID, UID);
-  const reader = ['/usr/bin/python3', '-c', READER, file];
+  const reader = ['/usr/bin/python3', '-c', READER_SCRIPT, file];
   const outside = runAs(UID, [...reader, 'read']);
   await once(outside.stdout ?? outside, 'data');
   const files = new UserFiles(NATIVE);
-  const used = await files.resident([outside.pid ?? 0]);
+  const used = await files.residentRanges([outside.pid ?? 0]);
   files.close();
   expect(used.some(({ path, offset, bytes }) => path === file && offset <= 4 << 20 && bytes < 3 << 20)).toBe(
     true,
   );
   expect(used.map(({ path }) => path)).not.toContain(`${file}.shared`);
-  const inside = room.start([...reader, 'there', 'read']);
+  const inside = sandbox.start([...reader, 'there', 'read']);
   await once(inside.stdout ?? inside, 'data');
-  const host = { guest: { enter: [], initPid: 1, pidNamespace: '' }, nativeDirectory: NATIVE };
+  const host = {
+    guestNamespace: { commandPrefix: [], initPid: 1, pidNamespace: '' },
+    nativeDirectory: NATIVE,
+  };
   const user = { uid: UID, gid: UID, groups: [], bounding: 0 };
-  await fetchFiles(host, { id: '', holder: room.holder, hasFiles: true, hasNetwork: false }, user, used);
-  room.wire.cut(false);
+  await prefetchFiles(
+    host,
+    { id: '', holderPid: sandbox.holderPid, hasFiles: true, hasNetwork: false },
+    user,
+    used,
+  );
+  sandbox.proxy.disconnect(false);
   inside.stdin?.write('\n');
-  const [said] = (await once(inside.stdout ?? inside, 'data')) as [Buffer];
-  room.wire.mend();
-  expect(String(said)).toBe(`${1 << 20}\n`);
+  const [reply] = (await once(inside.stdout ?? inside, 'data')) as [Buffer];
+  sandbox.proxy.restore();
+  expect(String(reply)).toBe(`${1 << 20}\n`);
   for (const program of [inside, outside]) program.stdin?.end();
   await Promise.all([inside, outside].map((program) => once(program, 'close')));
 });
 
 // Opens a file each time that it is told to, and shows or changes how it begins through a mapping.
-const MAPPER = `
+const MAPPER_SCRIPT = `
 import mmap, os, sys
 for word in map(str.strip, sys.stdin):
     file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 4)
@@ -243,29 +260,29 @@ for word in map(str.strip, sys.stdin):
 `;
 
 test('who opens a file for writing finds what others have changed through their mappings', async () => {
-  const file = join(ownDirectory(), 'mapped');
+  const file = join(createUserDirectory(), 'mapped');
   writeFileSync(file, 'zero');
   chownSync(file, UID, UID);
-  const mapper = ['/usr/bin/python3', '-c', MAPPER, file];
-  const [here, there] = [runAs(UID, mapper), room.start(mapper)];
-  const say = async (program: ChildProcess, word: string): Promise<string> => {
-    program.stdin?.write(`${word}\n`);
+  const mapper = ['/usr/bin/python3', '-c', MAPPER_SCRIPT, file];
+  const [local, remote] = [runAs(UID, mapper), sandbox.start(mapper)];
+  const sendCommand = async (program: ChildProcess, command: string): Promise<string> => {
+    program.stdin?.write(`${command}\n`);
     return String(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]).trim();
   };
-  for (const word of ['one.', 'two.', 'wow.']) {
-    await say(here, word);
-    expect(await say(there, 'look')).toBe(word);
+  for (const command of ['one.', 'two.', 'wow.']) {
+    await sendCommand(local, command);
+    expect(await sendCommand(remote, 'look')).toBe(command);
   }
-  expect(await say(there, 'back')).toBe('back');
-  expect(await say(here, 'look')).toBe('back');
-  for (const program of [here, there]) program.stdin?.end();
+  expect(await sendCommand(remote, 'back')).toBe('back');
+  expect(await sendCommand(local, 'look')).toBe('back');
+  for (const program of [local, remote]) program.stdin?.end();
 });
 
 test('locks count on both sides, and the home knows whose they are', async () => {
-  const file = join(ownDirectory(), 'locked');
+  const file = join(createUserDirectory(), 'locked');
   const isFree = (): boolean => spawnSync('flock', ['--nonblock', file, 'true']).status === 0;
-  const locks = async (): Promise<string> => (await room.home.ask(FRAME.locks)).toString();
-  const holder = room.start(['/usr/bin/flock', file, 'cat']);
+  const locks = async (): Promise<string> => (await sandbox.home.request(FRAME.locks)).toString();
+  const holder = sandbox.start(['/usr/bin/flock', file, 'cat']);
   const isListed = (text: string): boolean =>
     text.includes(` ${holder.pid} FLOCK WRITE 0 EOF `) && text.endsWith(` ${file}\0`);
   await eventually(locks, isListed);
@@ -277,97 +294,97 @@ test('locks count on both sides, and the home knows whose they are', async () =>
 });
 
 // With a lock that it has taken outside, as one that was just sent away still has it at its home.
-const LEFT_BEHIND = `
+const STALE_LOCK_SCRIPT = `
 import fcntl, os, sys, threading
 outside = os.open('locked', os.O_RDWR, dir_fd=3); fcntl.lockf(outside, fcntl.LOCK_SH)
 threading.Timer(0.3, fcntl.lockf, (outside, fcntl.LOCK_UN)).start()
 fcntl.lockf(os.open(sys.argv[1], os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB); print('locked')`;
 
 test('a program waits for what it has left at home to let go of its locks for reading', async () => {
-  const directory = ownDirectory();
+  const directory = createUserDirectory();
   const file = join(directory, 'locked');
   writeFileSync(file, '');
   chownSync(file, UID, UID);
-  expect(await output(room.start(['/usr/bin/python3', '-c', LEFT_BEHIND, file], { directory }))).toBe(
-    'locked\n',
-  );
+  expect(
+    await collectOutput(sandbox.start(['/usr/bin/python3', '-c', STALE_LOCK_SCRIPT, file], { directory })),
+  ).toBe('locked\n');
 });
 
 test('locks of a program that comes are handed over when the home has heard of it', async () => {
-  const { home } = room;
-  const handed: unknown[] = [];
+  const { home } = sandbox;
+  const handedOver: unknown[] = [];
   const none = (): Promise<undefined> => Promise.resolve(undefined);
   const locks = new HomeLocks(
     {
       nativeSockets: { address: (kind, id) => `${kind}-${id}` },
-      files: { run: (words) => (handed.push(words), Promise.resolve('')) },
+      files: { run: (args) => (handedOver.push(args), Promise.resolve('')) },
       peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
     },
     {
-      nextOf: () => ({ id: 'room', number: 1, link: home.link }),
+      pendingServerOf: () => ({ id: 'room', number: 1, link: home.link }),
       findServer: none,
       serverOf: none,
-      roomOf: () => undefined,
+      sandboxIdOf: () => undefined,
     },
   );
   const signal = (name: NodeJS.Signals): void =>
     home.pids().forEach((pid) => process.kill(Number(pid), name));
   signal('SIGSTOP');
-  const taken = locks.take([{ pid: 70_001, hostPid: process.pid }], [], ['70001:1']);
+  const taken = locks.takeFromLocal([{ pid: 70_001, outerPid: process.pid }], [], ['70001:1']);
   await delay(100);
-  const early = handed.length;
+  const early = handedOver.length;
   signal('SIGCONT');
   await taken;
   expect(early).toBe(0);
-  expect(handed).toEqual([['locks', 'room-locks-room', '', '70001:1']]);
+  expect(handedOver).toEqual([['locks', 'room-locks-room', '', '70001:1']]);
 });
 
 test('a program that waits for a home that is gone can be killed, and the others go on when it is back', async () => {
   // In one directory the kernel has one wait for the other, and who does cannot be killed.
-  const directories = [ownDirectory(), ownDirectory()];
-  const [killed, patient] = directories.map((directory) =>
-    room.start(['/bin/sh', '-c', 'cd "$0"; echo ready; read line; echo there >said', directory]),
+  const directories = [createUserDirectory(), createUserDirectory()];
+  const [killed, survivor] = directories.map((directory) =>
+    sandbox.start(['/bin/sh', '-c', 'cd "$0"; echo ready; read line; echo there >said', directory]),
   );
-  if (killed === undefined || patient === undefined) throw new Error('nothing was started');
-  await Promise.all([killed, patient].map((program) => once(program.stdout ?? program, 'data')));
-  room.wire.cut(false);
-  for (const program of [killed, patient]) program.stdin?.write('\n');
+  if (killed === undefined || survivor === undefined) throw new Error('nothing was started');
+  await Promise.all([killed, survivor].map((program) => once(program.stdout ?? program, 'data')));
+  sandbox.proxy.disconnect(false);
+  for (const program of [killed, survivor]) program.stdin?.write('\n');
   await delay(300);
   killed.kill('SIGKILL');
   expect(await once(killed, 'close')).toEqual([null, 'SIGKILL']);
-  room.wire.mend();
-  expect(await once(patient, 'close')).toEqual([0, null]);
+  sandbox.proxy.restore();
+  expect(await once(survivor, 'close')).toEqual([0, null]);
   expect(readFileSync(join(directories[1] ?? '', 'said'), 'utf8')).toBe('there\n');
 });
 
 test('another agent hears where things stand', async () => {
-  await Promise.all([room.home.reconnect(), room.host.reconnect()]);
+  await Promise.all([sandbox.home.reconnect(), sandbox.remote.reconnect()]);
   const [holder] = await Promise.all([
-    room.host.hear(FRAME.room),
-    room.host.hear(FRAME.linked),
-    room.home.hear(FRAME.listening),
-    room.home.hear(FRAME.linked),
+    sandbox.remote.receive(FRAME.sandbox),
+    sandbox.remote.receive(FRAME.connected),
+    sandbox.home.receive(FRAME.listening),
+    sandbox.home.receive(FRAME.connected),
   ]);
-  expect(holder.readUInt32LE()).toBe(room.holder);
-  expect((await room.host.ask(FRAME.counts)).readBigUInt64LE()).toBeGreaterThan(0n);
+  expect(holder.readUInt32LE()).toBe(sandbox.holderPid);
+  expect((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE()).toBeGreaterThan(0n);
 });
 
 test('nobody but its user finds anything in a room, root neither', async () => {
   const list = ['/bin/ls', '-d', hidden];
-  expect(await output(room.start(list, { uid: 0 }))).toMatch(/Permission denied/);
-  expect(await output(room.start(list, { uid: UID + 1 }))).toMatch(/Permission denied/);
-  expect(await output(room.start(list))).toBe(`${hidden}\n`);
+  expect(await collectOutput(sandbox.start(list, { uid: 0 }))).toMatch(/Permission denied/);
+  expect(await collectOutput(sandbox.start(list, { uid: UID + 1 }))).toMatch(/Permission denied/);
+  expect(await collectOutput(sandbox.start(list))).toBe(`${hidden}\n`);
 });
 
 test('whoever runs as nobody cannot end the rooms of others', async () => {
-  const ids = [room.holder, ...room.host.pids()].join(' ');
+  const ids = [sandbox.holderPid, ...sandbox.remote.pids()].join(' ');
   const script = `for pid in ${ids}; do kill -9 $pid && echo killed $pid; done 2>&1 | grep killed`;
-  expect(await output(runAs(65534, ['/bin/sh', '-c', script]))).toBe('');
+  expect(await collectOutput(runAs(65534, ['/bin/sh', '-c', script]))).toBe('');
 });
 
 test('a room has its own host name, /dev and /run, and what is hidden is empty', async () => {
   const look = `hostname; ls ${hidden}; ls /run; test -e /dev/fuse || echo no fuse; echo fine >/dev/null`;
-  expect(await output(room.start(['/bin/sh', '-c', look]))).toBe(
+  expect(await collectOutput(sandbox.start(['/bin/sh', '-c', look]))).toBe(
     'elsewhere\nkrg\nkrg-programs\nuser\nno fuse\n',
   );
 });
@@ -382,9 +399,16 @@ threads = [threading.Thread(target=os.write, args=(file, bytes(1 << 20))) for fi
 for thread in threads: thread.start()
 for thread in threads: thread.join()
 print(sum(os.stat(file).st_size for file in files) >> 20)`;
-  const writer = room.start(['/usr/bin/env', '-C', ownDirectory(), '/usr/bin/python3', '-c', write]);
+  const writer = sandbox.start([
+    '/usr/bin/env',
+    '-C',
+    createUserDirectory(),
+    '/usr/bin/python3',
+    '-c',
+    write,
+  ]);
   await once(writer.stdout ?? writer, 'data');
-  room.wire.cut(false);
+  sandbox.proxy.disconnect(false);
   writer.stdin?.write('\n');
   const threads = `/proc/${writer.pid}/task`;
   const waiting = (): number =>
@@ -396,20 +420,20 @@ print(sum(os.stat(file).st_size for file in files) >> 20)`;
     (count) => count === 80,
   );
   await delay(500);
-  expect(room.host.memoryMib()).toBeGreaterThan(32);
-  expect(room.host.memoryMib()).toBeLessThan(60);
-  room.wire.mend();
-  expect(await output(writer)).toBe('80\n');
+  expect(sandbox.remote.memoryMib()).toBeGreaterThan(32);
+  expect(sandbox.remote.memoryMib()).toBeLessThan(60);
+  sandbox.proxy.restore();
+  expect(await collectOutput(writer)).toBe('80\n');
 });
 
 test('a home that speaks for itself does not fill the memory with what it says has changed', async () => {
   const token = randomBytes(32);
   const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token }).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const host = await RoomEnd.start('host');
+  const host = await SandboxEndpoint.start('host');
   const { port } = server.address() as AddressInfo;
-  const order = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
-  host.link.send(FRAME.connect, strings(...order));
+  const args = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
+  host.link.send(FRAME.connect, encodeStrings(...args));
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
   const [hello] = (await once(socket, 'data')) as [Buffer];
   const changes = Buffer.alloc(40 * 400_000); // fuse_out_header and fuse_notify_inval_inode_out
@@ -427,21 +451,23 @@ test('a home that speaks for itself does not fill the memory with what it says h
 });
 
 test('with its home a room ends', async () => {
-  const short = await Room.open({ uid: UID });
+  const temporarySandbox = await Sandbox.open({ uid: UID });
   const look = 'echo ready; while ls / >/dev/null; do sleep 0.1; done';
-  const started = short.start(['/bin/sh', '-c', look]);
-  const program = output(started);
+  const started = temporarySandbox.start(['/bin/sh', '-c', look]);
+  const program = collectOutput(started);
   await once(started.stdout ?? started, 'data');
-  const ended = expect(short.host.hear(FRAME.linked)).rejects.toThrow('its home has ended it');
-  await short.home.end();
+  const ended = expect(temporarySandbox.remote.receive(FRAME.connected)).rejects.toThrow(
+    'its home has ended it',
+  );
+  await temporarySandbox.home.end();
   await ended;
   expect(await program).toMatch(/connect/);
-  await short.close();
+  await temporarySandbox.close();
 });
 
 // While somebody changes what they read, a thread of krg-room waits in the kernel for what it should answer itself.
 test('programs end when all that answers them on their node is killed', async () => {
-  const directory = ownDirectory();
+  const directory = createUserDirectory();
   const change = `
 import os
 file = os.open("file", os.O_WRONLY | os.O_CREAT)
@@ -451,20 +477,20 @@ while True:
     for at in range(0, 30_000_000, 500_000): os.pwrite(file, b"x", at)`;
   const other = runAs(UID, ['/usr/bin/env', '-C', directory, '/usr/bin/python3', '-c', change]);
   await once(other.stdout ?? other, 'data');
-  const short = await Room.open({ uid: UID });
+  const temporarySandbox = await Sandbox.open({ uid: UID });
   const use = `cd ${directory}; echo ready; while cat file >/dev/null; do :; done`;
-  const users = Array.from({ length: 4 }, () => short.start(['/bin/sh', '-c', use]));
-  const ended = Promise.all(users.map(output));
+  const users = Array.from({ length: 4 }, () => temporarySandbox.start(['/bin/sh', '-c', use]));
+  const ended = Promise.all(users.map(collectOutput));
   await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
   await delay(200);
-  short.host.kill(short.holder);
+  temporarySandbox.remote.kill(temporarySandbox.holderPid);
   expect((await ended).join('')).toMatch(/connect/);
   other.kill('SIGKILL');
-  await short.close();
+  await temporarySandbox.close();
 });
 
 describe('a host that speaks for itself', () => {
-  let home: RoomEnd;
+  let home: SandboxEndpoint;
   let port: number;
   let token: Buffer;
   beforeAll(async () => ({ home, port, token } = await startHome({ uid: UID, hide: [hidden] })));
@@ -486,7 +512,7 @@ describe('a host that speaks for itself', () => {
       (fuse) => fuse !== undefined,
     );
     await expect(RawFuse.connect(port, token, 5n)).rejects.toThrow('another has its place');
-    expect(await next?.find('/etc')).toBeGreaterThan(1);
+    expect(await next?.lookupPath('/etc')).toBeGreaterThan(1);
     expect(first.socket.destroyed).toBe(true);
     next?.socket.destroy();
   });
@@ -494,7 +520,7 @@ describe('a host that speaks for itself', () => {
   test('gets errors for what makes no sense, and nothing that is hidden', async () => {
     const fuse = await RawFuse.connect(port, token);
     const errorOf = async (opcode: number, node: number | bigint, body: Buffer): Promise<number> =>
-      -(await fuse.ask(opcode, node, body)).error;
+      -(await fuse.request(opcode, node, body)).error;
     const fifo = join(scratch.path, 'fifo');
     execFileSync('mkfifo', ['-m', '666', fifo]);
     const { EINVAL, ENAMETOOLONG, ESTALE, EBADF, ENXIO, ENOSYS } = constants.errno;
@@ -509,41 +535,41 @@ describe('a host that speaks for itself', () => {
       expect(await errorOf(FUSE.read, 1, number(handle, 0, 100, 0, 0))).toBe(EBADF);
     expect(await errorOf(FUSE.read, 1, number(3))).toBe(EINVAL);
     expect(await errorOf(FUSE.write, 1, number(3, 0, 1 << 20, 0, 0))).toBe(EINVAL);
-    expect(await errorOf(FUSE.open, await fuse.find(fifo), number(0))).toBe(ENXIO);
+    expect(await errorOf(FUSE.open, await fuse.lookupPath(fifo), number(0))).toBe(ENXIO);
     expect(await errorOf(4711, 1, number(0))).toBe(ENOSYS);
     for (const path of [`${hidden}/key`, '/proc/self', '/proc/1', '/run/krg', '/dev/null', '/sys/kernel'])
-      expect(await fuse.find(path)).toBe(0);
+      expect(await fuse.lookupPath(path)).toBe(0);
     fuse.socket.destroy();
   });
 
   test('does not get what takes the place of something hidden either', async () => {
     const [before, after] = ['1', '2'].map((version) => join(scratch.path, version)) as [string, string];
     writeFileSync(before, 'one\n');
-    const { home: server, port: at, token: known } = await startHome({ uid: UID, hide: [before] });
-    const fuse = await RawFuse.connect(at, known);
-    const directory = await fuse.find(scratch.path);
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide: [before] });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const directory = await fuse.lookupPath(scratch.path);
     const read = async (file: string): Promise<number> =>
-      (await fuse.ask(FUSE.lookup, directory, name(file))).error;
+      (await fuse.request(FUSE.lookup, directory, name(file))).error;
     expect(await read('1')).toBe(0); // what covers it
     writeFileSync(after, 'two\n');
     renameSync(after, before);
     expect(await read('1')).toBe(-constants.errno.EACCES);
     const rename = Buffer.concat([number(directory), name('1'), name('3')]);
-    expect((await fuse.ask(FUSE.rename, directory, rename)).error).toBe(-constants.errno.EACCES);
+    expect((await fuse.request(FUSE.rename, directory, rename)).error).toBe(-constants.errno.EACCES);
     fuse.socket.destroy();
     await server.end();
   });
 
   test('does not get what is hidden below directories that are made later, renamed or led to', async () => {
-    const top = ownDirectory();
+    const top = createUserDirectory();
     const hide = [join(top, 'a/b/keys'), join(top, 'link/keys')];
-    const { home: server, port: at, token: known } = await startHome({ uid: UID, hide });
-    const fuse = await RawFuse.connect(at, known);
-    const node = await fuse.find(top);
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const node = await fuse.lookupPath(top);
     const look = async (path: string): Promise<number> => {
-      const [last = '', ...way] = path.split('/').reverse();
-      const directory = await fuse.find(join(top, ...way.reverse()));
-      return (await fuse.ask(FUSE.lookup, directory, name(last))).error;
+      const [last = '', ...parents] = path.split('/').reverse();
+      const directory = await fuse.lookupPath(join(top, ...parents.reverse()));
+      return (await fuse.request(FUSE.lookup, directory, name(last))).error;
     };
     const refused = -constants.errno.EACCES;
     for (const directory of ['a/b/keys', 'a/b/other', 'real/keys'])
@@ -551,7 +577,7 @@ describe('a host that speaks for itself', () => {
     symlinkSync('real', join(top, 'link'));
     // before anybody has asked for it
     const rename = Buffer.concat([number(node), name('a'), name('c')]);
-    expect((await fuse.ask(FUSE.rename, node, rename)).error).toBe(0);
+    expect((await fuse.request(FUSE.rename, node, rename)).error).toBe(0);
     expect(await look('c/b/other')).toBe(0);
     for (const path of ['c/b/keys', 'real/keys']) expect(await look(path)).toBe(refused);
     mkdirSync(join(top, 'a/b/keys'), { recursive: true });
@@ -562,28 +588,32 @@ describe('a host that speaks for itself', () => {
 
   test('lists a directory as itself alone', async () => {
     const fuse = await RawFuse.connect(port, token);
-    const directory = await fuse.find('/usr/bin');
-    const opened = await fuse.ask(FUSE.opendir, directory, number(0));
+    const directory = await fuse.lookupPath('/usr/bin');
+    const opened = await fuse.request(FUSE.opendir, directory, number(0));
     const handle = Number(opened.body.readBigUInt64LE(0));
     const listAs = async (node: number): Promise<number> =>
-      (await fuse.ask(FUSE.readdirplus, node, number(handle, 0, 65536, 0, 0))).error;
+      (await fuse.request(FUSE.readdirplus, node, number(handle, 0, 65536, 0, 0))).error;
     for (const node of [99_999, 2 ** 20 + 5, 2 ** 32 - 16])
       expect(await listAs(node)).toBe(-constants.errno.ESTALE);
     expect(await listAs(1)).toBe(-constants.errno.EBADF);
     expect(await listAs(directory)).toBe(0);
     const byHandle = number(1, handle);
-    expect((await fuse.ask(FUSE.getattr, 2 ** 32 - 16, byHandle)).error).toBe(0);
+    expect((await fuse.request(FUSE.getattr, 2 ** 32 - 16, byHandle)).error).toBe(0);
     fuse.socket.destroy();
   });
 
   test('does not make what is hidden where there is none yet', async () => {
-    const directory = ownDirectory();
+    const directory = createUserDirectory();
     const [folder, file] = [join(directory, 'folder'), join(directory, 'file')];
-    const { home: server, port: at, token: known } = await startHome({ uid: UID, hide: [folder, file] });
-    const fuse = await RawFuse.connect(at, known);
-    const node = await fuse.find(directory);
+    const {
+      home: server,
+      port: at,
+      token: serverToken,
+    } = await startHome({ uid: UID, hide: [folder, file] });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const node = await fuse.lookupPath(directory);
     const make = async (opcode: number, ...parts: Buffer[]): Promise<number> =>
-      -(await fuse.ask(opcode, node, Buffer.concat(parts))).error;
+      -(await fuse.request(opcode, node, Buffer.concat(parts))).error;
     const { EACCES } = constants.errno;
     const { O_WRONLY, O_TRUNC } = fileFlags;
     expect(await make(FUSE.symlink, name('folder'), name('/tmp'))).toBe(EACCES);
@@ -605,26 +635,27 @@ describe('a host that speaks for itself', () => {
       await once(fuse.socket, 'close');
     }
     const fuse = await RawFuse.connect(port, token);
-    expect(await fuse.find('/etc')).toBeGreaterThan(1);
+    expect(await fuse.lookupPath('/etc')).toBeGreaterThan(1);
     fuse.socket.destroy();
   });
 
   // The kernel forgets at once what it hears of a file that it does not know yet, but waits for who looks for its name.
   test('hears of a file that is changed first by its name', async () => {
     const fuse = await RawFuse.connect(port, token);
-    const file = join(ownDirectory(), 'changed');
+    const file = join(createUserDirectory(), 'changed');
     writeFileSync(file, '');
-    const node = await fuse.find(file);
-    fuse.notices.length = 0;
+    const node = await fuse.lookupPath(file);
+    fuse.invalidations.length = 0;
     writeFileSync(file, 'x', { flag: 'r+' });
-    const ofFile = ({ code, node: about }: Notice): boolean => code === NOTICE.inode && about === node;
+    const isInvalidationOfFile = ({ code, node: noticeNode }: Invalidation): boolean =>
+      code === INVALIDATION.inode && noticeNode === node;
     await eventually(
-      () => fuse.ask(FUSE.getattr, node, number(0, 0)),
-      () => fuse.notices.some(ofFile),
+      () => fuse.request(FUSE.getattr, node, number(0, 0)),
+      () => fuse.invalidations.some(isInvalidationOfFile),
     );
-    expect(fuse.notices.slice(0, fuse.notices.findIndex(ofFile)).map(({ code }) => code)).toEqual([
-      NOTICE.entry,
-    ]);
+    expect(
+      fuse.invalidations.slice(0, fuse.invalidations.findIndex(isInvalidationOfFile)).map(({ code }) => code),
+    ).toEqual([INVALIDATION.entry]);
     fuse.socket.destroy();
   });
 });

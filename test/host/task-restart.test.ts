@@ -1,28 +1,28 @@
 // Tasks whose checkpoints krgrun keeps on disk, when everything that krg runs is gone at once.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Running } from '../helpers/running';
-import { startUserCluster, writeFor } from '../helpers/user-cluster';
+import type { TestProcess } from '../helpers/running';
+import { startRootlessCluster, writeReadableFile } from '../helpers/user-cluster';
 
 const LINES = join(__dirname, '../victims/lines.mjs');
 
-let cluster: Awaited<ReturnType<typeof startUserCluster>>;
+let cluster: Awaited<ReturnType<typeof startRootlessCluster>>;
 beforeAll(async () => {
-  cluster = await startUserCluster(2);
+  cluster = await startRootlessCluster(2);
 }, 120_000);
 afterAll(() => cluster.stop());
 
-const numbers = ({ stdout }: Running): number[] =>
+const lineNumbers = ({ stdout }: TestProcess): number[] =>
   [...stdout.matchAll(/^line (\d+)$/gm)].map(([, number]) => Number(number));
 
 test('a task goes on from disk when krgrun and all agents were killed', async () => {
   const [n1, n2] = cluster.nodes;
-  const kept = join(cluster.directory, 'kept');
-  const start = (...options: string[]): Running =>
+  const checkpointDir = join(cluster.directory, 'kept');
+  const start = (...options: string[]): TestProcess =>
     n1!.spawn(
       'krgrun',
       '--checkpoint-dir',
-      kept,
+      checkpointDir,
       '--checkpoint-every',
       '100ms',
       ...options,
@@ -32,7 +32,7 @@ test('a task goes on from disk when krgrun and all agents were killed', async ()
     );
   // as a line of a crontab would have it: there is nothing yet
   const first = start('--restart', '--node', 'n2');
-  await first.printed(/line 9\n/);
+  await first.waitForOutput(/line 9\n/);
   first.kill('SIGKILL');
   await Promise.all([first.result(), n1!.stop(), n2!.stop()]);
   await Promise.all([n1!.start(), n2!.start()]);
@@ -41,25 +41,25 @@ test('a task goes on from disk when krgrun and all agents were killed', async ()
     code: 2,
     stderr: expect.stringContaining('go on from it with --restart') as string,
   });
-  const key = readFileSync(join(kept, 'key'));
-  writeFileSync(join(kept, 'key'), Buffer.alloc(key.length));
+  const key = readFileSync(join(checkpointDir, 'key'));
+  writeFileSync(join(checkpointDir, 'key'), Buffer.alloc(key.length));
   expect(await start('--restart').result()).toMatchObject({
     code: 1,
     stdout: '',
     stderr: expect.stringContaining('was not written by this cluster') as string,
   });
-  writeFileSync(join(kept, 'key'), key);
+  writeFileSync(join(checkpointDir, 'key'), key);
 
   const second = start('--restart');
-  await second.printed(/line \d+\n[^]*line \d+\n/);
-  writeFor(cluster.directory, 'end', '');
+  await second.waitForOutput(/line \d+\n[^]*line \d+\n/);
+  writeReadableFile(cluster.directory, 'end', '');
   expect(await second.result()).toMatchObject({ code: 0, stderr: '' });
-  const [before, after] = [numbers(first), numbers(second)];
-  const from = after[0] ?? 0;
-  expect(from).toBeGreaterThan(1);
+  const [before, after] = [lineNumbers(first), lineNumbers(second)];
+  const firstLine = after[0] ?? 0;
+  expect(firstLine).toBeGreaterThan(1);
   // nothing is missing; what was delivered in the last moment may come again
-  expect(from).toBeLessThanOrEqual((before.at(-1) ?? 0) + 1);
-  expect(after).toEqual(after.map((_, index) => from + index));
+  expect(firstLine).toBeLessThanOrEqual((before.at(-1) ?? 0) + 1);
+  expect(after).toEqual(after.map((_, index) => firstLine + index));
   expect(second.stdout).toContain(`end after ${after.at(-1)}, `);
   expect(await start().result()).toMatchObject({
     code: 0,

@@ -9,49 +9,51 @@ import type { FromRunner } from '../../task/messages';
 import type { TaskRunner as Runner } from '../../task/runner';
 
 const { TaskRunner } = jest.requireActual<{ TaskRunner: typeof Runner }>('../../dist/task/runner.js');
-const victim = (name: string): string => join(__dirname, '../victims/tasks', name);
+const fixturePath = (name: string): string => join(__dirname, '../victims/tasks', name);
 const key = Buffer.alloc(32, 7);
 
-interface Running {
+interface RunningTask {
   readonly runner: Runner;
   readonly stdout: Promise<string>;
   readonly stderr: Promise<string>;
   readonly exit: Promise<readonly [number | null, NodeJS.Signals | null]>;
 }
 
-function begin(bundle: Bundle, args: readonly string[], sealed?: Buffer, incarnation = 0): Running {
+function startTask(bundle: Bundle, args: readonly string[], sealed?: Buffer, generation = 0): RunningTask {
   const runner = new TaskRunner({ stdio: ['ignore', 'pipe', 'pipe'] });
   const { stdout, stderr } = runner.process;
   if (stdout === null || stderr === null) throw new Error('the runner has no streams');
   const exit = once(runner, 'exit') as Promise<[number | null, NodeJS.Signals | null]>;
-  runner.start({ ...bundle, args, key, incarnation, ...(sealed === undefined ? {} : { sealed }) });
+  runner.start({ ...bundle, args, key, generation, ...(sealed === undefined ? {} : { sealed }) });
   return { runner, stdout: text(stdout), stderr: text(stderr), exit };
 }
 
-const next = async <Type extends keyof FromRunner>(runner: Runner, type: Type): Promise<FromRunner[Type]> =>
-  (await once(runner, type))[0] as FromRunner[Type];
+const nextEvent = async <Type extends keyof FromRunner>(
+  runner: Runner,
+  type: Type,
+): Promise<FromRunner[Type]> => (await once(runner, type))[0] as FromRunner[Type];
 
 /** The checkpoint after which the task stands still. */
-async function stopped({ runner }: Running): Promise<FromRunner['checkpoint']> {
-  runner.due('move');
+async function pauseAtCheckpoint({ runner }: RunningTask): Promise<FromRunner['checkpoint']> {
+  runner.requestCheckpoint('move');
   for (;;) {
-    const checkpoint = await next(runner, 'checkpoint');
-    if (checkpoint.stopped) return checkpoint;
+    const checkpoint = await nextEvent(runner, 'checkpoint');
+    if (checkpoint.isStopped) return checkpoint;
   }
 }
 
 test('a task that hops ten times has the right sum, and each byte of its output once', async () => {
-  const bundle = await bundleTask(victim('count.ts'));
+  const bundle = await bundleTask(fixturePath('count.ts'));
   let output = '';
-  let running = begin(bundle, ['30000000']);
+  let running = startTask(bundle, ['30000000']);
   for (let hop = 1; hop <= 10; hop++) {
-    const { sealed, outputBytes } = await stopped(running);
+    const { sealed, outputBytes } = await pauseAtCheckpoint(running);
     running.runner.leave();
     const said = await running.stdout;
     expect(said).toHaveLength(outputBytes);
     expect(await running.exit).toEqual([0, null]);
     output += said;
-    running = begin(bundle, [], sealed, hop);
+    running = startTask(bundle, [], sealed, hop);
   }
   expect(await running.exit).toEqual([0, null]);
   output += await running.stdout;
@@ -63,19 +65,19 @@ test('a task that hops ten times has the right sum, and each byte of its output 
 });
 
 test('of a state that was sent ahead only what has changed since travels', async () => {
-  const bundle = await bundleTask(victim('heavy.ts'));
+  const bundle = await bundleTask(fixturePath('heavy.ts'));
   const directory = mkdtempSync(join(tmpdir(), 'krg-heavy-'));
   const end = join(directory, 'end');
-  const first = begin(bundle, [end]);
-  await next(first.runner, 'checkpoint');
-  first.runner.due('soon');
-  const { sealed: ahead } = await next(first.runner, 'checkpoint');
+  const first = startTask(bundle, [end]);
+  await nextEvent(first.runner, 'checkpoint');
+  first.runner.requestCheckpoint('soon');
+  const { sealed: ahead } = await nextEvent(first.runner, 'checkpoint');
   const second = new TaskRunner({ stdio: ['ignore', 'pipe', 'inherit'] });
-  second.load({ ...bundle, args: [], key, incarnation: 1 });
-  await next(second, 'ready');
-  second.ahead(ahead);
-  await next(second, 'ready');
-  const { sealed: change } = await stopped(first);
+  second.load({ ...bundle, args: [], key, generation: 1 });
+  await nextEvent(second, 'ready');
+  second.precopy(ahead);
+  await nextEvent(second, 'ready');
+  const { sealed: change } = await pauseAtCheckpoint(first);
   expect(change.length).toBeLessThan(ahead.length / 10);
   writeFileSync(end, '');
   second.begin(change);
@@ -88,14 +90,14 @@ test('of a state that was sent ahead only what has changed since travels', async
 describe('manners', () => {
   let bundle: Bundle;
   beforeAll(async () => {
-    bundle = await bundleTask(victim('manners.ts'));
+    bundle = await bundleTask(fixturePath('manners.ts'));
   });
 
   test('a move that does not come about leaves the task where it was', async () => {
-    const running = begin(bundle, ['asking']);
-    await stopped(running);
+    const running = startTask(bundle, ['asking']);
+    await pauseAtCheckpoint(running);
     running.runner.resume();
-    const { sealed } = await stopped(running);
+    const { sealed } = await pauseAtCheckpoint(running);
     expect(sealed.length).toBeGreaterThan(0);
     running.runner.leave();
     expect(await running.exit).toEqual([0, null]);
@@ -104,23 +106,23 @@ describe('manners', () => {
   test.each([
     ['asking', 'SIGINT'],
     ['waiting', 'SIGTERM'],
-  ] as const)('one that is %s ends by the signal it is sent', async (manner, signal) => {
-    const running = begin(bundle, [manner]);
-    const failed = next(running.runner, 'failed');
-    await next(running.runner, manner === 'waiting' ? 'log' : 'checkpoint');
+  ] as const)('one that is %s ends by the signal it is sent', async (behavior, signal) => {
+    const running = startTask(bundle, [behavior]);
+    const failed = nextEvent(running.runner, 'failed');
+    await nextEvent(running.runner, behavior === 'waiting' ? 'log' : 'checkpoint');
     process.kill(running.runner.pid ?? 0, signal);
     expect(await failed).toMatchObject({
       signal,
       message: expect.stringMatching(/aborted|ended by/) as string,
     });
     expect(await running.exit).toEqual([null, signal]);
-    expect(await running.stderr).toBe(manner === 'waiting' ? "waits { for: 'ever' }\n" : '');
+    expect(await running.stderr).toBe(behavior === 'waiting' ? "waits { for: 'ever' }\n" : '');
   });
 
   test('one that never asks is known to be late, and ended without being asked', async () => {
-    const running = begin(bundle, ['deaf']);
-    await next(running.runner, 'began');
-    const { ms } = await next(running.runner, 'late');
+    const running = startTask(bundle, ['deaf']);
+    await nextEvent(running.runner, 'began');
+    const { ms } = await nextEvent(running.runner, 'late');
     expect(ms).toBeGreaterThanOrEqual(1000);
     running.runner.abort('SIGTERM', 10);
     expect(await running.exit).toEqual([null, 'SIGTERM']);
@@ -134,33 +136,33 @@ describe('manners', () => {
     ],
     ['stuck', 1, /run\(\) waits for something that cannot come any more/],
     ['leaving', 3, /^$/],
-  ] as const)('one that is %s fails with status %i and says why', async (manner, status, said) => {
-    const running = begin(bundle, [manner]);
+  ] as const)('one that is %s fails with status %i and says why', async (behavior, status, said) => {
+    const running = startTask(bundle, [behavior]);
     expect(await running.exit).toEqual([status, null]);
     expect(await running.stderr).toMatch(said);
   });
 
   test('progress is told, and a result is a line that other programs read', async () => {
-    const running = begin(bundle, ['half']);
-    expect(await next(running.runner, 'progress')).toEqual({ fraction: 0.5 });
+    const running = startTask(bundle, ['half']);
+    expect(await nextEvent(running.runner, 'progress')).toEqual({ fraction: 0.5 });
     expect(await running.stdout).toBe('{"big":18446744073709551616,"seen":["a"]}\n');
   });
 
   test('a checkpoint that somebody changed, or of another program, begins nothing', async () => {
-    const first = begin(bundle, ['asking']);
-    const { sealed } = await stopped(first);
+    const first = startTask(bundle, ['asking']);
+    const { sealed } = await pauseAtCheckpoint(first);
     first.runner.leave();
     const forged = Buffer.from(sealed);
     forged[sealed.length - 1] = (forged[sealed.length - 1] ?? 0) ^ 1;
-    const other = await bundleTask(victim('count.ts'));
-    for (const [program, state, why] of [
+    const other = await bundleTask(fixturePath('count.ts'));
+    for (const [program, state, reason] of [
       [bundle, forged, 'damaged'],
       [other, sealed, 'another program'],
     ] as const) {
-      const running = begin(program, [], state);
-      expect(await next(running.runner, 'failed')).toMatchObject({
+      const running = startTask(program, [], state);
+      expect(await nextEvent(running.runner, 'failed')).toMatchObject({
         began: false,
-        message: expect.stringContaining(why) as string,
+        message: expect.stringContaining(reason) as string,
       });
       expect([await running.exit, await running.stderr]).toEqual([[1, null], '']);
     }

@@ -1,7 +1,7 @@
 // What a CRIU with the rights of a user needs of the kernel and gets by krg-ctty.so, without moving anything.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { compileVictim, scratchDirectory } from '../helpers/migration';
+import { compileFixture, scratchDirectory } from '../helpers/migration';
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
@@ -9,5 +9,5 @@ afterAll(() => scratch.remove());
 test('a process lets CRIU trace it before CRIU hears that there is one', () => {
   const LD_PRELOAD = join(__dirname, '../../native/build/krg-ctty.so');
   const env = { ...process.env, LD_PRELOAD, KRG_CRIU: '4711' };
-  expect(execFileSync(compileVictim('tracer', scratch.path), { env, encoding: 'latin1' })).toBe('4711\n');
+  expect(execFileSync(compileFixture('tracer', scratch.path), { env, encoding: 'latin1' })).toBe('4711\n');
 });

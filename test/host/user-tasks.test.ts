@@ -1,24 +1,24 @@
 // Tasks in a cluster of agents without root, as an ordinary user runs them.
 import { readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { expectWhole } from '../helpers/task-lines';
-import { startUserCluster, writeFor, type UserNode } from '../helpers/user-cluster';
+import { expectAllLines } from '../helpers/task-lines';
+import { startRootlessCluster, writeReadableFile, type RootlessNode } from '../helpers/user-cluster';
 
 const LINES = join(__dirname, '../victims/lines.mjs');
 const HEAVY = join(__dirname, '../victims/tasks/heavy.ts');
 
-let cluster: Awaited<ReturnType<typeof startUserCluster>>;
-let [n1, n2]: UserNode[] = [];
+let cluster: Awaited<ReturnType<typeof startRootlessCluster>>;
+let [n1, n2]: RootlessNode[] = [];
 
 beforeAll(async () => {
-  cluster = await startUserCluster(2);
+  cluster = await startRootlessCluster(2);
   [n1, n2] = cluster.nodes;
 }, 120_000);
 afterAll(() => cluster.stop());
 
-const eventually = async (what: string, isSo: () => Promise<boolean>): Promise<void> => {
+const eventually = async (description: string, condition: () => Promise<boolean>): Promise<void> => {
   const end = performance.now() + 60_000;
-  while (!(await isSo())) if (performance.now() > end) throw new Error(`${what}: never`);
+  while (!(await condition())) if (performance.now() > end) throw new Error(`${description}: never`);
 };
 // Beside its standard streams it opens one socket, that to the agent.
 const hasConnected = (pid: number): boolean =>
@@ -32,23 +32,23 @@ const linkOf = (path: string): string => {
     return ''; // closed meanwhile
   }
 };
-const columns = async (pid: number, keys: string): Promise<string> =>
+const psColumns = async (pid: number, keys: string): Promise<string> =>
   (await n1!.output('krgps', '--no-headers', '-p', String(pid), '-o', keys)).trim().replace(/ +/g, ' ');
 test('a task moves there and back, and its output is whole', async () => {
   const end = join(cluster.directory, 'end-1');
   const task = n1!.spawn('krgrun', '--task', LINES, end);
-  await task.printed(/line 3\n/);
+  await task.waitForOutput(/line 3\n/);
   const pid = task.child.pid!;
   expect(await n1!.output('migrate', String(pid), 'n2')).toBe('');
-  expect(await columns(pid, 'node,home,nmigs,comm')).toBe('n2 n1 1 lines.mjs');
+  expect(await psColumns(pid, 'node,home,nmigs,comm')).toBe('n2 n1 1 lines.mjs');
   expect(await n2!.output('krgps', '-o', 'node=,home=')).toMatch(/^n2 +n1$/);
   const count = task.stdout.split('\n').length;
-  await task.printed(new RegExp(`line ${count + 2}\n`));
+  await task.waitForOutput(new RegExp(`line ${count + 2}\n`));
   await n1!.output('migrate', String(pid), 'home');
-  expect(await columns(pid, 'node,nmigs')).toBe('n1 2');
-  writeFor(cluster.directory, 'end-1', '');
+  expect(await psColumns(pid, 'node,nmigs')).toBe('n1 2');
+  writeReadableFile(cluster.directory, 'end-1', '');
   expect(await task.result()).toMatchObject({ code: 0, stderr: '' });
-  expectWhole(task.stdout);
+  expectAllLines(task.stdout);
 });
 
 test('a large state is whole after moves for which most of it went ahead', async () => {
@@ -56,19 +56,19 @@ test('a large state is whole after moves for which most of it went ahead', async
   const pid = task.child.pid!;
   await eventually('it runs', async () => (await n1!.run('krgps', '-p', String(pid))).code === 0);
   for (const node of ['n2', 'n1', 'n2']) await n1!.output('migrate', String(pid), node);
-  expect(await columns(pid, 'node,nmigs')).toBe('n2 3');
-  writeFor(cluster.directory, 'end-heavy', '');
+  expect(await psColumns(pid, 'node,nmigs')).toBe('n2 3');
+  writeReadableFile(cluster.directory, 'end-heavy', '');
   expect(await task.result()).toMatchObject({ code: 0, stdout: 'whole\n', stderr: '' });
 });
 
 test('it ends as its krgrun is told to, and is listed nowhere any more', async () => {
   const task = n1!.spawn('krgrun', '--node', 'n2', '--task', LINES, join(cluster.directory, 'never'));
-  await task.printed(/line 3\n/);
-  expect(await columns(task.child.pid!, 'node')).toBe('n2');
-  const shown = (await n2!.output('krgps', '-o', 'pid=')).trim();
-  const waiter = n2!.spawn('krgwait', shown);
+  await task.waitForOutput(/line 3\n/);
+  expect(await psColumns(task.child.pid!, 'node')).toBe('n2');
+  const shownPid = (await n2!.output('krgps', '-o', 'pid=')).trim();
+  const waiter = n2!.spawn('krgwait', shownPid);
   await eventually('krgwait asks', () => Promise.resolve(hasConnected(waiter.child.pid!)));
-  await n2!.output('krgkill', shown);
+  await n2!.output('krgkill', shownPid);
   expect(await waiter.result()).toMatchObject({ code: 143, stderr: '' });
   expect(await task.result()).toMatchObject({ signal: 'SIGTERM', stderr: '' });
   expect(await n1!.output('krgps', '--no-headers')).toBe('');
@@ -85,20 +85,20 @@ test('a node that dies costs a task with checkpoints nothing that anybody sees',
     LINES,
     join(cluster.directory, 'end-3'),
   );
-  await task.printed(/line 9\n/);
+  await task.waitForOutput(/line 9\n/);
   await n2!.stop();
-  await eventually('the task is at home', async () => (await columns(task.child.pid!, 'node')) === 'n1');
+  await eventually('the task is at home', async () => (await psColumns(task.child.pid!, 'node')) === 'n1');
   const count = task.stdout.split('\n').length;
-  await task.printed(new RegExp(`line ${count + 9}\n`));
-  writeFor(cluster.directory, 'end-3', '');
+  await task.waitForOutput(new RegExp(`line ${count + 9}\n`));
+  writeReadableFile(cluster.directory, 'end-3', '');
   expect(await task.result()).toMatchObject({ code: 0 });
-  expectWhole(task.stdout);
+  expectAllLines(task.stdout);
   await n2!.start();
 });
 
 test('the scheduler is asked and set as anywhere', async () => {
   const task = n1!.spawn('krgrun', '--best', '--task', LINES, join(cluster.directory, 'end-4'));
-  await task.printed(/line 3\n/);
+  await task.waitForOutput(/line 3\n/);
   const pid = (await n2!.output('krgps', '-o', 'pid=')).trim();
   await eventually('its node has looked at it twice', async () =>
     /\(lines\.mjs\) was born on n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
@@ -106,7 +106,7 @@ test('the scheduler is asked and set as anywhere', async () => {
   await n2!.output('krgadm', 'scheduler', 'set', 'policy=none');
   expect(await n1!.output('krgadm', 'scheduler', 'show')).toMatch(/policy +none/);
   expect(await n1!.output('krgadm', 'nodes')).toMatch(/^1:online\n2:online$/);
-  writeFor(cluster.directory, 'end-4', '');
+  writeReadableFile(cluster.directory, 'end-4', '');
   expect(await task.result()).toMatchObject({ code: 0 });
 });
 

@@ -1,19 +1,39 @@
 // A machine at which anybody may be root computes for the others: what its key opens, and which programs it gets.
 import { join } from 'node:path';
-import { ATTACKER, rightsOf } from '../helpers/attacker';
+import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
-import { eventually, move, tryMove, where } from '../helpers/migration';
+import { eventually, migrateTo, tryMigrate, locateProcess } from '../helpers/migration';
 import { methodsOf } from '../helpers/peer-server';
-import type { Running } from '../helpers/running';
+import type { TestProcess } from '../helpers/running';
 import { refusalText } from '../helpers/refusal-matchers';
 import { formatRefusal } from '../../proto/errors';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
 const CALLS = Object.keys(methodsOf('Peer'));
 /** About a program that is at home elsewhere, and runs there. */
-const HEARD = [
-  ...['Gossip', 'Roster', 'Renew', 'Transfer', 'Arrived', 'Kept', 'FileLocks', 'MarkFiles'],
-  ...['ListProcesses', 'View', 'Log', 'Watch', 'Past', 'Inventory', 'Scheduler', 'Why', 'Threads', 'Where'],
+const ALLOWED_CALLS = [
+  ...[
+    'Gossip',
+    'Roster',
+    'Renew',
+    'Transfer',
+    'FinishTransfer',
+    'CheckSourcePages',
+    'FileLocks',
+    'CreateSavepoint',
+  ],
+  ...[
+    'ListProcesses',
+    'ProcView',
+    'Log',
+    'Watch',
+    'History',
+    'Inventory',
+    'Scheduler',
+    'Why',
+    'ResolveThreads',
+    'Locate',
+  ],
 ];
 let lab: Lab;
 
@@ -23,7 +43,7 @@ beforeAll(async () => {
   await lab.output('n2', (await lab.output('n1', ['krgadm', 'token', 'create', '--host'])).split(' '));
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
-    (shown) => /2 +n2 +\S+ +host +\d/.test(shown),
+    (output) => /2 +n2 +\S+ +host +\d/.test(output),
   );
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // a program is where the test has put it
 }, 120_000);
@@ -32,34 +52,43 @@ afterAll(async () => {
 });
 
 /** A program that says what is typed into it. */
-async function start(node: string, uid: number): Promise<{ run: Running; pid: number }> {
+async function start(node: string, uid: number): Promise<{ run: TestProcess; pid: number }> {
   const run = lab.spawn(
     node,
-    [...rightsOf(uid), 'bash', '-c', 'echo $$ there; while read -r line; do echo "heard $line"; done'],
+    [...setprivFor(uid), 'bash', '-c', 'echo $$ there; while read -r line; do echo "heard $line"; done'],
     { cwd: '/' },
   );
-  return { run, pid: Number((await run.printed(/^(\d+) there$/m))[1]) };
+  return { run, pid: Number((await run.waitForOutput(/^(\d+) there$/m))[1]) };
 }
 
-const whyNot = async (pid: number, target: string, from = 'n1'): Promise<string> => {
-  const moved = await tryMove(lab, pid, target, from);
-  return moved.ok ? 'moved' : formatRefusal(moved.error);
+const migrationRefusal = async (pid: number, target: string, from = 'n1'): Promise<string> => {
+  const result = await tryMigrate(lab, pid, target, from);
+  return result.ok ? 'moved' : formatRefusal(result.error);
 };
 
 test("a user's program computes there and comes home; root's stays, and so does what is at home there", async () => {
-  const [anna, root, own] = [await start('n1', ATTACKER), await start('n1', 0), await start('n2', ATTACKER)];
-  await move(lab, anna.pid, 'n2');
-  expect(await where(lab, anna.pid)).toBe('n2');
+  const [anna, root, localProgram] = [
+    await start('n1', ATTACKER),
+    await start('n1', 0),
+    await start('n2', ATTACKER),
+  ];
+  await migrateTo(lab, anna.pid, 'n2');
+  expect(await locateProcess(lab, anna.pid)).toBe('n2');
   anna.run.stdin.write('there\n');
-  await anna.run.printed(/^heard there$/m);
+  await anna.run.waitForOutput(/^heard there$/m);
   await lab.output('n2', ['krgadm', 'nodes', 'expel', 'n2']); // it gives back what it was sent
-  expect(await where(lab, anna.pid)).toBe('n1');
+  expect(await locateProcess(lab, anna.pid)).toBe('n1');
   anna.run.stdin.write('home\n');
-  await anna.run.printed(/^heard home$/m);
-  expect(await whyNot(root.pid, 'n2')).toMatch(refusalText('root-on-untrusted-node', 'n2'));
-  expect([await whyNot(root.pid, 'balance'), await where(lab, root.pid)]).toEqual(['moved', 'n1']);
-  expect(await whyNot(own.pid, 'n1', 'n2')).toMatch(refusalText('source-untrusted', 'n2', 'n1'));
-  for (const { run } of [anna, root, own]) run.kill();
+  await anna.run.waitForOutput(/^heard home$/m);
+  expect(await migrationRefusal(root.pid, 'n2')).toMatch(refusalText('root-on-untrusted-node', 'n2'));
+  expect([await migrationRefusal(root.pid, 'balance'), await locateProcess(lab, root.pid)]).toEqual([
+    'moved',
+    'n1',
+  ]);
+  expect(await migrationRefusal(localProgram.pid, 'n1', 'n2')).toMatch(
+    refusalText('source-untrusted', 'n2', 'n1'),
+  );
+  for (const { run } of [anna, root, localProgram]) run.kill();
 });
 
 test('there it has of the files and services of its home what it works with', async () => {
@@ -67,45 +96,46 @@ test('there it has of the files and services of its home what it works with', as
     chown -R ${ATTACKER} .`;
   await lab.output('n1', ['bash', '-c', files]);
   const server = lab.spawn('n1', ['python3', '-u', '-m', 'http.server', '--bind', '0.0.0.0', '8099']);
-  await server.printed(/^Serving/m);
+  await server.waitForOutput(/^Serving/m);
   const script = 'cd /srv/anna/job; echo $$ there; while read -r line; do eval "$line"; done 2>&1';
-  const run = lab.spawn('n1', [...rightsOf(ATTACKER), 'bash', '-c', script], { cwd: '/' });
-  const pid = Number((await run.printed(/^(\d+) there$/m))[1]);
-  const say = async (line: string, heard: RegExp): Promise<void> => {
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+) there$/m))[1]);
+  const runLine = async (line: string, expected: RegExp): Promise<void> => {
     run.stdin.write(`${line}\n`);
-    await run.printed(heard);
+    await run.waitForOutput(expected);
   };
-  const reach = (address: string): string => `(exec 3<>/dev/tcp/${address}/8099) && echo reached ${address}`;
-  await say(reach('127.0.0.1'), /^reached 127/m);
-  await move(lab, pid, 'n2');
-  await say('echo one >result; cat result ../public', /^one\nall$/m);
-  await say('cat ../private', /private: Permission denied/);
-  await say('echo two >../public', /public: Read-only file system/);
-  await say(reach('127.0.0.1'), /127\.0\.0\.1\/8099: Connection refused/);
-  await say(reach('10.77.0.1'), /^reached 10/m);
-  await move(lab, pid, 'n1');
-  await say('cat result ../private', /^one\nhers$/m);
+  const connectCommand = (address: string): string =>
+    `(exec 3<>/dev/tcp/${address}/8099) && echo reached ${address}`;
+  await runLine(connectCommand('127.0.0.1'), /^reached 127/m);
+  await migrateTo(lab, pid, 'n2');
+  await runLine('echo one >result; cat result ../public', /^one\nall$/m);
+  await runLine('cat ../private', /private: Permission denied/);
+  await runLine('echo two >../public', /public: Read-only file system/);
+  await runLine(connectCommand('127.0.0.1'), /127\.0\.0\.1\/8099: Connection refused/);
+  await runLine(connectCommand('10.77.0.1'), /^reached 10/m);
+  await migrateTo(lab, pid, 'n1');
+  await runLine('cat result ../private', /^one\nhers$/m);
   run.kill();
   server.kill();
 });
 
 test('what is saved there goes on at home, with each save upon the last', async () => {
   const { run, pid } = await start('n1', ATTACKER);
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   await lab.output('n1', ['checkpoint', String(pid)]);
   await lab.output('n1', ['checkpoint', '--kill', String(pid)]);
   await run.result();
-  const again = lab.spawn('n1', ['restart', String(pid)]);
-  again.stdin.write('home\n');
-  await again.printed(/^heard home$/m);
-  again.kill();
+  const restarted = lab.spawn('n1', ['restart', String(pid)]);
+  restarted.stdin.write('home\n');
+  await restarted.waitForOutput(/^heard home$/m);
+  restarted.kill();
 });
 
 test('it does not keep the files of a program that has ended, though it says that a child lives on', async () => {
   const script = 'cd /tmp; echo $$ there; read -r; setsid sleep 600 & read -r; exit';
-  const parent = lab.spawn('n1', [...rightsOf(ATTACKER), 'bash', '-c', script], { cwd: '/' });
-  const own = Number((await parent.printed(/^(\d+) there$/m))[1]);
-  await move(lab, own, 'n2');
+  const parent = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+  const localProgram = Number((await parent.waitForOutput(/^(\d+) there$/m))[1]);
+  await migrateTo(lab, localProgram, 'n2');
   const servers = async (): Promise<string> =>
     (await lab.exec('n1', ['pgrep', '-fc', '[k]rg-room home'])).stdout.trim();
   expect(await servers()).not.toBe('0');
@@ -123,7 +153,7 @@ test('its key opens what is about itself and its guests, and nothing of anybody 
   const refused = JSON.parse(
     await lab.output('n2', ['node', EVERY_CALL, '10.77.0.1', String(pid)], { cwd: '/' }),
   ) as string[];
-  expect(refused).toEqual([...CALLS, 'Host'].filter((name) => !HEARD.includes(name)).sort());
+  expect(refused).toEqual([...CALLS, 'Host'].filter((name) => !ALLOWED_CALLS.includes(name)).sort());
   expect(await lab.exec('n2', ['krgkill', String(pid)])).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(
@@ -131,6 +161,6 @@ test('its key opens what is about itself and its guests, and nothing of anybody 
     ) as string,
   });
   run.stdin.write('on\n');
-  await run.printed(/^heard on$/m);
+  await run.waitForOutput(/^heard on$/m);
   run.kill();
 });

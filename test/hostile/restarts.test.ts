@@ -1,13 +1,13 @@
 // A user who stops what starts his saved program again: CRIU has his rights, and reads a copy of the save.
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ATTACKER, asUser, rightsOf, startAsUser } from '../helpers/attacker';
+import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { sharedLab } from '../helpers/shared-lab';
 
-const STOP = '\x1a';
-const STOP_WAITS = /^ShdPnd:\t[0-9a-f]*[89a-f][0-9a-f]{4}$/m; // SIGTSTP, the 20th
+const CTRL_Z = '\x1a';
+const SIGTSTP_PENDING = /^ShdPnd:\t[0-9a-f]*[89a-f][0-9a-f]{4}$/m; // SIGTSTP, the 20th
 let lab: Lab;
 
 beforeAll(async () => {
@@ -17,38 +17,38 @@ beforeAll(async () => {
 afterAll(() => lab.stop());
 
 test('he has one copy on the disk at a time, and stops nothing that he cannot have go on', async () => {
-  const disk = join('/proc', String(lab.initPid('n1')), 'root');
-  const [told, criu] = ['/tmp/told', '/tmp/criu'];
-  const failpoint = join(disk, 'run/krg/failpoints/criu-restore');
+  const nodeRoot = join('/proc', String(lab.initPid('n1')), 'root');
+  const [pidFile, criu] = ['/tmp/told', '/tmp/criu'];
+  const failpoint = join(nodeRoot, 'run/krg/failpoints/criu-restore');
   const command = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
-  writeFileSync(join(disk, told), '');
-  chmodSync(join(disk, told), 0o666);
-  const script = `#!/bin/sh\necho $$ >${told}\nkill -STOP $$\nexec ${command} "$@"\n`;
-  writeFileSync(join(disk, criu), script, { mode: 0o755 });
+  writeFileSync(join(nodeRoot, pidFile), '');
+  chmodSync(join(nodeRoot, pidFile), 0o666);
+  const script = `#!/bin/sh\necho $$ >${pidFile}\nkill -STOP $$\nexec ${command} "$@"\n`;
+  writeFileSync(join(nodeRoot, criu), script, { mode: 0o755 });
   const run = startAsUser(lab, 'n1', 'echo $$; exec sleep 1000');
-  const [, pid = ''] = await run.printed(/^(\d+)$/m);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)$/m);
   const copies = (): Promise<string> =>
     lab.output('n1', ['find', `/run/krg/lib/checkpoints/${pid}`, '-name', '.v*.restart-*']);
   await asUser(lab, 'n1', `checkpoint --kill ${pid}`);
   await run.result();
   writeFileSync(failpoint, `KRG_CRIU_COMMAND=${criu}`);
-  const restart = `chown ${ATTACKER} $(tty); cd /; exec ${rightsOf(ATTACKER).join(' ')} restart ${pid}`;
-  const again = lab.spawn('n1', ['script', '-qc', restart, '/dev/null']);
-  const stopped = await eventually(
-    async () => (await lab.output('n1', ['cat', told])).trim(),
+  const restart = `chown ${ATTACKER} $(tty); cd /; exec ${setprivFor(ATTACKER).join(' ')} restart ${pid}`;
+  const restarting = lab.spawn('n1', ['script', '-qc', restart, '/dev/null']);
+  const stoppedPid = await eventually(
+    async () => (await lab.output('n1', ['cat', pidFile])).trim(),
     (text) => text !== '',
   );
   expect((await asUser(lab, 'n1', `restart ${pid}`)).stderr).toBe(
     'restart: another program of yours is just being started again\n',
   );
   expect((await copies()).trim().split('\n')).toHaveLength(1);
-  const status = (): Promise<string> => lab.output('n1', ['cat', `/proc/${stopped}/status`]);
+  const status = (): Promise<string> => lab.output('n1', ['cat', `/proc/${stoppedPid}/status`]);
   await eventually(status, (text) => /^State:\tT/m.test(text)); // else that would be what stops it
-  again.stdin.write(STOP);
-  await eventually(status, (text) => STOP_WAITS.test(text));
+  restarting.stdin.write(CTRL_Z);
+  await eventually(status, (text) => SIGTSTP_PENDING.test(text));
   rmSync(failpoint);
-  await asUser(lab, 'n1', `kill -CONT ${stopped}`);
-  await eventually(copies, (found) => found === '');
+  await asUser(lab, 'n1', `kill -CONT ${stoppedPid}`);
+  await eventually(copies, (paths) => paths === '');
   await asUser(lab, 'n1', `kill ${pid}`);
-  await again.result();
+  await restarting.result();
 }, 60_000);

@@ -2,22 +2,22 @@
 import { join } from 'node:path';
 import { asUser, ATTACKER, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
-import { move } from '../helpers/migration';
-import { askAgent } from '../helpers/node-client';
-import type { Running } from '../helpers/running';
+import { migrateTo } from '../helpers/migration';
+import { callAgent } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
 const LAUNCH = join(__dirname, '../victims/launch-tasks.cjs');
-const SECRET = '/run/krg-hostile'; // of each node
+const ROOT_ONLY_DIR = '/run/krg-hostile'; // of each node
 /** As a program that asks sees itself: its directory and all that limits it. */
-const TELL = `const { execFileSync } = require('child_process');
+const REPORT_SCRIPT = `const { execFileSync } = require('child_process');
   const ring = 'import ctypes; print(ctypes.CDLL(None).syscall(250, 0, -3, 0))'; // KEYCTL_GET_KEYRING_ID, session
   const sh = (...words) => execFileSync(words[0], words.slice(1), { encoding: 'utf8' }).trim();
   return JSON.stringify({
     cwd: process.cwd(), limits: sh('bash', '-c', 'ulimit -u; ulimit -n; ulimit -t'), nice: sh('nice'),
     groups: sh('id', '-G'), ring: sh('python3', '-c', ring) });`;
 
-interface Heard {
+interface TaskResult {
   readonly output: string;
   readonly end: string;
   readonly text: string;
@@ -32,55 +32,55 @@ afterAll(() => lab.stop());
 const agentPid = (): Promise<string> =>
   lab.output('n1', ['pgrep', '-of', '^/[^ ]*node .*dist/agent/main.js']);
 
-async function launch(cases: readonly object[], before = ''): Promise<Heard[]> {
-  const { stdout, stderr } = await asUser(lab, 'n1', `${before} exec node ${LAUNCH}`, {
+async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskResult[]> {
+  const { stdout, stderr } = await asUser(lab, 'n1', `${shellPrefix} exec node ${LAUNCH}`, {
     stdin: JSON.stringify(cases),
   });
   expect(stderr).toBe('');
-  return JSON.parse(stdout) as Heard[];
+  return JSON.parse(stdout) as TaskResult[];
 }
 
 test('a task has the limits, the priority and the directories of its user, on every node', async () => {
   for (const node of ['n1', 'n2'])
-    await lab.output(node, ['bash', '-c', `mkdir -m 700 ${SECRET} && mkdir ${SECRET}/open`]);
+    await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);
   const nodes = ['n1', 'n1', 'n2'];
-  const heard = await launch(
-    nodes.map((node) => ({ body: TELL, start: { node, directory: `${SECRET}/open` } })),
+  const results = await launch(
+    nodes.map((node) => ({ body: REPORT_SCRIPT, start: { node, directory: `${ROOT_ONLY_DIR}/open` } })),
     'ulimit -u 300; ulimit -n 256; ulimit -t 60; renice -n 7 $$ >/dev/null;',
   );
-  const told = heard.map(({ output }) => JSON.parse(output) as { ring: string });
-  for (const one of told)
-    expect(one).toMatchObject({ cwd: '/', limits: '300\n256\n60', nice: '7', groups: String(ATTACKER) });
-  expect(told[0]?.ring).not.toBe(told[1]?.ring); // nobody's but its own
+  const reports = results.map(({ output }) => JSON.parse(output) as { ring: string });
+  for (const report of reports)
+    expect(report).toMatchObject({ cwd: '/', limits: '300\n256\n60', nice: '7', groups: String(ATTACKER) });
+  expect(reports[0]?.ring).not.toBe(reports[1]?.ring); // nobody's but its own
 });
 
 test('a program that is born or restored elsewhere has a session keyring of its own', async () => {
-  const rings = `python3 -c 'import ctypes, time
+  const keyringCommand = `python3 -c 'import ctypes, time
 while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sleep(0.05)'`;
-  const start = async (place: string): Promise<{ run: Running; ring: string }> => {
-    const run = startAsUser(lab, 'n1', `echo $$ >&2; exec krgrun ${place} ${rings}`);
-    await run.printed(/^\d+\n/);
+  const start = async (placementOption: string): Promise<{ run: TestProcess; ring: string }> => {
+    const run = startAsUser(lab, 'n1', `echo $$ >&2; exec krgrun ${placementOption} ${keyringCommand}`);
+    await run.waitForOutput(/^\d+\n/);
     return { run, ring: run.stdout.split('\n')[0] ?? '' };
   };
-  const [{ run, ring }, born] = [await start('--home'), await start('--node n2')];
-  expect(born.ring).not.toBe(ring);
-  await move(lab, Number.parseInt(run.stderr, 10), 'n2');
-  await run.printed(new RegExp(`^(?!${ring}$)\\d+\n`, 'm'));
+  const [{ run, ring }, launched] = [await start('--home'), await start('--node n2')];
+  expect(launched.ring).not.toBe(ring);
+  await migrateTo(lab, Number.parseInt(run.stderr, 10), 'n2');
+  await run.waitForOutput(new RegExp(`^(?!${ring}$)\\d+\n`, 'm'));
   run.kill();
-  born.run.kill();
+  launched.run.kill();
 });
 
 test('no task ends the agent, whatever is said of it or by it', async () => {
   const pid = await agentPid();
   const start = { node: 'n1' };
-  const heard = await launch([
+  const results = await launch([
     { start: { ...start, environment: { A: 'a\0b' } } },
     { start: { ...start, environment: { A: 'a'.repeat(131_072) } } },
     { start: { ...start, directory: '/etc/passwd' }, body: 'return process.cwd()' },
     { start, body: "process.kill(0, 'SIGKILL')" },
     { start, body: "await new Promise((resolve) => setTimeout(resolve, 300)); return 'first'", again: true },
   ]);
-  expect(heard).toMatchObject([
+  expect(results).toMatchObject([
     { end: 'error', text: 'Launch: start.environment has a zero in it' },
     { end: 'refused', text: expect.stringContaining('E2BIG') as string },
     { end: 'done', output: '/\n' },
@@ -89,7 +89,7 @@ test('no task ends the agent, whatever is said of it or by it', async () => {
     { end: 'done', output: 'first\n' },
   ]);
   expect(await agentPid()).toBe(pid);
-  const listed = await askAgent(lab, 'n1', (agent) =>
+  const listed = await callAgent(lab, 'n1', (agent) =>
     agent.listProcesses({ pids: [], withReasons: false, node: 0 }),
   );
   expect(listed.ok && listed.value.processes.filter(({ comm }) => comm === 't.js')).toEqual([]);

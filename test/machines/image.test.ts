@@ -4,23 +4,23 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../helpers/lab';
-import { hasBooted, login, machineFiles } from '../helpers/machines';
+import { waitForBoot, login, machineFiles } from '../helpers/machines';
 import { eventually } from '../helpers/migration';
 
 const FIRMWARE = '/usr/share/OVMF';
 const SCRIPTS = join(__dirname, '../../scripts');
-const SERVED = '/var/lib/krg/netboot'; // where krgadm image puts it
-const TO_MAKE = ['mmdebstrap', 'mksquashfs', 'unsquashfs', 'cpio'].map((tool) => `/usr/bin/${tool}`);
-const TO_BOOT = [
+const NETBOOT_DIR = '/var/lib/krg/netboot'; // where krgadm image puts it
+const BUILD_TOOLS = ['mmdebstrap', 'mksquashfs', 'unsquashfs', 'cpio'].map((tool) => `/usr/bin/${tool}`);
+const BOOT_TOOLS = [
   ...['qemu-system-x86_64', 'swtpm', 'xorriso', 'mformat'].map((tool) => `/usr/bin/${tool}`),
   '/usr/sbin/dnsmasq',
   `${FIRMWARE}/OVMF_CODE_4M.secboot.fd`,
 ];
-const IMAGE_LIMIT_MS = 900_000;
-const BOOT_LIMIT_MS = 900_000; // every instruction is emulated
+const IMAGE_TIMEOUT_MS = 900_000;
+const BOOT_TIMEOUT_MS = 900_000; // every instruction is emulated
 
 // Its clock goes by what it has computed, so that a busy machine is a slow one and nothing is late.
-const MACHINE =
+const QEMU_COMMAND =
   'qemu-system-x86_64 -accel tcg,thread=single -icount shift=2,sleep=on -rtc clock=vm -cpu max,la57=off -m 2048 -display none' +
   ' -netdev tap,id=lan,ifname=tap0,script=no,downscript=no -object rng-random,id=random,filename=/dev/urandom -device virtio-rng-pci,rng=random';
 const TPM =
@@ -37,46 +37,51 @@ const BRIDGE = [
 ].join(' && ');
 
 // Addresses are the lab's here, and no DHCP server gives others. Who boots is told by the kernel's command line where to ask.
-const SETTLE = `cd "$1" && cpio -i --quiet root.squashfs <"$2/initrd.img" && unsquashfs -q -n -d tree root.squashfs
+const UNPACK_SCRIPT = `cd "$1" && cpio -i --quiet root.squashfs <"$2/initrd.img" && unsquashfs -q -n -d tree root.squashfs
   ln -s /dev/null tree/etc/systemd/system/systemd-networkd.service
   ln -s /dev/null tree/etc/systemd/system/systemd-networkd.socket`;
-const ASK = 'echo "$1" >/run/words && mount --bind /run/words /proc/cmdline && exec krg-ask';
-const FORGET = 'systemctl stop krgd && rm -r /etc/krg /etc/hostname && find /var/lib/krg -mindepth 1 -delete';
+const REQUEST_JOIN_SCRIPT = 'echo "$1" >/run/words && mount --bind /run/words /proc/cmdline && exec krg-ask';
+const WIPE_STATE_SCRIPT =
+  'systemctl stop krgd && rm -r /etc/krg /etc/hostname && find /var/lib/krg -mindepth 1 -delete';
 // Counts, and computes each number from the one before.
-const COUNT =
+const COUNT_SCRIPT =
   'n=1; for i in $(seq 50); do for j in $(seq 500); do n=$(((n * 1664525 + 1013904223) % 4294967296)); done; echo $i $n; sleep 0.1; done';
 
-const PLAIN = { cwd: '/', env: {} }; // nothing of this tree is there
+const CLEAN_ENVIRONMENT = { cwd: '/', env: {} }; // nothing of this tree is there
 
-jest.setTimeout(BOOT_LIMIT_MS + 60_000);
+jest.setTimeout(BOOT_TIMEOUT_MS + 60_000);
 
-function describeWith(what: string, tools: readonly string[], tests: () => void): void {
+function describeWith(title: string, tools: readonly string[], tests: () => void): void {
   const missing = tools.filter((path) => !existsSync(path));
-  if (missing.length === 0) describe(what, tests);
-  else describe['skip'](`${what} (krg-skip-ok: no ${missing.join(', ')})`, tests);
+  if (missing.length === 0) describe(title, tests);
+  else describe['skip'](`${title} (krg-skip-ok: no ${missing.join(', ')})`, tests);
 }
 
 /** Lets in a machine that asks by this name, and says which node it was. */
-async function letIn(lab: Lab, name: string, ...how: readonly string[]): Promise<string | undefined> {
-  const asks = new RegExp(`^(\\d+) .* (\\w+) +${name},`, 'm');
+async function approveJoin(
+  lab: Lab,
+  name: string,
+  ...options: readonly string[]
+): Promise<string | undefined> {
+  const requestPattern = new RegExp(`^(\\d+) .* (\\w+) +${name},`, 'm');
   const list = await eventually(
-    () => lab.output('n1', ['krgadm', 'netboot', 'list'], PLAIN),
-    (shown) => asks.test(shown),
-    BOOT_LIMIT_MS,
+    () => lab.output('n1', ['krgadm', 'netboot', 'list'], CLEAN_ENVIRONMENT),
+    (output) => requestPattern.test(output),
+    BOOT_TIMEOUT_MS,
   );
-  const [, number = '', before] = asks.exec(list) ?? [];
-  await lab.output('n1', ['krgadm', 'netboot', 'approve', number, ...how], PLAIN);
-  return before;
+  const [, number = '', previousNode] = requestPattern.exec(list) ?? [];
+  await lab.output('n1', ['krgadm', 'netboot', 'approve', number, ...options], CLEAN_ENVIRONMENT);
+  return previousNode;
 }
 
-const isNode = (lab: Lab, id: number, state = 'online'): Promise<unknown> =>
+const awaitNodeState = (lab: Lab, id: number, state = 'online'): Promise<unknown> =>
   eventually(
-    () => lab.output('n1', ['krgadm', 'nodes'], PLAIN),
-    (shown) => shown.includes(`${id}:${state}`),
-    BOOT_LIMIT_MS,
+    () => lab.output('n1', ['krgadm', 'nodes'], CLEAN_ENVIRONMENT),
+    (output) => output.includes(`${id}:${state}`),
+    BOOT_TIMEOUT_MS,
   );
 
-describeWith('an image', TO_MAKE, () => {
+describeWith('an image', BUILD_TOOLS, () => {
   let files: { path: string; remove: () => void };
   // As krgadm image does, but here: a node of a lab reaches no archive.
   const makeImage = (...added: string[]): void => {
@@ -87,65 +92,75 @@ describeWith('an image', TO_MAKE, () => {
   beforeAll(() => {
     files = machineFiles();
     makeImage();
-  }, IMAGE_LIMIT_MS);
+  }, IMAGE_TIMEOUT_MS);
   afterAll(() => files.remove());
 
   test('runs programs of another node, and is the same node after it has lost everything', async () => {
-    execFileSync('sh', ['-ec', SETTLE, 'sh', files.path, `${files.path}/image`], { stdio: 'pipe' });
+    execFileSync('sh', ['-ec', UNPACK_SCRIPT, 'sh', files.path, `${files.path}/image`], { stdio: 'pipe' });
     const roots = ['n1', 'n2'].map((node) => `${node}=${files.path}/tree`);
     const lab = await startLab({ nodes: 2, systemd: true, roots });
-    const run = (node: string, argv: readonly string[]): Promise<string> => lab.output(node, argv, PLAIN);
+    const run = (node: string, argv: readonly string[]): Promise<string> =>
+      lab.output(node, argv, CLEAN_ENVIRONMENT);
     try {
-      await hasBooted(lab, 'n1');
+      await waitForBoot(lab, 'n1');
       await run('n1', ['krgadm', 'init']);
-      const told = await run('n1', ['krgadm', 'netboot', 'allow']);
-      const words = `krg.at=10.77.0.1:7701 krg.authority=${/--authority (\S+)/.exec(told)?.[1] ?? ''}`;
-      const joins = async (): Promise<string | undefined> => {
-        await hasBooted(lab, 'n2');
-        const asking = lab.spawn('n2', ['sh', '-c', ASK, 'sh', words], { ...PLAIN, stdin: '' });
-        const before = await letIn(lab, 'krg-\\w+');
-        expect(await asking.result()).toMatchObject({ code: 0 });
-        await isNode(lab, 2);
-        return before;
+      const allowOutput = await run('n1', ['krgadm', 'netboot', 'allow']);
+      const args = `krg.at=10.77.0.1:7701 krg.authority=${/--authority (\S+)/.exec(allowOutput)?.[1] ?? ''}`;
+      const joinCluster = async (): Promise<string | undefined> => {
+        await waitForBoot(lab, 'n2');
+        const joinRequest = lab.spawn('n2', ['sh', '-c', REQUEST_JOIN_SCRIPT, 'sh', args], {
+          ...CLEAN_ENVIRONMENT,
+          stdin: '',
+        });
+        const previousNode = await approveJoin(lab, 'krg-\\w+');
+        expect(await joinRequest.result()).toMatchObject({ code: 0 });
+        await awaitNodeState(lab, 2);
+        return previousNode;
       };
-      expect(await joins()).toBe('new');
+      expect(await joinCluster()).toBe('new');
 
       await run('n1', ['useradd', '-m', 'alice']);
-      const program = login(lab, 'n1', 'alice', `echo $$; exec krgrun --home sh -c '${COUNT}'`);
-      const pid = (await program.printed(/^(\d+)\n/))[1] ?? '';
-      await program.printed(/^5 /m);
+      const program = login(lab, 'n1', 'alice', `echo $$; exec krgrun --home sh -c '${COUNT_SCRIPT}'`);
+      const pid = (await program.waitForOutput(/^(\d+)\n/))[1] ?? '';
+      await program.waitForOutput(/^5 /m);
       await run('n1', ['migrate', pid, '2']);
       expect(await run('n1', ['krgps', '-o', 'pid,node'])).toMatch(new RegExp(`${pid} krg-`));
-      await program.printed(/^25 /m);
+      await program.waitForOutput(/^25 /m);
       await run('n1', ['migrate', pid, 'home']);
       const { code, stdout } = await program.result();
-      const expected = await run('n2', ['sh', '-c', COUNT]);
+      const expected = await run('n2', ['sh', '-c', COUNT_SCRIPT]);
       expect({ code, stdout }).toEqual({ code: 0, stdout: `${pid}\n${expected}\n` });
-      const born = login(lab, 'n1', 'alice', 'krgrun --node 2 cat /proc/1/comm /etc/hostname', { stdin: '' });
-      expect(await born.result()).toMatchObject({ code: 0 });
+      const launched = login(lab, 'n1', 'alice', 'krgrun --node 2 cat /proc/1/comm /etc/hostname', {
+        stdin: '',
+      });
+      expect(await launched.result()).toMatchObject({ code: 0 });
 
-      await run('n2', ['sh', '-c', FORGET]);
+      await run('n2', ['sh', '-c', WIPE_STATE_SCRIPT]);
       await lab.kill('n2');
       await lab.boot('n2');
-      expect(await joins()).toBe('2');
+      expect(await joinCluster()).toBe('2');
     } finally {
       await lab.stop();
     }
   });
 
-  describeWith('in an emulated machine', TO_BOOT, () => {
+  describeWith('in an emulated machine', BOOT_TOOLS, () => {
     let lab: Lab;
-    const krgadm = (...words: string[]): Promise<string> => lab.output('n1', ['krgadm', ...words]);
-    const start = (words: string): ReturnType<Lab['spawn']> =>
-      lab.spawn('n2', ['sh', '-c', `exec ${MACHINE} ${words}`]);
-    const handOver = (): Promise<string> =>
-      lab.output('n1', ['sh', '-c', `mkdir -p ${SERVED} && cp -r ${files.path}/image/. ${SERVED}/`]);
+    const krgadm = (...args: string[]): Promise<string> => lab.output('n1', ['krgadm', ...args]);
+    const start = (args: string): ReturnType<Lab['spawn']> =>
+      lab.spawn('n2', ['sh', '-c', `exec ${QEMU_COMMAND} ${args}`]);
+    const installImage = (): Promise<string> =>
+      lab.output('n1', [
+        'sh',
+        '-c',
+        `mkdir -p ${NETBOOT_DIR} && cp -r ${files.path}/image/. ${NETBOOT_DIR}/`,
+      ]);
 
     beforeAll(async () => {
       lab = await startLab({ nodes: 2, bare: true, shares: [`n1=${files.path}`, `n2=${files.path}`] });
       await lab.output('n2', ['sh', '-c', BRIDGE]);
       await krgadm('init');
-      await handOver();
+      await installImage();
       await krgadm('netboot', 'start');
     });
     afterAll(() => lab.stop());
@@ -154,11 +169,11 @@ describeWith('an image', TO_MAKE, () => {
       'boots from the network, joins, and gets a new image as the same node',
       async () => {
         const machine = start('-machine q35 -boot n -device virtio-net-pci,netdev=lan,mac=52:54:00:99:00:01');
-        await letIn(lab, 'krg-990001');
-        await isNode(lab, 2);
+        await approveJoin(lab, 'krg-990001');
+        await awaitNodeState(lab, 2);
         makeImage('/etc/debian_version');
-        await handOver();
-        const updated = await lab.exec('n1', ['krgadm', 'netboot', 'update'], { timeoutMs: BOOT_LIMIT_MS });
+        await installImage();
+        const updated = await lab.exec('n1', ['krgadm', 'netboot', 'update'], { timeoutMs: BOOT_TIMEOUT_MS });
         expect(updated).toMatchObject({
           code: 0,
           stdout: expect.stringMatching(/^krg-990001 is back/m) as string,
@@ -167,16 +182,16 @@ describeWith('an image', TO_MAKE, () => {
         expect((await krgadm('nodes')).trim()).toBe('1:online\n2:online');
         machine.kill();
       },
-      3 * BOOT_LIMIT_MS,
+      3 * BOOT_TIMEOUT_MS,
     );
 
     test(
       'boots from a stick with UEFI and Secure Boot, and again without being asked for',
       async () => {
         const script = await lab.output('n1', ['cat', '/run/krg/netboot/boot.ipxe']);
-        const words = /krg\.at=\S+ krg\.authority=\S+/.exec(script)?.[0] ?? '';
+        const args = /krg\.at=\S+ krg\.authority=\S+/.exec(script)?.[0] ?? '';
         const iso = `${files.path}/krg.iso`;
-        execFileSync(join(SCRIPTS, 'make-stick'), [`${files.path}/image`, iso, words], { stdio: 'pipe' });
+        execFileSync(join(SCRIPTS, 'make-stick'), [`${files.path}/image`, iso, args], { stdio: 'pipe' });
         await lab.output('n2', ['cp', `${FIRMWARE}/OVMF_VARS_4M.ms.fd`, '/tmp/variables']);
         const boot = async (): Promise<ReturnType<typeof start>> => {
           await lab.output('n2', ['sh', '-c', TPM]);
@@ -193,15 +208,15 @@ describeWith('an image', TO_MAKE, () => {
           );
         };
         const machine = await boot();
-        await letIn(lab, 'krg-990002', '--remember');
-        await isNode(lab, 3);
+        await approveJoin(lab, 'krg-990002', '--remember');
+        await awaitNodeState(lab, 3);
         machine.kill();
-        await isNode(lab, 3, 'unreachable');
-        const again = await boot();
-        await isNode(lab, 3);
-        again.kill();
+        await awaitNodeState(lab, 3, 'unreachable');
+        const rebooted = await boot();
+        await awaitNodeState(lab, 3);
+        rebooted.kill();
       },
-      2 * BOOT_LIMIT_MS,
+      2 * BOOT_TIMEOUT_MS,
     );
   });
 });

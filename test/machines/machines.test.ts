@@ -4,40 +4,41 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { eventually } from '../helpers/eventually';
 import type { Lab } from '../helpers/lab';
-import { hasBooted, login, machineFiles, startMachines, whyNoMachines } from '../helpers/machines';
-import type { Running } from '../helpers/running';
+import { waitForBoot, login, machineFiles, startMachines, machinesSkipReason } from '../helpers/machines';
+import type { TestProcess } from '../helpers/running';
 
 const SUITES = ['trixie', 'bookworm'];
-const NEXT = '9.9.9';
+const NEXT_VERSION = '9.9.9';
 const NODES = ['n1', 'n2'];
-const START_LIMIT_MS = 1_800_000; // the first time both are fetched
-const COMMAND_LIMIT_MS = 300_000; // apt writes 200 MB
-const SHUTDOWN_LIMIT_MS = 20_000; // systemd waits for 90 s when something does not end
-const obstacle = whyNoMachines();
-const onMachines = obstacle === undefined ? describe : describe['skip'];
+const START_TIMEOUT_MS = 1_800_000; // the first time both are fetched
+const COMMAND_TIMEOUT_MS = 300_000; // apt writes 200 MB
+const SHUTDOWN_TIMEOUT_MS = 20_000; // systemd waits for 90 s when something does not end
+const skipReason = machinesSkipReason();
+const describeOnMachines = skipReason === undefined ? describe : describe['skip'];
 
 jest.setTimeout(600_000);
 
 /** An archive for apt with the package of a later version, in a directory of its own in that of the package. */
-function nextVersion(folder: string): string {
+function buildUpgradeArchive(folder: string): string {
   const script = `cd "$1" && dpkg-deb -R krg_*.deb next && mkdir archive
-    sed -i 's/^Version: .*/Version: ${NEXT}/' next/DEBIAN/control
-    sed -i 's/^  "version": .*/  "version": "${NEXT}",/' next/usr/lib/krg/package.json
+    sed -i 's/^Version: .*/Version: ${NEXT_VERSION}/' next/DEBIAN/control
+    sed -i 's/^  "version": .*/  "version": "${NEXT_VERSION}",/' next/usr/lib/krg/package.json
     dpkg-deb --root-owner-group -Znone -b next archive/krg.deb && rm -r next && cd archive
     { dpkg-deb -f krg.deb; printf 'Filename: ./krg.deb\\nSize: %s\\nSHA256: %s\\n' $(stat -c %s krg.deb) $(sha256sum <krg.deb | cut -d' ' -f1); } >Packages`;
   execFileSync('sh', ['-ec', script, 'sh', folder], { stdio: 'pipe' });
   return join(folder, 'archive');
 }
 
-onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstacle})`}`, () => {
+describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok: ${skipReason})`}`, () => {
   let lab: Lab;
   let files: { path: string; remove: () => void };
-  let before: string[];
+  let filesBefore: string[];
 
   const run = async (node: string, command: string, user = 'root'): Promise<string> => {
-    const done = await login(lab, node, user, command, { stdin: '' }).result(COMMAND_LIMIT_MS);
-    if (done.code !== 0) throw new Error(`${command} on ${node}: ${done.code} ${done.stdout}${done.stderr}`);
-    return done.stdout.trimEnd();
+    const result = await login(lab, node, user, command, { stdin: '' }).result(COMMAND_TIMEOUT_MS);
+    if (result.code !== 0)
+      throw new Error(`${command} on ${node}: ${result.code} ${result.stdout}${result.stderr}`);
+    return result.stdout.trimEnd();
   };
   /** Every file but those that others than krg write all the time. */
   const filesOf = async (node: string): Promise<string[]> =>
@@ -46,16 +47,16 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     ).split('\n');
 
   /** Starts a program of alice's on n1, which writes its PID first. */
-  const begin = async (command: string): Promise<{ program: Running; pid: string }> => {
+  const startProgram = async (command: string): Promise<{ program: TestProcess; pid: string }> => {
     const program = login(lab, 'n1', 'alice', `echo $$; exec ${command}`);
-    return { program, pid: (await program.printed(/^(\d+)\n/))[1] ?? '' };
+    return { program, pid: (await program.waitForOutput(/^(\d+)\n/))[1] ?? '' };
   };
-  const where = async (pid: string): Promise<string | undefined> =>
+  const nodeOf = async (pid: string): Promise<string | undefined> =>
     new RegExp(`^ *${pid} (\\S+)`, 'm').exec(await run('n1', 'krgps -o pid,node'))?.[1];
   /** Counts into a file at home, until `hasCounted` has looked whether a number is missing. */
-  const count = (file: string): Promise<{ program: Running; pid: string }> =>
-    begin(`sh -c 'until [ -e ${file}.end ]; do i=$((i+1)); echo $i; sleep 0.1; done' >${file}`);
-  const hasCounted = async ({ program }: { program: Running }, file: string): Promise<void> => {
+  const count = (file: string): Promise<{ program: TestProcess; pid: string }> =>
+    startProgram(`sh -c 'until [ -e ${file}.end ]; do i=$((i+1)); echo $i; sleep 0.1; done' >${file}`);
+  const expectCompleteCount = async ({ program }: { program: TestProcess }, file: string): Promise<void> => {
     const soFar = Number(await run('n1', `tail -n 1 ${file}`, 'alice'));
     await run(
       'n1',
@@ -72,8 +73,8 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
     execFileSync(join(__dirname, '../../scripts/package'), [files.path], { stdio: 'pipe', env });
     lab = await startMachines(SUITES, files.path);
-    before = await filesOf('n2');
-  }, START_LIMIT_MS);
+    filesBefore = await filesOf('n2');
+  }, START_TIMEOUT_MS);
   afterAll(async () => {
     await lab.stop();
     files.remove();
@@ -81,8 +82,8 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
 
   test('one file and two lines make them a cluster', async () => {
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
-    const said = await run('n1', 'krgadm init');
-    const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(said)?.[1] ?? '';
+    const output = await run('n1', 'krgadm init');
+    const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(output)?.[1] ?? '';
     expect(await run('n2', line)).toContain('n2 sees 2 of 2 nodes.');
     expect(await run('n1', 'krgsh -a systemctl is-enabled krgd')).toBe('enabled\nenabled');
   });
@@ -91,11 +92,11 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     await run('n2', 'echo of n2 >counted', 'alice');
     const counter = await count('counted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
-    expect(await where(counter.pid)).toBe('n2');
+    expect(await nodeOf(counter.pid)).toBe('n2');
     expect(await run('n1', `cat /proc/${counter.pid}/cgroup`)).toMatch(/user-1000\.slice\/session-/);
     await run('n1', `migrate ${counter.pid} home`, 'alice');
-    expect(await where(counter.pid)).toBe('n1');
-    await hasCounted(counter, 'counted');
+    expect(await nodeOf(counter.pid)).toBe('n1');
+    await expectCompleteCount(counter, 'counted');
     expect(await run('n2', 'cat counted', 'alice')).toBe('of n2');
   });
 
@@ -108,10 +109,10 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
       'nohup sh loop.sh >log',
       'sh -c "cd project; . ../loop.sh >log"',
     ];
-    const programs = await Promise.all(rows.map((row) => begin(row)));
+    const programs = await Promise.all(rows.map((row) => startProgram(row)));
     for (const { pid } of programs) {
       await run('n1', `migrate ${pid} n2`, 'alice');
-      expect(await where(pid)).toBe('n2');
+      expect(await nodeOf(pid)).toBe('n2');
     }
     const lines = (): Promise<string> => run('n1', 'cat /tmp/log log project/log | wc -l', 'alice');
     const soFar = Number(await lines());
@@ -121,17 +122,19 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
   });
 
   test('what a user types and computes for long spreads by itself', async () => {
-    const loops = await begin(`sh -c 'for i in 1 2 3 4; do awk "BEGIN { while (1) n++ }" & done; wait'`);
+    const loops = await startProgram(
+      `sh -c 'for i in 1 2 3 4; do awk "BEGIN { while (1) n++ }" & done; wait'`,
+    );
     await eventually(
       () => run('n1', 'krgps -o node,comm'),
-      (shown) => /^ *n1 +awk$/m.test(shown) && /^ *n2 +awk$/m.test(shown),
+      (listing) => /^ *n1 +awk$/m.test(listing) && /^ *n2 +awk$/m.test(listing),
       120_000,
     );
     await run('n1', 'loginctl terminate-user alice');
     await loops.program.result();
     await eventually(
       () => run('n2', 'ps -e -o comm='),
-      (shown) => !shown.includes('awk'),
+      (listing) => !listing.includes('awk'),
     );
   });
 
@@ -139,11 +142,11 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     const counter = await count('restarted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
     for (const node of NODES) await run(node, 'systemctl restart krgd');
-    await hasCounted(counter, 'restarted');
+    await expectCompleteCount(counter, 'restarted');
   });
 
   test('a new version comes by apt to one machine after the other, and a job that is away goes on', async () => {
-    const archive = nextVersion(files.path);
+    const archive = buildUpgradeArchive(files.path);
     for (const node of NODES)
       await run(node, `echo 'deb [trusted=yes] file:${archive} ./' >/etc/apt/sources.list.d/local.list`);
     const counter = await count('upgraded');
@@ -151,9 +154,9 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     const upgrade = `krgadm cluster upgrade --command 'apt-get -qq update && apt-get -qq upgrade'`;
     expect(await run('n1', upgrade)).toMatch(/^done: n2, n1$/m);
     const nodes = JSON.parse(await run('n1', 'krgadm nodes --json')) as { version: string }[];
-    expect(nodes.map(({ version }) => version)).toEqual([NEXT, NEXT]);
-    expect(await where(counter.pid)).toBe('n2');
-    await hasCounted(counter, 'upgraded');
+    expect(nodes.map(({ version }) => version)).toEqual([NEXT_VERSION, NEXT_VERSION]);
+    expect(await nodeOf(counter.pid)).toBe('n2');
+    await expectCompleteCount(counter, 'upgraded');
   });
 
   test('a machine is rebooted, and what it was computing for others comes back to it', async () => {
@@ -162,36 +165,36 @@ onMachines(`two machines${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstac
     expect(await run('n1', 'krgadm nodes reboot n2')).toMatch(
       /^n2 is back after \d+ s\n\d+ \(sh\) runs on n2$/m,
     );
-    await hasBooted(lab, 'n2');
-    await hasCounted(counter, 'rebooted');
+    await waitForBoot(lab, 'n2');
+    await expectCompleteCount(counter, 'rebooted');
   });
 
   test('a machine shuts down at once though one of its programs is away and another was, and boots as a node', async () => {
-    const [away, back] = [await begin('sleep 9876'), await begin('sleep 9875')];
-    for (const { pid } of [away, back]) await run('n1', `migrate ${pid} n2`, 'alice');
-    await run('n1', `migrate ${back.pid} home`, 'alice');
-    const sinceMs = performance.now();
+    const [remote, returned] = [await startProgram('sleep 9876'), await startProgram('sleep 9875')];
+    for (const { pid } of [remote, returned]) await run('n1', `migrate ${pid} n2`, 'alice');
+    await run('n1', `migrate ${returned.pid} home`, 'alice');
+    const startMs = performance.now();
     await login(lab, 'n1', 'root', 'systemctl poweroff').result();
     await eventually(
       () => lab.status(),
-      (shown) => /^n1 .* down /m.test(shown),
-      2 * SHUTDOWN_LIMIT_MS,
+      (listing) => /^n1 .* down /m.test(listing),
+      2 * SHUTDOWN_TIMEOUT_MS,
     );
-    expect(performance.now() - sinceMs).toBeLessThan(SHUTDOWN_LIMIT_MS);
+    expect(performance.now() - startMs).toBeLessThan(SHUTDOWN_TIMEOUT_MS);
     await lab.boot('n1');
-    await hasBooted(lab, 'n1');
+    await waitForBoot(lab, 'n1');
     expect(await run('n1', 'systemctl is-active krgd')).toBe('active');
     await eventually(
       () => run('n2', 'krgadm nodes; ps -e -o comm='),
-      (shown) => shown.startsWith('1:online\n2:online\n') && !shown.includes('sleep'),
+      (listing) => listing.startsWith('1:online\n2:online\n') && !listing.includes('sleep'),
     );
   });
 
   test('apt purge leaves nothing of it', async () => {
     await run('n1', 'krgadm nodes del -n 2');
     await run('n2', 'rm /etc/apt/sources.list.d/local.list ~alice/counted; apt-get -qq purge krg');
-    const known = new Set(before);
-    expect((await filesOf('n2')).filter((file) => !known.has(file))).toEqual([]);
+    const originalFiles = new Set(filesBefore);
+    expect((await filesOf('n2')).filter((file) => !originalFiles.has(file))).toEqual([]);
     expect(await run('n2', 'ps -e -o args=')).not.toContain('krg');
   });
 });

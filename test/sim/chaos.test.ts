@@ -5,32 +5,32 @@ import { simulate } from './engine/simulate';
 import type { Arrival, Workload } from './workloads/workload';
 
 const SECONDS = 150;
-const UNTIL_MS = 80_000;
+const CHAOS_END_MS = 80_000;
 const CHAOS: Chaos = {
   crashesPerMinute: 2,
   agentCrashesPerMinute: 6,
   stallsPerMinute: 6,
-  cutsPerMinute: 3,
+  partitionsPerMinute: 3,
   clogsPerMinute: 3,
-  jumpsPerMinute: 1,
-  moveFailures: 0.03,
+  clockJumpsPerMinute: 1,
+  migrationFailureRate: 0.03,
   deathsPerEffect: 0.003,
-  untilMs: UNTIL_MS,
+  untilMs: CHAOS_END_MS,
 };
 
 /** More births on the first nodes, a third of them through krgrun, so that much is on its way. */
-const crowded: Workload = function* (nodes, rng) {
-  const gapMs = (1000 * 5.7) / (0.8 * nodes.length);
-  for (let atMs = 0; atMs < UNTIL_MS; atMs -= gapMs * ln(1 - rng())) {
-    const usual: Arrival = {
+const skewedWorkload: Workload = function* (nodes, rng) {
+  const meanIntervalMs = (1000 * 5.7) / (0.8 * nodes.length);
+  for (let atMs = 0; atMs < CHAOS_END_MS; atMs -= meanIntervalMs * ln(1 - rng())) {
+    const arrival: Arrival = {
       atMs,
       node: 1 + Math.floor(rng() * rng() * nodes.length),
       cpuSeconds: 1 / (1 - rng() * 0.997),
       rssBytes: 1 << 25,
       threads: 1,
-      movable: true,
+      migratable: true,
     };
-    yield rng() < 0.3 ? { ...usual, placed: true } : usual;
+    yield rng() < 0.3 ? { ...arrival, placed: true } : arrival;
   }
 };
 
@@ -39,7 +39,7 @@ const run = (seed: number, nodes: number): ReturnType<typeof simulate> =>
     nodes,
     seed,
     seconds: SECONDS,
-    workload: crowded,
+    workload: skewedWorkload,
     chaos: CHAOS,
     network: { loss: 0.02, duplication: 0.02, reorder: 0.05 },
     replay: `chaos.test.ts with seed ${seed} and ${nodes} nodes`,
@@ -51,12 +51,12 @@ test.each([3, 5, 9])(
     const totals = { moves: 0, failed: 0, crashes: 0, lost: 0, frozen: 0, balanced: true };
     for (let seed = 1; seed <= 12; seed += 1) {
       const { counters, unfinished } = run(seed, nodes);
-      totals.moves += counters.moves;
-      totals.failed += counters.failedMoves;
+      totals.moves += counters.migrations;
+      totals.failed += counters.failedMigrations;
       totals.crashes += counters.crashes;
       totals.lost += counters.lost;
       totals.frozen += counters.frozenAtEnd;
-      totals.balanced &&= counters.births === counters.ended + counters.lost + unfinished;
+      totals.balanced &&= counters.started === counters.ended + counters.lost + unfinished;
     }
     expect(totals.balanced).toBe(true);
     expect(totals.frozen).toBe(0);

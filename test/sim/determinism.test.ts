@@ -49,45 +49,48 @@ test('nothing looks at the clock or rolls dice of its own', () => {
 });
 
 /** Other versions of Node on this machine: KRG_OTHER_NODE, the PATH, and where version managers keep them. */
-const otherNodes = (): string[] => {
+const findOtherNodeBinaries = (): string[] => {
   const managed = [join(homedir(), '.nvm/versions/node'), '/opt', '/usr/local/lib/nodejs']
     .filter((folder) => existsSync(folder))
     .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name, 'bin/node')));
-  const found = [
+  const candidates = [
     process.env['KRG_OTHER_NODE'] ?? '',
     ...(process.env['PATH'] ?? '').split(':').map((folder) => join(folder, 'node')),
     ...managed,
   ].filter((path) => path !== '' && existsSync(path) && statSync(path).isFile());
-  return found.filter((path) => execFileSync(path, ['--version']).toString().trim() !== process.version);
+  return candidates.filter((path) => execFileSync(path, ['--version']).toString().trim() !== process.version);
 };
 
 const main = join(__dirname, '../../dist/test/sim/engine/command/main.js');
-const [other] = otherNodes();
-const obstacle =
+const [other] = findOtherNodeBinaries();
+const skipReason =
   other === undefined
     ? `there is no Node here but ${process.version}, and KRG_OTHER_NODE names none`
     : existsSync(main)
       ? undefined
       : 'dist/ is not built: scripts/build does';
-const onTwo = obstacle === undefined ? test : test['skip'];
+const testWithTwoVersions = skipReason === undefined ? test : test['skip'];
 
-onTwo(`on two versions of Node${obstacle === undefined ? '' : ` (krg-skip-ok: ${obstacle})`}`, () => {
-  const said = (node: string): string =>
-    execFileSync(node, [
-      main,
-      '--nodes',
-      '20',
-      '--seed',
-      '7',
-      '--seconds',
-      '30',
-      '--chaos',
-      '--loss',
-      '0.02',
-      '--placed',
-    ]).toString();
-  const hashOf = (text: string): string | undefined => text.trimEnd().split('\n').at(-1);
-  const elsewhere = hashOf(said(other ?? ''));
-  expect(elsewhere).toMatch(/^hash [0-9a-f]{16}$/);
-  expect(elsewhere).toBe(hashOf(said(process.execPath)));
-});
+testWithTwoVersions(
+  `on two versions of Node${skipReason === undefined ? '' : ` (krg-skip-ok: ${skipReason})`}`,
+  () => {
+    const runWith = (node: string): string =>
+      execFileSync(node, [
+        main,
+        '--nodes',
+        '20',
+        '--seed',
+        '7',
+        '--seconds',
+        '30',
+        '--chaos',
+        '--loss',
+        '0.02',
+        '--placed',
+      ]).toString();
+    const hashOf = (text: string): string | undefined => text.trimEnd().split('\n').at(-1);
+    const otherHash = hashOf(runWith(other ?? ''));
+    expect(otherHash).toMatch(/^hash [0-9a-f]{16}$/);
+    expect(otherHash).toBe(hashOf(runWith(process.execPath)));
+  },
+);

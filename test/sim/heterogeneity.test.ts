@@ -16,9 +16,9 @@ test('a node twice as fast takes about twice as many', () => {
   sim.addTasks(1, 9, ENDLESS);
   sim.runUntil(60_000);
   expect(sim.counts()).toEqual([3, 6]);
-  const settled = sim.moves.length;
+  const settled = sim.migrations.length;
   sim.runUntil(300_000);
-  expect(sim.moves).toHaveLength(settled);
+  expect(sim.migrations).toHaveLength(settled);
 });
 
 test('work on a fast node overflows onto a slow one only when that is better for it', () => {

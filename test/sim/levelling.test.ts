@@ -1,7 +1,7 @@
 // Work started on one node spreads over all of them, quickly and evenly, and then stays where it is.
 import { mulberry32 } from '../helpers/random';
 import { Simulator } from './simulator';
-import { nodes, spread } from './virtual-cluster';
+import { nodes, imbalance } from './virtual-cluster';
 
 const ENDLESS = { workSeconds: Infinity };
 const TEN_MINUTES_MS = 600_000;
@@ -11,9 +11,9 @@ test('six processes on one of two nodes: one leaves within 3 s, the third within
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
   expect(sim.counts()).toEqual([3, 3]);
-  expect(sim.moves).toHaveLength(3);
-  expect(sim.moves[0]?.atMs).toBeLessThanOrEqual(3_000);
-  expect(sim.moves[2]?.atMs).toBeLessThanOrEqual(8_000);
+  expect(sim.migrations).toHaveLength(3);
+  expect(sim.migrations[0]?.atMs).toBeLessThanOrEqual(3_000);
+  expect(sim.migrations[2]?.atMs).toBeLessThanOrEqual(8_000);
 });
 
 test('however the nodes tick against each other, six processes split three and three in three moves', () => {
@@ -21,21 +21,24 @@ test('however the nodes tick against each other, six processes split three and t
     const sim = new Simulator(nodes(2), { seed });
     sim.addTasks(1, 6, ENDLESS);
     sim.runUntil(60_000);
-    expect({ seed, counts: sim.counts(), moves: sim.moves.length }).toEqual({
+    expect({ seed, counts: sim.counts(), moves: sim.migrations.length }).toEqual({
       seed,
       counts: [3, 3],
       moves: 3,
     });
-    expect(sim.moves[0]?.atMs).toBeLessThanOrEqual(3_000);
-    expect(sim.moves[2]?.atMs).toBeLessThanOrEqual(8_000);
+    expect(sim.migrations[0]?.atMs).toBeLessThanOrEqual(3_000);
+    expect(sim.migrations[2]?.atMs).toBeLessThanOrEqual(8_000);
   }
 });
 
 test('slow moves of 3 s each do not overshoot either', () => {
-  const sim = new Simulator(nodes(2), { moveMs: 3_000 });
+  const sim = new Simulator(nodes(2), { migrationMs: 3_000 });
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
-  expect({ counts: sim.counts(), moves: sim.moves.length }).toEqual({ counts: [3, 3], moves: 3 });
+  expect({ counts: sim.counts(), migrations: sim.migrations.length }).toEqual({
+    counts: [3, 3],
+    migrations: 3,
+  });
 });
 
 test('four processes over three nodes: two leave, and the pair stays a pair', () => {
@@ -43,7 +46,7 @@ test('four processes over three nodes: two leave, and the pair stays a pair', ()
   sim.addTasks(1, 4, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
   expect(sim.counts()).toEqual([2, 1, 1]);
-  expect(sim.moves).toHaveLength(2);
+  expect(sim.migrations).toHaveLength(2);
 });
 
 test('sixty processes on one of ten nodes are level within 40 s, each moved once, and stay for ten minutes', () => {
@@ -52,20 +55,20 @@ test('sixty processes on one of ten nodes are level within 40 s, each moved once
   sim.runUntil(40_000);
   expect(sim.counts()).toEqual(Array(10).fill(6));
   sim.runUntil(TEN_MINUTES_MS);
-  expect(sim.moves).toHaveLength(54);
+  expect(sim.migrations).toHaveLength(54);
 });
 
 test('daemons that wake up now and then move nothing once the load is level', () => {
   const sim = new Simulator(nodes(4), { seed: 5 });
   sim.addTasks(1, 12, ENDLESS);
   sim.runUntil(60_000);
-  const level = sim.moves.length;
+  const settled = sim.migrations.length;
   const rng = mulberry32(99);
   sim.runUntil(TEN_MINUTES_MS, () => {
     for (const node of sim.nodes.values()) node.backgroundRunnable = rng() < 0.2 ? 1 : 0;
   });
   expect(sim.counts()).toEqual([3, 3, 3, 3]);
-  expect(sim.moves).toHaveLength(level);
+  expect(sim.migrations).toHaveLength(settled);
 });
 
 test.each([1, 2, 3, 4, 5, 6, 7, 8])(
@@ -74,15 +77,15 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
     const rng = mulberry32(seed);
     const count = 2 + Math.floor(rng() * 9);
     const sim = new Simulator(nodes(count), { seed });
-    const hot = 1 + Math.floor(rng() * count);
+    const hotNodes = 1 + Math.floor(rng() * count);
     for (let added = Math.floor(rng() * 40); added >= 0; added -= 1) {
-      sim.addTask(1 + Math.floor(rng() * hot), ENDLESS);
+      sim.addTask(1 + Math.floor(rng() * hotNodes), ENDLESS);
     }
     sim.runUntil(120_000);
-    expect(spread(sim)).toBeLessThanOrEqual(1);
-    const settled = sim.moves.length;
+    expect(imbalance(sim)).toBeLessThanOrEqual(1);
+    const settled = sim.migrations.length;
     sim.runUntil(240_000);
-    expect(sim.moves).toHaveLength(settled);
+    expect(sim.migrations).toHaveLength(settled);
   },
 );
 
@@ -90,7 +93,7 @@ test('every move gives its reason with both loads', () => {
   const sim = new Simulator(nodes(2));
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(20_000);
-  expect(sim.moves.map(({ reason }) => reason)[2]).toBe(
+  expect(sim.migrations.map(({ reason }) => reason)[2]).toBe(
     'n1 has 4.0 runnable per CPU (5.0 in the last second), n2 would have 3.0: moving 65604 (awk), which would save 321 ms for a cost of 300 ms',
   );
 });

@@ -6,7 +6,7 @@ import type { NodeSpec } from './virtual-node';
 
 interface Workload {
   readonly specs: readonly NodeSpec[];
-  readonly works: ReadonlyArray<{ readonly node: number; readonly seconds: number }>;
+  readonly jobs: ReadonlyArray<{ readonly node: number; readonly seconds: number }>;
 }
 
 // Clusters of 2 to 10 unlike nodes; 2 to 6 processes per unit of capacity, of 30 to 90 CPU seconds, started
@@ -18,26 +18,26 @@ function randomWorkload(seed: number): Workload {
     cpus: pick([1, 2, 3, 4]),
     speed: pick([1, 1, 1.5, 2]),
   }));
-  const hot = rng() < 0.5;
+  const allOnFirstNode = rng() < 0.5;
   const count = Math.floor(capacity(specs) * (2 + rng() * 4));
-  const works = Array.from({ length: count }, () => ({
-    node: hot ? 1 : 1 + Math.floor(rng() * specs.length),
+  const jobs = Array.from({ length: count }, () => ({
+    node: allOnFirstNode ? 1 : 1 + Math.floor(rng() * specs.length),
     seconds: 30 + rng() * 60,
   }));
-  return { specs, works };
+  return { specs, jobs };
 }
 
 /** No schedule is shorter: all CPUs busy to the end, or the longest process alone on the fastest. */
-function idealSeconds({ specs, works }: Workload): number {
-  const total = works.reduce((sum, { seconds }) => sum + seconds, 0);
-  const longest = Math.max(...works.map(({ seconds }) => seconds));
+function idealSeconds({ specs, jobs }: Workload): number {
+  const total = jobs.reduce((sum, { seconds }) => sum + seconds, 0);
+  const longest = Math.max(...jobs.map(({ seconds }) => seconds));
   return Math.max(total / capacity(specs), longest / Math.max(...specs.map(({ speed = 1 }) => speed)));
 }
 
-function makespanSeconds({ specs, works }: Workload, seed: number, balance: boolean): number {
+function makespanSeconds({ specs, jobs }: Workload, seed: number, balance: boolean): number {
   const sim = new Simulator(specs, { seed });
   for (const { id } of specs) sim.send(id, { kind: 'balance', on: balance });
-  for (const { node, seconds } of works) sim.addTask(node, { workSeconds: seconds });
+  for (const { node, seconds } of jobs) sim.addTask(node, { workSeconds: seconds });
   return sim.runToEnd(7_200_000) / 1_000;
 }
 
@@ -51,7 +51,7 @@ test.each(SEEDS)('a random batch on a random cluster ends within 15 %% of the id
 test('twelve minutes of work started on one of three nodes take a third of the time, to within a tenth', () => {
   const workload: Workload = {
     specs: nodes(3),
-    works: Array.from({ length: 12 }, () => ({ node: 1, seconds: 60 })),
+    jobs: Array.from({ length: 12 }, () => ({ node: 1, seconds: 60 })),
   };
   const balanced = makespanSeconds(workload, 1, true);
   expect(balanced).toBeLessThan(idealSeconds(workload) * 1.1);

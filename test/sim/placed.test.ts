@@ -4,16 +4,16 @@ import { awk } from './workloads/catalogue';
 import { placed } from './workloads/workload';
 
 test('twelve loops through krgrun on one of three nodes are spread as they are born, and all end', () => {
-  const { ended, unfinished, makespanSeconds, moves } = simulate({
+  const { ended, unfinished, makespanSeconds, migrations } = simulate({
     nodes: 3,
     seed: 1,
     seconds: 400,
     untilDone: true,
     policy: 'balance',
-    workload: placed(awk({ count: 12, length: 20, startMs: 5_000, everyMs: 1 })),
+    workload: placed(awk({ count: 12, length: 20, startMs: 5_000, intervalMs: 1 })),
   });
   expect(unfinished).toBe(0);
   expect(ended).toHaveLength(12);
   expect(makespanSeconds - 5).toBeLessThan(1.05 * 80);
-  expect(moves.filter(({ outcome }) => outcome === 'moved').length).toBeLessThanOrEqual(2);
+  expect(migrations.filter(({ outcome }) => outcome === 'moved').length).toBeLessThanOrEqual(2);
 });

@@ -19,13 +19,13 @@ export interface SimulatorOptions {
   /** Probability that a message between two nodes is lost. */
   readonly lossRate?: number;
   /** How long a task is frozen by a move, in ms. */
-  readonly moveMs?: number;
-  readonly gossipEveryMs?: number;
+  readonly migrationMs?: number;
+  readonly gossipIntervalMs?: number;
   readonly policy?: Partial<PolicyConfig>;
   readonly policyName?: PolicyName;
 }
 
-export interface Move {
+export interface Migration {
   readonly atMs: number;
   readonly pid: number;
   readonly source: number;
@@ -40,27 +40,27 @@ interface Delivery {
 
 /** Resolution of the simulation, in ms. */
 const TICK_MS = 50;
-const SAMPLE_EVERY_MS = 1_000;
+const SAMPLE_INTERVAL_MS = 1_000;
 const LATENCY_MS = 50;
 const UNREACHABLE_AFTER_MS = 1_000;
-const MOVE_MS = 300;
+const MIGRATION_MS = 300;
 const MIB = 2 ** 20;
 
 export class Simulator {
   nowMs = 0;
   readonly nodes: ReadonlyMap<number, VirtualNode>;
-  readonly moves: Move[] = [];
+  readonly migrations: Migration[] = [];
   /** Moves that the target declined because others had come first. */
   declined = 0;
   /** Nodes asked for room or for work. */
-  asked = 0;
+  requestCount = 0;
   /** Every decision but gossip, as `time node decision`: two runs are equal when these are. */
   readonly trace: string[] = [];
   readonly endedAtMs = new Map<number, number>();
   private readonly states = new Map<number, SchedulerState>();
   private readonly phases = new Map<number, number>();
   private readonly silent = new Set<number>();
-  private readonly mute = new Set<number>();
+  private readonly gossipMuted = new Set<number>();
   private readonly rng: () => number;
   private readonly network: Delivery[] = [];
   private nextPid = 65_602;
@@ -73,18 +73,18 @@ export class Simulator {
     this.nodes = new Map(specs.map((spec) => [spec.id, new VirtualNode(spec)]));
     for (const { id } of specs) {
       this.states.set(id, this.newScheduler(id));
-      this.phases.set(id, TICK_MS * Math.floor((this.rng() * SAMPLE_EVERY_MS) / TICK_MS));
+      this.phases.set(id, TICK_MS * Math.floor((this.rng() * SAMPLE_INTERVAL_MS) / TICK_MS));
     }
-    const members = specs.map(({ id }) => ({ nodeId: id, status: 'alive' as const }));
-    for (const { id } of specs) this.send(id, { kind: 'members', members });
+    const syncMembers = specs.map(({ id }) => ({ nodeId: id, status: 'alive' as const }));
+    for (const { id } of specs) this.send(id, { kind: 'members', syncMembers });
   }
 
   /** Starts a task on a node; returns its PID. */
-  addTask(nodeId: number, { workSeconds, rssBytes = 8 * MIB, movable = true }: TaskSpec): number {
+  addTask(nodeId: number, { workSeconds, rssBytes = 8 * MIB, migratable = true }: TaskSpec): number {
     const pid = this.nextPid++;
     this.node(nodeId).tasks.set(pid, {
       pid,
-      movable,
+      migratable,
       rssBytes,
       remainingSeconds: workSeconds,
       usedSeconds: 0,
@@ -92,11 +92,11 @@ export class Simulator {
       isNew: true,
       cpuSeconds: 0,
       arrivedAtMs: this.nowMs,
-      bornAtMs: this.nowMs,
-      moveCostMs: this.options.moveMs ?? MOVE_MS,
-      lastMovedAtMs: undefined,
+      startedAtMs: this.nowMs,
+      migrationCostMs: this.options.migrationMs ?? MIGRATION_MS,
+      lastMigratedAtMs: undefined,
       frozen: false,
-      moves: 0,
+      migrations: 0,
     });
     return pid;
   }
@@ -114,14 +114,14 @@ export class Simulator {
 
   /** From now on no gossip of this node arrives anywhere; it hears the others, and connections to it work. */
   silenceGossip(nodeId: number): void {
-    this.mute.add(nodeId);
+    this.gossipMuted.add(nodeId);
   }
 
   /** Steps one node's scheduler and acts on its decisions. */
   send(nodeId: number, event: SchedulerEvent): void {
     const next = step(this.state(nodeId), event, this.nowMs, this.rng);
     this.states.set(nodeId, next.state);
-    for (const decision of next.decisions) this.act(nodeId, decision);
+    for (const decision of next.decisions) this.executeDecision(nodeId, decision);
   }
 
   runUntil(untilMs: number, eachTick?: () => void): void {
@@ -183,11 +183,11 @@ export class Simulator {
   // Nodes tick at different phases, as machines do.
   private runTimers(node: VirtualNode): void {
     const elapsedMs = this.nowMs + (this.phases.get(node.id) ?? 0);
-    if (elapsedMs % SAMPLE_EVERY_MS === 0) this.send(node.id, { kind: 'sample', ...node.takeSample() });
-    if (elapsedMs % (this.options.gossipEveryMs ?? 500) === 0) this.send(node.id, { kind: 'gossip-due' });
+    if (elapsedMs % SAMPLE_INTERVAL_MS === 0) this.send(node.id, { kind: 'sample', ...node.takeSample() });
+    if (elapsedMs % (this.options.gossipIntervalMs ?? 500) === 0) this.send(node.id, { kind: 'gossip-due' });
   }
 
-  private act(source: number, decision: Decision): void {
+  private executeDecision(source: number, decision: Decision): void {
     if (decision.kind === 'gossip') {
       const { entries, wantsReply } = decision;
       for (const to of decision.to)
@@ -196,12 +196,12 @@ export class Simulator {
     }
     if (decision.kind === 'note' || decision.kind === 'migrate')
       this.trace.push(`${this.nowMs} n${source} ${JSON.stringify(decision)}`);
-    if (decision.kind === 'migrate') this.startMove(source, decision);
-    else this.talk(source, decision);
+    if (decision.kind === 'migrate') this.startMigration(source, decision);
+    else this.deliverRpc(source, decision);
   }
 
   // Questions and answers travel over connections: they are late, but not lost, unless a node is silent.
-  private talk(source: number, decision: Decision): void {
+  private deliverRpc(source: number, decision: Decision): void {
     const send = (to: number, event: SchedulerEvent): void =>
       this.after(LATENCY_MS, () => this.send(to, event));
     if (decision.kind === 'reserve-reply')
@@ -209,7 +209,7 @@ export class Simulator {
     if (decision.kind === 'steal-reply')
       send(decision.to, { ...decision, kind: 'steal-answer', from: source });
     if (decision.kind !== 'reserve' && decision.kind !== 'steal') return;
-    this.asked += 1;
+    this.requestCount += 1;
     const { to, id } = decision;
     if (!this.silent.has(to))
       return send(
@@ -218,7 +218,7 @@ export class Simulator {
           ? { ...decision, kind: 'reserve-asked', from: source }
           : { ...decision, kind: 'steal-asked', from: source },
       );
-    const no =
+    const refusal =
       decision.kind === 'reserve'
         ? ({
             kind: 'reserve-answer',
@@ -230,25 +230,25 @@ export class Simulator {
             reason: '',
           } as const)
         : ({ kind: 'steal-answer', from: to, id, pid: 0, reason: '' } as const);
-    this.after(UNREACHABLE_AFTER_MS, () => this.send(source, no));
+    this.after(UNREACHABLE_AFTER_MS, () => this.send(source, refusal));
   }
 
   private transmit(source: number, target: number, event: SchedulerEvent): void {
     if (
       this.silent.has(source) ||
       this.silent.has(target) ||
-      this.mute.has(source) ||
+      this.gossipMuted.has(source) ||
       this.rng() < (this.options.lossRate ?? 0)
     )
       return;
     this.after(LATENCY_MS, () => this.send(target, event));
   }
 
-  private startMove(
+  private startMigration(
     source: number,
     { pid, target, reason, limitRunnable, reservation }: MigrateDecision,
   ): void {
-    this.moves.push({ atMs: this.nowMs, pid, source, target, reason });
+    this.migrations.push({ atMs: this.nowMs, pid, source, target, reason });
     const task = this.node(source).tasks.get(pid);
     const answer = { kind: 'migration-finished', pid, target } as const;
     if (task === undefined) {
@@ -259,10 +259,10 @@ export class Simulator {
         this.send(source, { ...answer, ok: false, code: 'unreachable' }),
       );
     }
-    this.after(LATENCY_MS, () => this.prepareMove(task, source, target, limitRunnable, reservation));
+    this.after(LATENCY_MS, () => this.prepareMigration(task, source, target, limitRunnable, reservation));
   }
 
-  private prepareMove(
+  private prepareMigration(
     task: Task,
     source: number,
     target: number,
@@ -277,7 +277,9 @@ export class Simulator {
         reservation: id === undefined ? undefined : { from: source, id },
       });
       task.frozen = true;
-      return this.after(this.options.moveMs ?? MOVE_MS, () => this.finishMove(task, source, target));
+      return this.after(this.options.migrationMs ?? MIGRATION_MS, () =>
+        this.finishMigration(task, source, target),
+      );
     }
     this.declined += 1;
     const { kind: code, facts } = accepted.error;
@@ -293,16 +295,16 @@ export class Simulator {
     this.after(LATENCY_MS, () => this.send(source, answer));
   }
 
-  private finishMove(task: Task, source: number, target: number): void {
+  private finishMigration(task: Task, source: number, target: number): void {
     this.node(source).tasks.delete(task.pid);
     Object.assign(task, {
       frozen: false,
       arrivedAtMs: this.nowMs,
-      lastMovedAtMs: this.nowMs,
+      lastMigratedAtMs: this.nowMs,
       usedSeconds: 0,
       runnableSeconds: 0,
       isNew: true,
-      moves: task.moves + 1,
+      migrations: task.migrations + 1,
     });
     this.node(target).tasks.set(task.pid, task);
     this.send(target, { kind: 'arrived', pid: task.pid, ok: true });

@@ -8,7 +8,7 @@ export function nodes(count: number, shape: (id: number) => Omit<NodeSpec, 'id'>
 }
 
 /** Tasks on the fullest node less tasks on the emptiest. */
-export function spread(sim: Simulator): number {
+export function imbalance(sim: Simulator): number {
   const counts = sim.counts();
   return Math.max(...counts) - Math.min(...counts);
 }

@@ -12,15 +12,15 @@ export interface TaskSpec {
   /** CPU seconds on an idle CPU of speed 1; Infinity for a task that never ends. */
   readonly workSeconds: number;
   readonly rssBytes?: number;
-  readonly movable?: boolean;
+  readonly migratable?: boolean;
 }
 
 export interface Task {
   readonly pid: number;
-  readonly movable: boolean;
+  readonly migratable: boolean;
   readonly rssBytes: number;
-  readonly bornAtMs: number;
-  readonly moveCostMs: number;
+  readonly startedAtMs: number;
+  readonly migrationCostMs: number;
   remainingSeconds: number;
   /** CPU time used since it was born, in seconds. */
   cpuSeconds: number;
@@ -33,9 +33,9 @@ export interface Task {
    */
   isNew: boolean;
   arrivedAtMs: number;
-  lastMovedAtMs: number | undefined;
+  lastMigratedAtMs: number | undefined;
   frozen: boolean;
-  moves: number;
+  migrations: number;
 }
 
 const GIB = 2 ** 30;
@@ -97,7 +97,7 @@ export class VirtualNode {
         speed,
         freeMemoryBytes,
         totalMemoryBytes,
-        personPresent: false,
+        hasInteractiveUser: false,
         guests: 0,
         maxGuests: Infinity,
       },
@@ -111,15 +111,15 @@ export class VirtualNode {
       name: 'awk',
       load: task.isNew ? 0 : task.usedSeconds / seconds,
       runnable: task.isNew ? 0 : task.runnableSeconds / seconds,
-      movable: task.movable,
-      cantMove: task.movable ? undefined : 'holds a device open',
+      migratable: task.migratable,
+      blockedReason: task.migratable ? undefined : 'holds a device open',
       rssBytes: task.rssBytes,
-      bornAtMs: task.bornAtMs,
+      startedAtMs: task.startedAtMs,
       cpuMs: task.cpuSeconds * 1_000,
-      moves: task.moves,
-      moveCostMs: task.moveCostMs,
+      migrationCount: task.migrations,
+      migrationCostMs: task.migrationCostMs,
       arrivedAtMs: task.arrivedAtMs,
-      lastMovedAtMs: task.lastMovedAtMs,
+      lastMigratedAtMs: task.lastMigratedAtMs,
     };
   }
 }

@@ -7,16 +7,16 @@ import { nodes } from './virtual-cluster';
 const ENDLESS = { workSeconds: Infinity };
 
 test('strictHysteresis: five processes on two nodes come to rest; without it the odd one never does', () => {
-  const movesAfter = (policy: Partial<PolicyConfig>): number => {
+  const migrationsAfterSettling = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(2), { policy });
     sim.addTasks(1, 5, ENDLESS);
     sim.runUntil(60_000);
-    const settled = sim.moves.length;
+    const settled = sim.migrations.length;
     sim.runUntil(600_000);
-    return sim.moves.length - settled;
+    return sim.migrations.length - settled;
   };
-  expect(movesAfter({})).toBe(0);
-  expect(movesAfter({ strictHysteresis: false })).toBeGreaterThan(3);
+  expect(migrationsAfterSettling({})).toBe(0);
+  expect(migrationsAfterSettling({ strictHysteresis: false })).toBeGreaterThan(3);
 });
 
 test('reserve: of twelve crowded nodes that see one idle node no move is declined; without it they come all at once', () => {
@@ -31,7 +31,7 @@ test('reserve: of twelve crowded nodes that see one idle node no move is decline
 });
 
 test('backoff: a load that jumps to and fro moves a process 1 + log2(life / 16 C) times at most; without it after every jump', () => {
-  const mostMoves = (policy: Partial<PolicyConfig>): number => {
+  const maxMigrations = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(2), { policy });
     sim.addTasks(1, 1, ENDLESS);
     // Six seconds of eight daemons here, then six there.
@@ -39,11 +39,11 @@ test('backoff: a load that jumps to and fro moves a process 1 + log2(life / 16 C
       for (const node of sim.nodes.values())
         node.backgroundRunnable = Math.floor(sim.nowMs / 6_000) % 2 === node.id % 2 ? 8 : 0;
     });
-    return Math.max(...sim.tasks().map(({ moves }) => moves));
+    return Math.max(...sim.tasks().map(({ migrations }) => migrations));
   };
   const bound = 1 + Math.log2(240 / (16 * 0.3));
-  expect(mostMoves({})).toBeLessThanOrEqual(bound);
-  expect(mostMoves({ backoff: false })).toBeGreaterThan(2 * bound);
+  expect(maxMigrations({})).toBeLessThanOrEqual(bound);
+  expect(maxMigrations({ backoff: false })).toBeGreaterThan(2 * bound);
 });
 
 test('pull: an idle node of which nobody hears takes its share; without it it stays idle', () => {

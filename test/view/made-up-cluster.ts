@@ -4,20 +4,20 @@ import type {
   ClusterChange__Output,
   LogEntry__Output,
   NodeStatus__Output,
-  PastSpan__Output,
+  HistorySpan__Output,
   Process__Output,
 } from '../../proto';
 import { ok, legacyRefuse, type Result } from '../../proto/errors';
 import type { ViewAgent } from '../../web/view-agent';
 
-export interface MadeUpOptions {
+export interface FakeClusterOptions {
   readonly nodes: number;
   /** Beside those that compute. Default 30 for each node. */
   readonly idle?: number;
   /** Share of all CPUs that is wanted on average. Default 0.85. */
   readonly busy?: number;
   /** One node is dead, one silent, one is being emptied, one takes no guests. */
-  readonly hasTrouble?: boolean;
+  readonly hasFaults?: boolean;
 }
 
 interface Program {
@@ -30,7 +30,7 @@ const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 const HOUR_MS = 3_600_000;
 const STEP_MS = 5_000;
-const PIDS_OF_A_NODE = 65_536;
+const PIDS_PER_NODE = 65_536;
 const NAMES = ['ada', 'grace', 'linus', 'hedy', 'edsger', 'barbara'];
 const CPUS = [8, 8, 4, 4, 8, 4];
 
@@ -49,7 +49,7 @@ const PROGRAMS: readonly (readonly [string, number, number])[] = [
   ['make -j8', 12, 0.3],
 ];
 
-export class MadeUpCluster implements ViewAgent {
+export class FakeCluster implements ViewAgent {
   nowMs: number;
   #seed = 11;
   #serial = 200;
@@ -59,23 +59,23 @@ export class MadeUpCluster implements ViewAgent {
   readonly #programs = new Map<number, Program>();
   #entries: LogEntry__Output[] = [];
   readonly #loads = new Map<number, number[]>();
-  readonly #spans: (PastSpan__Output & { node: number })[] = [];
+  readonly #spans: (HistorySpan__Output & { node: number })[] = [];
   /** Those that have not ended, by PID. */
-  readonly #open = new Map<number, PastSpan__Output>();
+  readonly #open = new Map<number, HistorySpan__Output>();
   readonly #timer: NodeJS.Timeout;
   readonly #listeners = new Set<() => void>();
 
   /** It has run for an hour, and goes on by itself until it is closed. */
-  constructor({ nodes, idle = nodes * 30, busy = 0.85, hasTrouble = false }: MadeUpOptions) {
+  constructor({ nodes, idle = nodes * 30, busy = 0.85, hasFaults = false }: FakeClusterOptions) {
     this.nowMs = Date.now() - HOUR_MS;
     this.#busy = busy;
-    this.#nodes = Array.from({ length: nodes }, (_, index) => madeUpNode(index, nodes));
+    this.#nodes = Array.from({ length: nodes }, (_, index) => fakeNode(index, nodes));
     while (this.nowMs < Date.now() - STEP_MS) this.#step(STEP_MS);
-    if (hasTrouble) this.#goWrong();
+    if (hasFaults) this.#goWrong();
     this.#idle = Math.round(idle / nodes);
     this.#timer = setInterval(() => {
       this.#step(1_000);
-      for (const tell of this.#listeners) tell();
+      for (const notify of this.#listeners) notify();
     }, 1_000);
   }
 
@@ -85,32 +85,32 @@ export class MadeUpCluster implements ViewAgent {
     clearInterval(this.#timer);
   }
 
-  watch(hear: (change: ClusterChange__Output) => void, stop: AbortSignal): Promise<Result<undefined>> {
-    let told = -1;
-    const tell = (): void => {
-      const isFirst = told < 0;
-      const known = this.#entries.length;
-      hear({
-        whole: isFirst,
+  watch(onEvent: (change: ClusterChange__Output) => void, stop: AbortSignal): Promise<Result<undefined>> {
+    let sentEntries = -1;
+    const notify = (): void => {
+      const isFirst = sentEntries < 0;
+      const entryCount = this.#entries.length;
+      onEvent({
+        isSnapshot: isFirst,
         timeMs: this.nowMs,
         nodes: this.#nodes,
-        nodesGone: [],
+        removedNodes: [],
         processes: [...this.#programs.values()]
           .filter(({ process }) => isFirst || this.#changed.has(process.pid))
           .map(({ process }) => ({ ...process })),
-        gone: isFirst ? [] : this.#gone,
+        removedPids: isFirst ? [] : this.#gone,
         idle: this.#nodes.map(({ id }) => ({ node: id, processes: this.#idle })),
-        entries: this.#entries.slice(isFirst ? -300 : told),
-        ...{ moves: [], movesChanged: false },
+        entries: this.#entries.slice(isFirst ? -300 : sentEntries),
+        ...{ migrations: [], migrationsChanged: false },
         viewer: isFirst ? { uid: 1000, name: 'anna', node: 1, refused: [] } : null,
       });
-      told = known;
+      sentEntries = entryCount;
     };
-    setImmediate(tell);
-    this.#listeners.add(tell);
+    setImmediate(notify);
+    this.#listeners.add(notify);
     return new Promise((resolve) =>
       stop.addEventListener('abort', () => {
-        this.#listeners.delete(tell);
+        this.#listeners.delete(notify);
         resolve(ok(undefined));
       }),
     );
@@ -128,17 +128,20 @@ export class MadeUpCluster implements ViewAgent {
     return Promise.resolve(
       ok({
         cantmove: process.cantmove,
-        nodes: others.map((node) => ({ node: node.id, sentence: refusalOf(node, process) })),
+        nodes: others.map((node) => ({ node: node.id, message: refusalOf(node, process) })),
       }),
     );
   }
 
-  past({ pid = 0, loadsOnly = false }: Parameters<ViewAgent['past']>[0]): ReturnType<ViewAgent['past']> {
+  history({
+    pid = 0,
+    loadsOnly = false,
+  }: Parameters<ViewAgent['history']>[0]): ReturnType<ViewAgent['history']> {
     const spans = loadsOnly ? [] : this.#spans.filter((span) => pid === 0 || span.pid === pid);
     const nodes = this.#nodes.map(({ id }) => {
       const load = this.#loads.get(id) ?? [];
       return {
-        ...{ node: id, intervalMs: STEP_MS, beginMs: this.nowMs - load.length * STEP_MS },
+        ...{ node: id, intervalMs: STEP_MS, startMs: this.nowMs - load.length * STEP_MS },
         loadCenti: load.map((value) => Math.round(100 * value)),
         spans: spans.filter(({ node }) => node === id),
       };
@@ -170,13 +173,13 @@ export class MadeUpCluster implements ViewAgent {
     const { comm, node, nmigs, load, rssBytes } = program.process;
     const { name = '', load: all = 0, cpus = 1 } = this.#nodes.find(({ id }) => id === node) ?? {};
     const minutes = Math.round((this.nowMs - program.arrivedMs) / 60_000);
-    const came = nmigs === 0 ? 'was born on' : 'came to';
-    const sentences = [
-      `${pid} (${comm}) ${came} ${name} ${minutes} min ago`,
+    const verb = nmigs === 0 ? 'was born on' : 'came to';
+    const reasons = [
+      `${pid} (${comm}) ${verb} ${name} ${minutes} min ago`,
       `${name} has ${all.toFixed(1)} runnable on ${cpus} CPUs of speed 1.0; it uses ${load.toFixed(1)} CPUs, and a move would cost it about 110 ms (${Math.round(rssBytes / MIB)} MiB)`,
       `The best other node is no better; it would go once one has fewer than ${((all / cpus) * 0.8).toFixed(1)} runnable per CPU`,
     ];
-    return Promise.resolve(ok({ sentences, refusal: null }));
+    return Promise.resolve(ok({ reasons, refusal: null }));
   }
 
   migrate({ pid = 0, target = '' }: Parameters<ViewAgent['migrate']>[0]): ReturnType<ViewAgent['migrate']> {
@@ -187,10 +190,10 @@ export class MadeUpCluster implements ViewAgent {
     if (to === undefined) return Promise.resolve(legacyRefuse('not-found', `there is no node ${target}`));
     const refusal = refusalOf(to, program.process);
     if (refusal !== '') return Promise.resolve(legacyRefuse('busy', refusal));
-    const frozenMs = this.#move(program, to, 'requested in krgview');
-    for (const tell of this.#listeners) tell();
+    const downtimeMs = this.#move(program, to, 'requested in krgview');
+    for (const notify of this.#listeners) notify();
     const rest = { refusal: null, note: '', steps: [], mode: 'copy', modeReason: '' };
-    return Promise.resolve(ok({ ...rest, node: to.id, frozenMs, totalMs: frozenMs + 60 }));
+    return Promise.resolve(ok({ ...rest, node: to.id, downtimeMs, totalMs: downtimeMs + 60 }));
   }
 
   capabilities({
@@ -205,9 +208,9 @@ export class MadeUpCluster implements ViewAgent {
     return Promise.resolve(ok({ refusal: null, sets: null, note: '' }));
   }
 
-  act({ targets = [] }: Parameters<ViewAgent['act']>[0]): ReturnType<ViewAgent['act']> {
+  control({ targets = [] }: Parameters<ViewAgent['control']>[0]): ReturnType<ViewAgent['control']> {
     for (const { id = 0 } of targets) this.#end(id);
-    return Promise.resolve(ok({ results: targets.map(() => ({ errno: 0, sentence: '', before: 0 })) }));
+    return Promise.resolve(ok({ results: targets.map(() => ({ errno: 0, message: '', oldPriority: 0 })) }));
   }
 
   balance(on: boolean): ReturnType<ViewAgent['balance']> {
@@ -216,7 +219,9 @@ export class MadeUpCluster implements ViewAgent {
     return Promise.resolve(ok({ refusal: null, unreachable: [] }));
   }
 
-  async expel(...[{ node: name }, hear, stop]: Parameters<ViewAgent['expel']>): Promise<Result<undefined>> {
+  async drain(
+    ...[{ node: name }, onEvent, stop]: Parameters<ViewAgent['drain']>
+  ): Promise<Result<undefined>> {
     const from = this.#nodes.find((node) => node.name === name);
     if (from === undefined) return legacyRefuse('not-found', `there is no node ${name}`);
     const leaving = [...this.#programs.values()].filter(({ process }) => process.node === from.id);
@@ -226,8 +231,8 @@ export class MadeUpCluster implements ViewAgent {
       const to = this.#freest(from.id);
       this.#move(program, to, `${name} is being emptied`);
       const { pid, comm } = program.process;
-      const rest = { refusal: null, reason: '', movable: false, done: false };
-      hear({ ...rest, nodeName: from.name, units: leaving.length, pid, comm, target: to.name });
+      const rest = { refusal: null, reason: '', migratable: false, done: false };
+      onEvent({ ...rest, nodeName: from.name, treeCount: leaving.length, pid, comm, target: to.name });
     }
     return ok(undefined);
   }
@@ -260,8 +265,8 @@ export class MadeUpCluster implements ViewAgent {
     if (home === undefined || home.state !== 'online') return;
     const burst = 1 + Math.floor(this.#random() ** 2 * 6);
     for (let count = 0; count < burst; count += 1) {
-      const pid = home.id * PIDS_OF_A_NODE + (this.#serial += 1);
-      const process = madeUpProcess(pid, home.id, args.split(' '), mib * MIB, cpus);
+      const pid = home.id * PIDS_PER_NODE + (this.#serial += 1);
+      const process = fakeProcess(pid, home.id, args.split(' '), mib * MIB, cpus);
       const endsMs = this.nowMs + 60_000 + this.#random() ** 2 * 1_500_000;
       this.#programs.set(pid, { process, endsMs, arrivedMs: this.nowMs });
       this.#openSpan(process);
@@ -273,9 +278,9 @@ export class MadeUpCluster implements ViewAgent {
     this.#closeSpan(pid);
   }
 
-  #openSpan({ pid, comm, home, uid, node, wants, load, rssBytes }: Process__Output): void {
-    const centi = { wantsCenti: 100 * wants, usedCenti: 100 * load };
-    const span = { ...{ pid, comm, home, uid, node, rssBytes }, ...centi, beginMs: this.nowMs, endMs: 0 };
+  #openSpan({ pid, comm, home, uid, node, demand, load, rssBytes }: Process__Output): void {
+    const centi = { demandCenti: 100 * demand, usedCenti: 100 * load };
+    const span = { ...{ pid, comm, home, uid, node, rssBytes }, ...centi, startMs: this.nowMs, endMs: 0 };
     this.#spans.push(span);
     this.#open.set(pid, span);
     this.#changed.add(pid);
@@ -289,32 +294,37 @@ export class MadeUpCluster implements ViewAgent {
 
   #wanted(): number {
     let all = 0;
-    for (const { process } of this.#programs.values()) all += process.wants;
+    for (const { process } of this.#programs.values()) all += process.demand;
     return all;
   }
 
   #count(): void {
-    const nothing = { load: 0, rss: GIB, guests: 0, away: 0 };
-    const sums = new Map(this.#nodes.map(({ id }) => [id, { ...nothing }]));
+    const emptyTotals = { load: 0, rss: GIB, guests: 0, away: 0 };
+    const sums = new Map(this.#nodes.map(({ id }) => [id, { ...emptyTotals }]));
     for (const { process } of this.#programs.values()) {
-      const { node, home, wants, rssBytes } = process;
-      const [here, there] = [sums.get(node), sums.get(home)];
-      if (here === undefined || there === undefined) continue;
-      here.load += wants;
-      here.rss += rssBytes;
+      const { node, home, demand, rssBytes } = process;
+      const [currentTotals, homeTotals] = [sums.get(node), sums.get(home)];
+      if (currentTotals === undefined || homeTotals === undefined) continue;
+      currentTotals.load += demand;
+      currentTotals.rss += rssBytes;
       if (node === home) continue;
-      here.guests += 1;
-      there.away += 1;
+      currentTotals.guests += 1;
+      homeTotals.away += 1;
     }
     for (const node of this.#nodes) {
-      const { load, rss, guests, away } = sums.get(node.id) ?? nothing;
-      Object.assign(node, { load, guests, away, memFreeBytes: Math.max(GIB, node.memTotalBytes - rss) });
+      const { load, rss, guests, away: remoteCount } = sums.get(node.id) ?? emptyTotals;
+      Object.assign(node, {
+        load,
+        guests,
+        remoteCount,
+        memFreeBytes: Math.max(GIB, node.memTotalBytes - rss),
+      });
     }
   }
 
   #level(): boolean {
     const to = this.#freest();
-    const from = [...this.#nodes].sort((one, other) => perCpu(other) - perCpu(one))[0];
+    const from = [...this.#nodes].sort((first, second) => perCpu(second) - perCpu(first))[0];
     if (from === undefined || perCpu(from) < 1.05 || (to.load + 1) / to.cpus > perCpu(from) - 0.1)
       return false;
     const program = this.#movable(from.id);
@@ -328,7 +338,7 @@ export class MadeUpCluster implements ViewAgent {
     for (const program of this.#programs.values())
       if (
         program.process.node === node &&
-        program.process.wants >= 1 &&
+        program.process.demand >= 1 &&
         this.nowMs - program.arrivedMs > 1_500
       )
         return program;
@@ -339,7 +349,7 @@ export class MadeUpCluster implements ViewAgent {
     const open = this.#nodes.filter(
       ({ id, state, admission }) => id !== except && state === 'online' && admission === 'open',
     );
-    return open.sort((one, other) => perCpu(one) - perCpu(other))[0] as NodeStatus__Output;
+    return open.sort((first, second) => perCpu(first) - perCpu(second))[0] as NodeStatus__Output;
   }
 
   #target({ home }: Process__Output, target: string): NodeStatus__Output | undefined {
@@ -350,29 +360,38 @@ export class MadeUpCluster implements ViewAgent {
   #move(program: Program, to: NodeStatus__Output, reason: string): number {
     const { process } = program;
     const { pid, comm, node: source } = process;
-    const frozenMs = 40 + this.#random() * 90 + (process.rssBytes / GIB) * 60;
+    const downtimeMs = 40 + this.#random() * 90 + (process.rssBytes / GIB) * 60;
     this.#closeSpan(pid);
     Object.assign(process, { node: to.id, nmigs: process.nmigs + 1 });
     this.#openSpan(process);
     program.arrivedMs = this.nowMs;
-    to.load += process.wants;
+    to.load += process.demand;
     const from = this.#nodes.find(({ id }) => id === source);
-    if (from !== undefined) from.load -= process.wants;
+    if (from !== undefined) from.load -= process.demand;
     this.#say('migration', `${pid} (${comm}) moved to ${to.name} (${reason})`, {
       pid,
-      move: { pid, comm, source, target: to.id, frozenMs, reason },
+      migration: { pid, comm, source, target: to.id, downtimeMs, reason },
     });
-    return frozenMs;
+    return downtimeMs;
   }
 
-  #say(kind: string, text: string, more: Partial<LogEntry__Output> = {}): void {
-    this.#entries.push({ timeMs: this.nowMs, node: 1, kind, text, move: null, pid: 0, id: '', ...more });
+  #say(kind: string, text: string, overrides: Partial<LogEntry__Output> = {}): void {
+    this.#entries.push({
+      timeMs: this.nowMs,
+      node: 1,
+      kind,
+      text,
+      migration: null,
+      pid: 0,
+      id: '',
+      ...overrides,
+    });
   }
 
   #remember(): void {
     for (const { id, load } of this.#nodes) {
-      const known = this.#loads.get(id) ?? [];
-      this.#loads.set(id, [...known, load].slice(-HOUR_MS / STEP_MS));
+      const entryCount = this.#loads.get(id) ?? [];
+      this.#loads.set(id, [...entryCount, load].slice(-HOUR_MS / STEP_MS));
     }
   }
 
@@ -407,7 +426,7 @@ function refusalOf({ id, name, state, admission }: NodeStatus__Output, { home }:
     : `${name} is being emptied`;
 }
 
-function madeUpNode(index: number, nodes: number): NodeStatus__Output {
+function fakeNode(index: number, nodes: number): NodeStatus__Output {
   const isFew = nodes <= NAMES.length;
   const id = index + 1;
   const cpus = isFew ? (CPUS[index] ?? 8) : index < nodes / 10 ? 8 : index % 7 === 3 ? 32 : 16;
@@ -428,11 +447,11 @@ function madeUpNode(index: number, nodes: number): NodeStatus__Output {
     ...{
       load: 0,
       guests: 0,
-      away: 0,
+      remoteCount: 0,
       usedCpus: 0,
       guestLoad: 0,
       uid: 0,
-      host: false,
+      untrusted: false,
       bootId: '',
       mac: '',
       certificateExpiresMs: 0,
@@ -442,34 +461,34 @@ function madeUpNode(index: number, nodes: number): NodeStatus__Output {
 
 // Where everybody works.
 function shellsOf(home: number): Process__Output[] {
-  const first = home * PIDS_OF_A_NODE + 100;
-  const shell = (pid: number, comm: string): Process__Output => madeUpProcess(pid, home, [comm], 5 * MIB, 0);
+  const first = home * PIDS_PER_NODE + 100;
+  const shell = (pid: number, comm: string): Process__Output => fakeProcess(pid, home, [comm], 5 * MIB, 0);
   return [
     { ...shell(first, 'sshd'), ppid: 1 },
     { ...shell(first + 1, 'bash'), ppid: first },
   ];
 }
 
-function madeUpProcess(
+function fakeProcess(
   pid: number,
   home: number,
   args: string[],
   rssBytes: number,
-  wants: number,
+  demand: number,
 ): Process__Output {
   return {
-    ...{ pid, home, node: home, args, rssBytes, wants, load: wants, comm: args[0] ?? '' },
-    ...{ ppid: home * PIDS_OF_A_NODE + 101, nmigs: 0, cantmove: '', state: 'R', cpuMs: 60_000, uid: 1000 },
+    ...{ pid, home, node: home, args, rssBytes, demand, load: demand, comm: args[0] ?? '' },
+    ...{ ppid: home * PIDS_PER_NODE + 101, nmigs: 0, cantmove: '', state: 'R', cpuMs: 60_000, uid: 1000 },
     ...{
-      mayMigrate: true,
-      savedMs: 0,
+      autoMigratable: true,
+      checkpointAgeMs: 0,
       locked: false,
       ageMs: 780_000,
-      unitRoot: 0,
+      treeRoot: 0,
       tty: 'pts/0',
       allow: [],
       deny: [],
     },
-    ...{ progress: 0, unasked: '' },
+    ...{ progress: 0, noAutoReason: '' },
   };
 }

@@ -4,18 +4,18 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { ViewServer } from '../../web/server/view-server';
 import { openBrowser } from './browser';
-import { MadeUpCluster, type MadeUpOptions } from './made-up-cluster';
+import { FakeCluster, type FakeClusterOptions } from './made-up-cluster';
 
-interface Picture {
-  readonly cluster: MadeUpOptions;
+interface Screenshot {
+  readonly cluster: FakeClusterOptions;
   readonly size: keyof typeof SIZES;
   readonly theme: 'dark' | 'light';
-  readonly act?: (page: Page) => Promise<void>;
+  readonly interact?: (page: Page) => Promise<void>;
 }
 
 const SIZES = { phone: [400, 800], laptop: [1280, 800], wall: [2560, 1440] } as const;
 const PAGE = join(__dirname, '../../web/page');
-const SETTLED_MS = 1_200;
+const SETTLE_MS = 1_200;
 
 const few = { nodes: 3 };
 const many = { nodes: 20 };
@@ -47,12 +47,12 @@ async function drag(page: Page, target = 1): Promise<void> {
 }
 
 async function seek(page: Page): Promise<void> {
-  const strip = await page.locator('.u-over').boundingBox();
-  if (strip === null) throw new Error('there is no hour');
-  await page.mouse.click(strip.x + strip.width * 0.62, strip.y + strip.height / 2);
+  const chart = await page.locator('.u-over').boundingBox();
+  if (chart === null) throw new Error('there is no hour');
+  await page.mouse.click(chart.x + chart.width * 0.62, chart.y + chart.height / 2);
 }
 
-const PICTURES: Readonly<Record<string, Picture>> = {
+const SCREENSHOTS: Readonly<Record<string, Screenshot>> = {
   '3-laptop-dark': { cluster: few, size: 'laptop', theme: 'dark' },
   '3-laptop-light': { cluster: few, size: 'laptop', theme: 'light' },
   '3-phone-light': { cluster: few, size: 'phone', theme: 'light' },
@@ -61,35 +61,40 @@ const PICTURES: Readonly<Record<string, Picture>> = {
   '20-phone-dark': { cluster: many, size: 'phone', theme: 'dark' },
   '20-wall-light': { cluster: many, size: 'wall', theme: 'light' },
   '60-laptop-light': { cluster: { nodes: 60 }, size: 'laptop', theme: 'light' },
-  'process-laptop-light': { cluster: many, size: 'laptop', theme: 'light', act: openProcess },
-  'process-phone-light': { cluster: few, size: 'phone', theme: 'light', act: openProcess },
-  'node-laptop-dark': { cluster: few, size: 'laptop', theme: 'dark', act: openNode },
+  'process-laptop-light': { cluster: many, size: 'laptop', theme: 'light', interact: openProcess },
+  'process-phone-light': { cluster: few, size: 'phone', theme: 'light', interact: openProcess },
+  'node-laptop-dark': { cluster: few, size: 'laptop', theme: 'dark', interact: openNode },
   'menu-laptop-dark': {
-    cluster: { ...many, hasTrouble: true },
+    cluster: { ...many, hasFaults: true },
     size: 'laptop',
     theme: 'dark',
-    act: openMenu,
+    interact: openMenu,
   },
   'drag-laptop-dark': {
-    cluster: { ...many, hasTrouble: true },
+    cluster: { ...many, hasFaults: true },
     size: 'laptop',
     theme: 'dark',
-    act: (page) => drag(page),
+    interact: (page) => drag(page),
   },
   'refused-laptop-light': {
-    cluster: { nodes: 6, hasTrouble: true },
+    cluster: { nodes: 6, hasFaults: true },
     size: 'laptop',
     theme: 'light',
-    act: (page) => drag(page, 2),
+    interact: (page) => drag(page, 2),
   },
-  'past-laptop-dark': { cluster: few, size: 'laptop', theme: 'dark', act: seek },
+  'past-laptop-dark': { cluster: few, size: 'laptop', theme: 'dark', interact: seek },
   'alone-laptop-light': { cluster: { nodes: 1, ...quiet }, size: 'laptop', theme: 'light' },
   'idle-laptop-dark': { cluster: { ...few, ...quiet }, size: 'laptop', theme: 'dark' },
 };
 
-async function take(browser: Browser, folder: string, name: string, picture: Picture): Promise<void> {
-  const { cluster, size, theme: colorScheme, act } = picture;
-  const agent = new MadeUpCluster(cluster);
+async function capture(
+  browser: Browser,
+  folder: string,
+  name: string,
+  screenshot: Screenshot,
+): Promise<void> {
+  const { cluster, size, theme: colorScheme, interact } = screenshot;
+  const agent = new FakeCluster(cluster);
   const server = new ViewServer(agent, {
     files: PAGE,
     proc: '/nonexistent',
@@ -103,13 +108,13 @@ async function take(browser: Browser, folder: string, name: string, picture: Pic
   });
   try {
     const page = await context.newPage();
-    const complain = (text: string): void => void process.stderr.write(`${name}: ${text}\n`);
-    page.on('console', (line) => (line.type() === 'error' ? complain(line.text()) : undefined));
-    page.on('pageerror', (error) => complain(error.stack ?? error.message));
+    const logError = (text: string): void => void process.stderr.write(`${name}: ${text}\n`);
+    page.on('console', (line) => (line.type() === 'error' ? logError(line.text()) : undefined));
+    page.on('pageerror', (error) => logError(error.stack ?? error.message));
     await page.goto(server.invite());
     await page.waitForSelector('.machine');
-    await page.waitForTimeout(SETTLED_MS);
-    await act?.(page);
+    await page.waitForTimeout(SETTLE_MS);
+    await interact?.(page);
     await page.waitForTimeout(300);
     await page.screenshot({ path: join(folder, `${name}.png`) });
   } finally {
@@ -119,13 +124,13 @@ async function take(browser: Browser, folder: string, name: string, picture: Pic
   }
 }
 
-async function main([folder = 'pictures', ...wanted]: readonly string[]): Promise<void> {
+async function main([folder = 'pictures', ...filters]: readonly string[]): Promise<void> {
   mkdirSync(folder, { recursive: true });
   const browser = await openBrowser();
   try {
-    for (const [name, picture] of Object.entries(PICTURES))
-      if (wanted.length === 0 || wanted.some((word) => name.includes(word)))
-        await take(browser, folder, name, picture);
+    for (const [name, screenshot] of Object.entries(SCREENSHOTS))
+      if (filters.length === 0 || filters.some((filter) => name.includes(filter)))
+        await capture(browser, folder, name, screenshot);
   } finally {
     await browser.close();
   }

@@ -1,11 +1,11 @@
 // What one can have done, by hand, key or menu, and what is said of it. Instead of questions there is a way back.
-import type { Answer, MoveAnswer } from '../wire';
+import type { Reply, MigrateResponse } from '../wire';
 import type { Cluster } from './model/cluster';
-import { count, sentence } from './model/words';
-import { act, empty } from './server';
+import { pluralize, formatSentence } from './model/words';
+import { perform, drain } from './server';
 
 /** Something that was said at the foot of the page. */
-export interface Note {
+export interface Toast {
   readonly id: number;
   readonly kind: 'plain' | 'bad';
   readonly text: string;
@@ -21,157 +21,163 @@ const SIGNALS = {
 } as const;
 export type SignalName = keyof typeof SIGNALS;
 
-const SAID_MS = 6_000;
+const TOAST_MS = 6_000;
 const UNDO_MS = 12_000;
-const REFUSED_MS = 10_000;
+const ERROR_TOAST_MS = 10_000;
 /** Until the agents tell of a process where it has come to. */
-const ARRIVED_MS = 3_000;
+const ARRIVAL_GRACE_MS = 3_000;
 
 export class Actions {
   #serial = 0;
 
   constructor(
     private readonly cluster: Cluster,
-    private readonly setNotes: (change: (notes: readonly Note[]) => readonly Note[]) => void,
+    private readonly setToasts: (change: (toasts: readonly Toast[]) => readonly Toast[]) => void,
   ) {}
 
-  say(text: string, button?: Note['button']): void {
-    const note = this.#show({ kind: 'plain', text, ...(button === undefined ? {} : { button }) });
-    this.#take(note, button === undefined ? SAID_MS : UNDO_MS);
+  notify(text: string, button?: Toast['button']): void {
+    const toast = this.#show({ kind: 'plain', text, ...(button === undefined ? {} : { button }) });
+    this.#dismissAfter(toast, button === undefined ? TOAST_MS : UNDO_MS);
   }
 
-  refuse(text: string): void {
-    this.#take(this.#show({ kind: 'bad', text: sentence(text) }), REFUSED_MS);
+  notifyError(text: string): void {
+    this.#dismissAfter(this.#show({ kind: 'bad', text: formatSentence(text) }), ERROR_TOAST_MS);
   }
 
   /** To a node by its name, `home`, or `balance`: where it is best. */
-  async move(pids: readonly number[], target: string): Promise<void> {
+  async migrate(pids: readonly number[], target: string): Promise<void> {
     const before = pids.map((pid) => this.cluster.processes.get(pid));
-    const answers = await Promise.all(pids.map((pid) => this.#send(pid, target)));
-    const moved = answers.flatMap((answer, index) => (answer.ok ? [{ answer, process: before[index] }] : []));
-    for (const answer of answers) if (!answer.ok) this.refuse(answer.sentence);
-    const [first] = moved;
+    const replies = await Promise.all(pids.map((pid) => this.#requestMigration(pid, target)));
+    const migrated = replies.flatMap((answer, index) =>
+      answer.ok ? [{ answer, process: before[index] }] : [],
+    );
+    for (const answer of replies) if (!answer.ok) this.notifyError(answer.message);
+    const [first] = migrated;
     if (first === undefined) return;
     const undo = (): void => {
-      for (const { process } of moved)
-        if (process !== undefined) void this.#back([process.pid], this.cluster.name(process.node));
+      for (const { process } of migrated)
+        if (process !== undefined) void this.#migrateBack([process.pid], this.cluster.name(process.node));
     };
-    const { node, frozenMs } = first.answer;
+    const { node, downtimeMs } = first.answer;
     const name = first.process?.comm ?? String(pids[0]);
-    const isThere = first.process?.node === node;
-    if (moved.length > 1) this.say(`${moved.length} processes have moved`, ['Undo', undo]);
-    else if (isThere) this.say(`${name} stays on ${this.cluster.name(node)}`);
+    const wasAlreadyThere = first.process?.node === node;
+    if (migrated.length > 1) this.notify(`${migrated.length} processes have moved`, ['Undo', undo]);
+    else if (wasAlreadyThere) this.notify(`${name} stays on ${this.cluster.name(node)}`);
     else
-      this.say(`${name} runs on ${this.cluster.name(node)}, frozen for ${Math.round(frozenMs)} ms`, [
+      this.notify(`${name} runs on ${this.cluster.name(node)}, frozen for ${Math.round(downtimeMs)} ms`, [
         'Undo',
         undo,
       ]);
   }
 
-  async #back(pids: readonly number[], target: string): Promise<void> {
+  async #migrateBack(pids: readonly number[], target: string): Promise<void> {
     for (const pid of pids) {
-      const done = await this.#send(pid, target);
-      if (!done.ok) this.refuse(done.sentence);
+      const done = await this.#requestMigration(pid, target);
+      if (!done.ok) this.notifyError(done.message);
     }
   }
 
   // It stands there at once: a move takes a second, in which it would seem that nothing happens.
-  async #send(pid: number, target: string): Promise<Answer<MoveAnswer>> {
+  async #requestMigration(pid: number, target: string): Promise<Reply<MigrateResponse>> {
     const { cluster } = this;
     const node =
       target === 'home'
         ? cluster.processes.get(pid)?.home
         : cluster.ordered.find(({ name }) => name === target)?.id;
-    if (node !== undefined) cluster.send(pid, node);
+    if (node !== undefined) cluster.setPendingTarget(pid, node);
     this.#redraw();
-    const done = await act<MoveAnswer>('move', { pid, target });
+    const done = await perform<MigrateResponse>('move', { pid, target });
     const settle = (): void => {
-      cluster.settle(pid);
+      cluster.clearPendingTarget(pid);
       this.#redraw();
     };
-    if (done.ok) setTimeout(settle, ARRIVED_MS);
+    if (done.ok) setTimeout(settle, ARRIVAL_GRACE_MS);
     else settle();
     return done;
   }
 
   #redraw(): void {
-    this.setNotes((notes) => [...notes]);
+    this.setToasts((toasts) => [...toasts]);
   }
 
   /** Keeps processes where they are, or lets them go; by default the other way than now. */
-  async lock(pids: readonly number[], wish?: boolean): Promise<void> {
+  async lock(pids: readonly number[], shouldLock?: boolean): Promise<void> {
     for (const pid of pids) {
       const process = this.cluster.processes.get(pid);
-      const on = wish ?? process?.isLocked !== true;
-      const done = await act('lock', { pid, on });
+      const on = shouldLock ?? process?.isLocked !== true;
+      const done = await perform('lock', { pid, on });
       const name = process?.comm ?? String(pid);
-      if (!done.ok) this.refuse(done.sentence);
-      else this.say(on ? `${name} stays where it is` : `${name} may move again`);
+      if (!done.ok) this.notifyError(done.message);
+      else this.notify(on ? `${name} stays where it is` : `${name} may move again`);
     }
   }
 
-  async signal(pids: readonly number[], wish: SignalName): Promise<void> {
-    const { number, name } = SIGNALS[wish];
+  async signal(pids: readonly number[], signalName: SignalName): Promise<void> {
+    const { number, name } = SIGNALS[signalName];
     const process = this.cluster.processes.get(pids[0] ?? 0);
-    const who = pids.length > 1 ? `${pids.length} processes` : (process?.comm ?? String(pids[0]));
-    const done = await act('signal', { pids, number });
-    if (done.ok) this.say(`${who} got ${name}`);
-    else this.refuse(done.sentence);
+    const subject = pids.length > 1 ? `${pids.length} processes` : (process?.comm ?? String(pids[0]));
+    const done = await perform('signal', { pids, number });
+    if (done.ok) this.notify(`${subject} got ${name}`);
+    else this.notifyError(done.message);
   }
 
   async balance(on: boolean): Promise<void> {
-    const done = await act('balance', { on });
-    if (done.ok) this.say(on ? 'Processes move by themselves' : 'Nothing moves by itself');
-    else this.refuse(done.sentence);
+    const done = await perform('balance', { on });
+    if (done.ok) this.notify(on ? 'Processes move by themselves' : 'Nothing moves by itself');
+    else this.notifyError(done.message);
   }
 
   /** Sends all that may move by itself away from a node. */
-  async empty(node: number): Promise<void> {
+  async drain(node: number): Promise<void> {
     const name = this.cluster.name(node);
     const stop = new AbortController();
-    const left: number[] = [];
-    const stays: string[] = [];
+    const migratedPids: number[] = [];
+    const stayReasons: string[] = [];
     const button = ['Stop', (): void => stop.abort()] as const;
-    const note = this.#show({ kind: 'plain', text: `${name} is being emptied`, button });
-    let units = 0;
+    const toast = this.#show({ kind: 'plain', text: `${name} is being emptied`, button });
+    let treeCount = 0;
     let refused = '';
-    await empty(
+    await drain(
       name,
       (event) => {
         refused = event.refused;
-        units = Math.max(units, event.units);
-        if (event.pid !== 0 && event.target !== '') left.push(event.pid);
-        else if (event.pid !== 0) stays.push(`${event.comm}: ${event.reason}`);
-        this.#change(note, `${name} is being emptied: ${left.length} of ${units} have left`);
+        treeCount = Math.max(treeCount, event.treeCount);
+        if (event.pid !== 0 && event.target !== '') migratedPids.push(event.pid);
+        else if (event.pid !== 0) stayReasons.push(`${event.comm}: ${event.reason}`);
+        this.#updateToast(
+          toast,
+          `${name} is being emptied: ${migratedPids.length} of ${treeCount} have left`,
+        );
       },
       stop.signal,
     );
-    this.#take(note, 0);
-    if (refused !== '') return this.refuse(refused);
-    if (left.length === 0)
-      return this.say(`Nothing on ${name} may move by itself. ${sentence(stays[0] ?? '')}`);
-    const staying = stays.length === 0 ? '' : `, ${stays.length} stay. ${sentence(stays[0] ?? '')}`;
-    return this.say(`${count(left.length, 'process has', 'processes have')} left ${name}${staying}`, [
-      'Undo',
-      () => void this.#back(left, name),
-    ]);
+    this.#dismissAfter(toast, 0);
+    if (refused !== '') return this.notifyError(refused);
+    if (migratedPids.length === 0)
+      return this.notify(`Nothing on ${name} may move by itself. ${formatSentence(stayReasons[0] ?? '')}`);
+    const staying =
+      stayReasons.length === 0 ? '' : `, ${stayReasons.length} stay. ${formatSentence(stayReasons[0] ?? '')}`;
+    return this.notify(
+      `${pluralize(migratedPids.length, 'process has', 'processes have')} left ${name}${staying}`,
+      ['Undo', () => void this.#migrateBack(migratedPids, name)],
+    );
   }
 
-  forget(note: Note): void {
-    this.#take(note.id, 0);
+  dismiss(toast: Toast): void {
+    this.#dismissAfter(toast.id, 0);
   }
 
-  #show(note: Omit<Note, 'id'>): number {
+  #show(toast: Omit<Toast, 'id'>): number {
     const id = (this.#serial += 1);
-    this.setNotes((notes) => [...notes.slice(-2), { ...note, id }]);
+    this.setToasts((toasts) => [...toasts.slice(-2), { ...toast, id }]);
     return id;
   }
 
-  #change(id: number, text: string): void {
-    this.setNotes((notes) => notes.map((note) => (note.id === id ? { ...note, text } : note)));
+  #updateToast(id: number, text: string): void {
+    this.setToasts((toasts) => toasts.map((toast) => (toast.id === id ? { ...toast, text } : toast)));
   }
 
-  #take(id: number, afterMs: number): void {
-    setTimeout(() => this.setNotes((notes) => notes.filter((note) => note.id !== id)), afterMs);
+  #dismissAfter(id: number, afterMs: number): void {
+    setTimeout(() => this.setToasts((toasts) => toasts.filter((toast) => toast.id !== id)), afterMs);
   }
 }

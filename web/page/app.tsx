@@ -2,39 +2,39 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import type { FeedMessage } from '../wire';
-import { Actions, type Note } from './actions';
+import { Actions, type Toast } from './actions';
 import { Footer } from './footer';
 import { chosenTheme, Header } from './header';
-import { isTyping, press, type KeyActions } from './keys';
+import { isTyping, handleKey, type KeyActions } from './keys';
 import { Machines } from './machines';
 import { Menu } from './menu';
-import { Cluster, COMPUTES } from './model/cluster';
-import type { Moment } from './model/hour';
-import { Notes } from './notes';
+import { Cluster, MIN_BUSY_DEMAND } from './model/cluster';
+import type { Snapshot } from './model/hour';
+import { Toasts } from './notes';
 import { Details } from './panels/details';
 import { useSelection } from './selection';
-import { enter, follow, freshAddress, type Link } from './server';
+import { authenticate, followFeed, nextHashChange, type ConnectionState } from './server';
 
 export function App(): JSX.Element {
-  const [cluster, link] = useCluster();
-  const [notes, setNotes] = useState<readonly Note[]>([]);
-  const actions = useMemo(() => new Actions(cluster, setNotes), []);
+  const [cluster, connection] = useCluster();
+  const [toasts, setToasts] = useState<readonly Toast[]>([]);
+  const actions = useMemo(() => new Actions(cluster, setToasts), []);
   const selection = useSelection();
-  const [moment, setMoment] = useState<Moment>();
+  const [snapshot, setSnapshot] = useState<Snapshot>();
   const [menu, setMenu] = useState<readonly number[]>();
   const [text, setText] = useState('');
   const [theme, setTheme] = useState(chosenTheme);
   const [focus, setFocus] = useState<number>();
 
-  const nodes = moment?.nodes ?? cluster.ordered;
-  const processes = moment?.processes ?? cluster.shown;
-  const hues = cluster.colours(processes);
-  const colour = (home: number): string => (hues.has(home) ? `h${hues.get(home)}` : 'hn');
-  const isThere = focus !== undefined && cluster.processes.has(focus);
-  const inOrder = isThere ? focus : processes.find(({ wants }) => wants >= COMPUTES)?.pid;
-  const chosen = selection.picked.size > 0 ? [...selection.picked] : isThere ? [focus] : [];
-  const withChosen = (act: (pids: readonly number[]) => void) => (): void => {
-    if (chosen.length > 0) act(chosen);
+  const nodes = snapshot?.nodes ?? cluster.ordered;
+  const processes = snapshot?.processes ?? cluster.shown;
+  const hues = cluster.colors(processes);
+  const color = (home: number): string => (hues.has(home) ? `h${hues.get(home)}` : 'hn');
+  const hasFocus = focus !== undefined && cluster.processes.has(focus);
+  const tabStop = hasFocus ? focus : processes.find(({ demand }) => demand >= MIN_BUSY_DEMAND)?.pid;
+  const chosen = selection.picked.size > 0 ? [...selection.picked] : hasFocus ? [focus] : [];
+  const withChosen = (action: (pids: readonly number[]) => void) => (): void => {
+    if (chosen.length > 0) action(chosen);
   };
   useKeys({
     pick: selection.pick,
@@ -46,8 +46,8 @@ export function App(): JSX.Element {
     letters: {
       '/': () => document.querySelector<HTMLInputElement>('.search input')?.focus(),
       m: withChosen(setMenu),
-      h: withChosen((pids) => void actions.move(pids, 'home')),
-      b: withChosen((pids) => void actions.move(pids, 'balance')),
+      h: withChosen((pids) => void actions.migrate(pids, 'home')),
+      b: withChosen((pids) => void actions.migrate(pids, 'balance')),
       l: withChosen((pids) => void actions.lock(pids)),
     },
   });
@@ -61,70 +61,74 @@ export function App(): JSX.Element {
         {...{ nodes, processes, text, theme }}
         viewer={cluster.viewer}
         onText={setText}
-        onSeek={selection.seek}
+        onSearch={selection.search}
         onBalance={(on) => void actions.balance(on)}
         onTheme={setTheme}
       />
       <main class={selection.isOpen ? 'open' : ''}>
         <Machines
-          {...{ cluster, actions, selection, link, moment, text, hues, colour }}
-          focus={inOrder}
+          {...{ cluster, actions, selection, connection, snapshot, text, hues, color }}
+          focus={tabStop}
           onFocus={setFocus}
         />
         <aside aria-label="Details">
-          <Details {...{ cluster, actions, colour, moment }} {...selection} onMove={setMenu} />
+          <Details {...{ cluster, actions, color, snapshot }} {...selection} onMigrate={setMenu} />
         </aside>
       </main>
-      <Footer {...{ cluster, theme, moment, selection }} isLive={link === 'live'} onMoment={setMoment} />
+      <Footer
+        {...{ cluster, theme, snapshot, selection }}
+        isLive={connection === 'live'}
+        onSnapshot={setSnapshot}
+      />
       {menu !== undefined && (
         <Menu
           pids={menu}
           cluster={cluster}
           onClose={closeMenu}
-          onMove={(target) => {
+          onMigrate={(target) => {
             closeMenu();
-            void actions.move(menu, target);
+            void actions.migrate(menu, target);
           }}
         />
       )}
-      <Notes notes={notes} onForget={(note) => actions.forget(note)} />
+      <Toasts toasts={toasts} onDismiss={(toast) => actions.dismiss(toast)} />
     </>
   );
 }
 
 /** What the feed tells; each message draws the page anew. */
-function useCluster(): readonly [Cluster, Link] {
+function useCluster(): readonly [Cluster, ConnectionState] {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
-  const [link, setLink] = useState<Link>('asking');
+  const [connection, setConnection] = useState<ConnectionState>('asking');
   const cluster = useMemo(() => new Cluster(), []);
   useEffect(() => {
-    const begin = async (): Promise<never> => {
+    const connect = async (): Promise<never> => {
       for (;;) {
-        const hasKeys = await enter().catch(() => false);
-        if (hasKeys) await follow(hear, show);
-        else setLink('stranger');
-        await freshAddress();
+        const hasKeys = await authenticate().catch(() => false);
+        if (hasKeys) await followFeed(onMessage, onStateChange);
+        else setConnection('stranger');
+        await nextHashChange();
       }
     };
-    const hear = (message: FeedMessage): void => {
-      cluster.hear(message, Date.now());
+    const onMessage = (message: FeedMessage): void => {
+      cluster.apply(message, Date.now());
       redraw(0);
     };
-    const show = (next: Link): void => {
+    const onStateChange = (next: ConnectionState): void => {
       // that nothing is new is news, too
-      if (next === 'live' && cluster.trouble === '') cluster.heardMs = Date.now();
-      setLink(next);
+      if (next === 'live' && cluster.agentError === '') cluster.lastUpdateMs = Date.now();
+      setConnection(next);
     };
-    void begin();
+    void connect();
   }, []);
-  return [cluster, link];
+  return [cluster, connection];
 }
 
 function useKeys(actions: KeyActions): void {
-  const now = useRef(actions);
-  now.current = actions;
+  const latest = useRef(actions);
+  latest.current = actions;
   useEffect(() => {
-    const listen = (event: KeyboardEvent): void => press(event, now.current);
+    const listen = (event: KeyboardEvent): void => handleKey(event, latest.current);
     addEventListener('keydown', listen);
     return () => removeEventListener('keydown', listen);
   }, []);

@@ -1,7 +1,7 @@
 // The line of figures above the machines, and the legend below them.
 import type { JSX } from 'preact';
 import type { NodeRow, ProcessRow, ViewerRow } from '../wire';
-import { sumUp } from './model/cluster';
+import { computeTotals } from './model/cluster';
 
 interface HeaderProps {
   readonly nodes: readonly NodeRow[];
@@ -11,7 +11,7 @@ interface HeaderProps {
   readonly theme: string;
   readonly onText: (text: string) => void;
   /** Look among all processes, idle ones too; without words: show those that compute. */
-  readonly onSeek: (words: string) => void;
+  readonly onSearch: (query: string) => void;
   readonly onBalance: (on: boolean) => void;
   readonly onTheme: (theme: string) => void;
 }
@@ -26,10 +26,10 @@ export function chosenTheme(): string {
 }
 
 export function Header(props: HeaderProps): JSX.Element {
-  const { nodes, processes, viewer, text, theme, onText, onSeek, onBalance, onTheme } = props;
+  const { nodes, processes, viewer, text, theme, onText, onSearch, onBalance, onTheme } = props;
   const isBalancing = nodes.some((node) => node.isBalancing);
   const refusal = viewer.refused['Balance'];
-  const turn = (): void => {
+  const toggleTheme = (): void => {
     const isDark = theme === '' ? matchMedia('(prefers-color-scheme: dark)').matches : theme === 'dark';
     const next = isDark ? 'light' : 'dark';
     document.documentElement.dataset['theme'] = next;
@@ -38,8 +38,8 @@ export function Header(props: HeaderProps): JSX.Element {
   };
   return (
     <header>
-      <Mark />
-      <Summary nodes={nodes} processes={processes} onSeek={onSeek} />
+      <Logo />
+      <Summary nodes={nodes} processes={processes} onSearch={onSearch} />
       <label class="search">
         <input
           type="search"
@@ -47,7 +47,7 @@ export function Header(props: HeaderProps): JSX.Element {
           aria-label="Find a program, PID or node"
           value={text}
           onInput={({ currentTarget }) => onText(currentTarget.value)}
-          onKeyDown={({ key }) => key === 'Enter' && text.trim() !== '' && onSeek(text.trim())}
+          onKeyDown={({ key }) => key === 'Enter' && text.trim() !== '' && onSearch(text.trim())}
         />
         <kbd>/</kbd>
       </label>
@@ -63,7 +63,7 @@ export function Header(props: HeaderProps): JSX.Element {
         <span>Balancing</span>
         <i />
       </button>
-      <button class="icon" onClick={turn} aria-label="Light or dark">
+      <button class="icon" onClick={toggleTheme} aria-label="Light or dark">
         <svg viewBox="0 0 16 16">
           <path d="M8 1.5a6.5 6.5 0 1 0 0 13z" fill="currentColor" />
           <circle cx="8" cy="8" r="6" fill="none" stroke="currentColor" stroke-width="1.4" />
@@ -73,7 +73,7 @@ export function Header(props: HeaderProps): JSX.Element {
   );
 }
 
-function Mark(): JSX.Element {
+function Logo(): JSX.Element {
   return (
     <h1>
       <svg viewBox="0 0 20 20" aria-hidden="true">
@@ -90,20 +90,20 @@ function Mark(): JSX.Element {
 function Summary({
   nodes,
   processes,
-  onSeek,
-}: Pick<HeaderProps, 'nodes' | 'processes' | 'onSeek'>): JSX.Element {
+  onSearch,
+}: Pick<HeaderProps, 'nodes' | 'processes' | 'onSearch'>): JSX.Element {
   if (nodes.length === 0) return <p class="summary" />;
-  const { computing, usedCpus, cpus, away, balanced } = sumUp(nodes, processes);
+  const { computing, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
   return (
     <p class="summary">
-      <button title="All of them, the busiest first" onClick={() => onSeek('')}>
+      <button title="All of them, the busiest first" onClick={() => onSearch('')}>
         <b>{computing}</b> computing
       </button>
       <span>
         <b>{usedCpus}</b> of {cpus} CPUs
       </span>
       <span class="wide">
-        <b>{away}</b> away from home
+        <b>{remoteCount}</b> away from home
       </span>
       <span class="wide" title="100 %: every CPU has the same to do">
         <b>{balanced}%</b> balanced
@@ -115,12 +115,12 @@ function Summary({
 interface LegendProps {
   readonly nodes: readonly NodeRow[];
   readonly hues: ReadonlyMap<number, number>;
-  readonly lit: number | undefined;
-  readonly onLight: (home: number | undefined) => void;
+  readonly highlighted: number | undefined;
+  readonly onHighlight: (home: number | undefined) => void;
 }
 
 /** Which colour stands for which home; pointing at one dims all others. */
-export function Legend({ nodes, hues, lit, onLight }: LegendProps): JSX.Element | null {
+export function Legend({ nodes, hues, highlighted, onHighlight }: LegendProps): JSX.Element | null {
   const homes = nodes.filter(({ id }) => hues.has(id));
   if (nodes.length < 2 || homes.length === 0) return null;
   return (
@@ -129,11 +129,11 @@ export function Legend({ nodes, hues, lit, onLight }: LegendProps): JSX.Element 
       {homes.map(({ id, name }) => (
         <button
           key={id}
-          aria-pressed={lit === id}
-          onMouseEnter={() => onLight(id)}
-          onMouseLeave={() => onLight(undefined)}
-          onFocus={() => onLight(id)}
-          onBlur={() => onLight(undefined)}
+          aria-pressed={highlighted === id}
+          onMouseEnter={() => onHighlight(id)}
+          onMouseLeave={() => onHighlight(undefined)}
+          onFocus={() => onHighlight(id)}
+          onBlur={() => onHighlight(undefined)}
         >
           <i class={`h${hues.get(id)}`} />
           {name}

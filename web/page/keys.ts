@@ -14,21 +14,21 @@ export function isTyping(): boolean {
 }
 
 /** Does what a key stands for, if anything. */
-export function press(event: KeyboardEvent, actions: KeyActions): void {
+export function handleKey(event: KeyboardEvent, actions: KeyActions): void {
   if (event.ctrlKey || event.metaKey || event.altKey) return;
-  const act = meaningOf(event, actions);
-  if (act === undefined) return;
+  const handler = handlerFor(event, actions);
+  if (handler === undefined) return;
   event.preventDefault();
-  act();
+  handler();
 }
 
-function meaningOf({ key, target }: KeyboardEvent, actions: KeyActions): (() => void) | undefined {
+function handlerFor({ key, target }: KeyboardEvent, actions: KeyActions): (() => void) | undefined {
   const { escape, pick, letters } = actions;
   if (key === 'Escape') return escape;
   if (isTyping()) return undefined;
   const { pid, node } = target instanceof HTMLElement ? target.dataset : {};
   const isPicked = key === 'Enter' || key === ' ';
-  if (isPicked && pid !== undefined) return () => pick({ pid: Number(pid), isMore: key === ' ' });
+  if (isPicked && pid !== undefined) return () => pick({ pid: Number(pid), isAdditive: key === ' ' });
   if (isPicked && node !== undefined) return () => pick({ node: Number(node) });
   return letters[key.toLowerCase()];
 }

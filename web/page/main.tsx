@@ -10,5 +10,5 @@ import './looks/sizes.css';
 import { render } from 'preact';
 import { App } from './app';
 
-const host = document.getElementById('app');
-if (host !== null) render(<App />, host);
+const container = document.getElementById('app');
+if (container !== null) render(<App />, container);

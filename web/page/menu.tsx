@@ -2,48 +2,48 @@
 // reason.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DestinationsAnswer, NodeRow } from '../wire';
+import type { DestinationsResponse, NodeRow } from '../wire';
 import type { Cluster } from './model/cluster';
-import { ask } from './server';
+import { query } from './server';
 
 interface MenuProps {
   readonly pids: readonly number[];
   readonly cluster: Cluster;
   readonly onClose: () => void;
-  readonly onMove: (target: string) => void;
+  readonly onMigrate: (target: string) => void;
 }
 
-export function Menu({ pids, cluster, onClose, onMove }: MenuProps): JSX.Element {
+export function Menu({ pids, cluster, onClose, onMigrate }: MenuProps): JSX.Element {
   const [text, setText] = useState('');
   const [at, setAt] = useState(0);
-  const [told, setTold] = useState<DestinationsAnswer>({ cantmove: '', reasons: {} });
+  const [destinations, setDestinations] = useState<DestinationsResponse>({ cantmove: '', reasons: {} });
   const input = useRef<HTMLInputElement>(null);
   const process = cluster.processes.get(pids[0] ?? 0);
   useEffect(() => {
     input.current?.focus();
-    void ask<DestinationsAnswer>('destinations', { pid: pids[0] ?? 0 }).then((answer) =>
-      setTold(answer.ok ? answer : { cantmove: answer.sentence, reasons: {} }),
+    void query<DestinationsResponse>('destinations', { pid: pids[0] ?? 0 }).then((answer) =>
+      setDestinations(answer.ok ? answer : { cantmove: answer.message, reasons: {} }),
     );
   }, []);
   const refusalOf = ({ id }: NodeRow): string => {
-    if (told.cantmove !== '') return told.cantmove;
-    return pids.length === 1 && id === process?.node ? 'it runs here' : (told.reasons[id] ?? '');
+    if (destinations.cantmove !== '') return destinations.cantmove;
+    return pids.length === 1 && id === process?.node ? 'it runs here' : (destinations.reasons[id] ?? '');
   };
   const nodes = ranked(cluster.ordered, text, refusalOf);
   const pick = (node: NodeRow | undefined): void => {
-    if (node !== undefined && refusalOf(node) === '') onMove(node.name);
+    if (node !== undefined && refusalOf(node) === '') onMigrate(node.name);
   };
-  const press = (event: KeyboardEvent): void => {
+  const onKeyDown = (event: KeyboardEvent): void => {
     event.stopPropagation(); // the page's keys mean something else
-    const act = {
+    const handler = {
       ArrowDown: () => setAt(Math.min(nodes.length - 1, at + 1)),
       ArrowUp: () => setAt(Math.max(0, at - 1)),
       Enter: () => pick(nodes[at]),
       Escape: onClose,
     }[event.key];
-    if (act === undefined) return;
+    if (handler === undefined) return;
     event.preventDefault();
-    act();
+    handler();
   };
   const name = pids.length > 1 ? `${pids.length} processes` : (process?.comm ?? String(pids[0]));
   return (
@@ -62,9 +62,9 @@ export function Menu({ pids, cluster, onClose, onMove }: MenuProps): JSX.Element
             setText(currentTarget.value);
             setAt(0);
           }}
-          onKeyDown={press}
+          onKeyDown={onKeyDown}
         />
-        {told.cantmove !== '' && <p class="stuck">It cannot move: {told.cantmove}</p>}
+        {destinations.cantmove !== '' && <p class="stuck">It cannot move: {destinations.cantmove}</p>}
         <ul id="targets" role="listbox" aria-label="Nodes">
           {nodes.map((node, index) => (
             <li
@@ -77,7 +77,7 @@ export function Menu({ pids, cluster, onClose, onMove }: MenuProps): JSX.Element
               onClick={() => pick(node)}
             >
               <b>{node.name}</b>
-              {refusalOf(node) === '' ? <Room node={node} /> : <span class="why">{refusalOf(node)}</span>}
+              {refusalOf(node) === '' ? <LoadBar node={node} /> : <span class="why">{refusalOf(node)}</span>}
             </li>
           ))}
         </ul>
@@ -86,7 +86,7 @@ export function Menu({ pids, cluster, onClose, onMove }: MenuProps): JSX.Element
   );
 }
 
-function Room({ node: { load, cpus } }: { readonly node: NodeRow }): JSX.Element {
+function LoadBar({ node: { load, cpus } }: { readonly node: NodeRow }): JSX.Element {
   return (
     <>
       <span class="bar">
@@ -104,6 +104,6 @@ function ranked(nodes: readonly NodeRow[], text: string, refusalOf: (node: NodeR
   return nodes
     .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
     .map((node) => ({ node, at: rank(node) }))
-    .sort((one, other) => (one.at === other.at ? 0 : one.at - other.at))
+    .sort((a, b) => (a.at === b.at ? 0 : a.at - b.at))
     .map(({ node }) => node);
 }

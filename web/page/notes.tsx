@@ -1,26 +1,26 @@
 // What was said of an action, at the foot of the page, with the way back.
 import type { JSX } from 'preact';
-import type { Note } from './actions';
+import type { Toast } from './actions';
 
-interface NotesProps {
-  readonly notes: readonly Note[];
-  readonly onForget: (note: Note) => void;
+interface ToastsProps {
+  readonly toasts: readonly Toast[];
+  readonly onDismiss: (toast: Toast) => void;
 }
 
-export function Notes({ notes, onForget }: NotesProps): JSX.Element {
+export function Toasts({ toasts, onDismiss }: ToastsProps): JSX.Element {
   return (
     <div class="notes" role="status">
-      {notes.map((note) => (
-        <p key={note.id} class={note.kind}>
-          {note.text}
-          {note.button !== undefined && (
+      {toasts.map((toast) => (
+        <p key={toast.id} class={toast.kind}>
+          {toast.text}
+          {toast.button !== undefined && (
             <button
               onClick={() => {
-                onForget(note);
-                note.button?.[1]();
+                onDismiss(toast);
+                toast.button?.[1]();
               }}
             >
-              {note.button[0]}
+              {toast.button[0]}
             </button>
           )}
         </p>

@@ -6,11 +6,11 @@ export interface Selection {
   readonly picked: ReadonlySet<number>;
   readonly node: number | undefined;
   /** Words that were sought among all processes; '': all that compute. */
-  readonly sought: string | undefined;
+  readonly query: string | undefined;
   /** On a phone: what stands beside the machines elsewhere is shown. */
   readonly isOpen: boolean;
   readonly pick: (picked: Picked) => void;
-  readonly seek: (words: string) => void;
+  readonly search: (searchText: string) => void;
   readonly openJournal: (isOpen: boolean) => void;
   readonly close: () => void;
 }
@@ -18,30 +18,30 @@ export interface Selection {
 interface State {
   readonly picked: ReadonlySet<number>;
   readonly node?: number | undefined;
-  readonly sought?: string;
+  readonly query?: string;
   readonly hasJournal: boolean;
 }
 
-const NOTHING: State = { picked: new Set(), hasJournal: false };
+const EMPTY_SELECTION: State = { picked: new Set(), hasJournal: false };
 
 export function useSelection(): Selection {
-  const [state, setState] = useState(NOTHING);
+  const [state, setState] = useState(EMPTY_SELECTION);
   // Those who listen to the stage keep what they got at first.
   const { current: actions } = useRef({
     pick: (picked: Picked) => setState((before) => pickedFrom(before, picked)),
-    seek: (sought: string) => setState({ ...NOTHING, sought }),
-    openJournal: (hasJournal: boolean) => setState({ ...NOTHING, hasJournal }),
-    close: () => setState(NOTHING),
+    search: (query: string) => setState({ ...EMPTY_SELECTION, query }),
+    openJournal: (hasJournal: boolean) => setState({ ...EMPTY_SELECTION, hasJournal }),
+    close: () => setState(EMPTY_SELECTION),
   });
-  const { picked, node, sought, hasJournal } = state;
-  const isOpen = hasJournal || picked.size > 0 || node !== undefined || sought !== undefined;
-  return { ...actions, picked, node, sought, isOpen };
+  const { picked, node, query, hasJournal } = state;
+  const isOpen = hasJournal || picked.size > 0 || node !== undefined || query !== undefined;
+  return { ...actions, picked, node, query, isOpen };
 }
 
-function pickedFrom(before: State, { pid, node, isMore = false }: Picked): State {
-  if (pid === undefined) return { ...NOTHING, node: node === before.node ? undefined : node };
-  const picked = new Set(isMore ? before.picked : []);
-  if (before.picked.has(pid) && (isMore || before.picked.size === 1)) picked.delete(pid);
+function pickedFrom(before: State, { pid, node, isAdditive = false }: Picked): State {
+  if (pid === undefined) return { ...EMPTY_SELECTION, node: node === before.node ? undefined : node };
+  const picked = new Set(isAdditive ? before.picked : []);
+  if (before.picked.has(pid) && (isAdditive || before.picked.size === 1)) picked.delete(pid);
   else picked.add(pid);
-  return { ...NOTHING, picked };
+  return { ...EMPTY_SELECTION, picked };
 }

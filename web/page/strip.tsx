@@ -4,12 +4,12 @@ import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { Curve } from './model/hour';
-import { clock } from './model/words';
+import { formatClock } from './model/words';
 
-interface StripProps {
+interface HistoryChartProps {
   readonly curve: Curve | undefined;
   /** When something moved, in seconds. */
-  readonly moves: readonly number[];
+  readonly migrationTimes: readonly number[];
   /** The moment that is shown, in seconds. */
   readonly at: number | undefined;
   readonly theme: string;
@@ -18,38 +18,38 @@ interface StripProps {
 
 const NOW_PX = 8;
 
-export function Strip({ curve, moves, at, theme, onSeek }: StripProps): JSX.Element {
-  const host = useRef<HTMLDivElement>(null);
+export function HistoryChart({ curve, migrationTimes, at, theme, onSeek }: HistoryChartProps): JSX.Element {
+  const container = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | undefined>(undefined);
-  const told = useRef({ moves, onSeek });
-  told.current = { moves, onSeek };
+  const latest = useRef({ migrationTimes, onSeek });
+  latest.current = { migrationTimes, onSeek };
   const hasCurve = curve !== undefined && curve.t.length > 0;
   useEffect(() => {
-    const element = host.current;
+    const element = container.current;
     if (element === null || !hasCurve) return undefined;
-    const made = new uPlot(
-      optionsOf(element, () => told.current.moves),
+    const created = new uPlot(
+      optionsOf(element, () => latest.current.migrationTimes),
       [[], [], [], []],
       element,
     );
-    chart.current = made;
-    const resizing = new ResizeObserver(() => made.setSize(sizeOf(element)));
+    chart.current = created;
+    const resizing = new ResizeObserver(() => created.setSize(sizeOf(element)));
     resizing.observe(element);
-    listen(made, (seconds) => told.current.onSeek(seconds));
+    listen(created, (seconds) => latest.current.onSeek(seconds));
     return () => {
       resizing.disconnect();
-      made.destroy();
+      created.destroy();
     };
   }, [theme, hasCurve]);
   useEffect(() => {
-    if (curve !== undefined) chart.current?.setData([curve.t, curve.most, curve.least, curve.mean]);
+    if (curve !== undefined) chart.current?.setData([curve.t, curve.max, curve.min, curve.mean]);
   }, [curve, theme, hasCurve]);
   const plot = chart.current;
   const x =
     plot === undefined || at === undefined ? undefined : plot.valToPos(at, 'x') + plot.over.offsetLeft;
   return (
     <div class="time-host">
-      <div class="plot" ref={host} />
+      <div class="plot" ref={container} />
       {x !== undefined && <i class="head" style={{ transform: `translateX(${x}px)` }} />}
     </div>
   );
@@ -59,18 +59,18 @@ function sizeOf({ clientWidth, clientHeight }: HTMLElement): { width: number; he
   return { width: clientWidth, height: clientHeight };
 }
 
-function token(name: string): string {
+function cssVariable(name: string): string {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }
 
-function optionsOf(element: HTMLElement, moves: () => readonly number[]): uPlot.Options {
+function optionsOf(element: HTMLElement, migrationTimes: () => readonly number[]): uPlot.Options {
   const axis = {
-    stroke: token('--faint'),
-    font: `11px ${token('--font')}`,
+    stroke: cssVariable('--faint'),
+    font: `11px ${cssVariable('--font')}`,
     ticks: { show: false },
     grid: { show: false },
   };
-  const unseen = { stroke: 'transparent', points: { show: false } };
+  const invisible = { stroke: 'transparent', points: { show: false } };
   return {
     ...sizeOf(element),
     padding: [6, 0, 0, 0],
@@ -89,9 +89,14 @@ function optionsOf(element: HTMLElement, moves: () => readonly number[]): uPlot.
       },
       { ...axis, size: 44, splits: [0, 100, 200], values: (_, splits) => splits.map((value) => `${value}%`) },
     ],
-    series: [{}, unseen, unseen, { stroke: token('--text'), width: 1.5, points: { show: false } }],
-    bands: [{ series: [1, 2], fill: token('--band') }],
-    hooks: { drawClear: [drawCapacity], draw: [(plot) => drawMoves(plot, moves())] },
+    series: [
+      {},
+      invisible,
+      invisible,
+      { stroke: cssVariable('--text'), width: 1.5, points: { show: false } },
+    ],
+    bands: [{ series: [1, 2], fill: cssVariable('--band') }],
+    hooks: { drawClear: [drawCapacity], draw: [(plot) => drawMigrations(plot, migrationTimes())] },
   };
 }
 
@@ -99,7 +104,7 @@ function optionsOf(element: HTMLElement, moves: () => readonly number[]): uPlot.
 function timesOf(plot: uPlot, splits: readonly number[]): string[] {
   const width = plot.bbox.width / devicePixelRatio;
   const isShown = (at: number): boolean => at % 60 === 0 && plot.valToPos(at, 'x') < width - 14;
-  return splits.map((at) => (isShown(at) ? clock(at * 1000).slice(0, 5) : ''));
+  return splits.map((at) => (isShown(at) ? formatClock(at * 1000).slice(0, 5) : ''));
 }
 
 function listen(plot: uPlot, seek: (seconds: number) => void): void {
@@ -123,7 +128,7 @@ function drawCapacity(plot: uPlot): void {
   const { ctx, bbox } = plot;
   const y = plot.valToPos(100, 'y', true);
   ctx.save();
-  ctx.strokeStyle = token('--line');
+  ctx.strokeStyle = cssVariable('--line');
   ctx.lineWidth = devicePixelRatio;
   ctx.setLineDash([3 * devicePixelRatio, 4 * devicePixelRatio]);
   ctx.beginPath();
@@ -134,21 +139,21 @@ function drawCapacity(plot: uPlot): void {
 }
 
 // As high as there were many in those pixels.
-function drawMoves(plot: uPlot, moves: readonly number[]): void {
+function drawMigrations(plot: uPlot, migrationTimes: readonly number[]): void {
   const { ctx, bbox } = plot;
   const step = 3 * devicePixelRatio;
   const counts = new Map<number, number>();
-  for (const seconds of moves) {
+  for (const seconds of migrationTimes) {
     const at = Math.floor((plot.valToPos(seconds, 'x', true) - bbox.left) / step);
     if (at >= 0) counts.set(at, (counts.get(at) ?? 0) + 1);
   }
-  const most = Math.max(4, ...counts.values());
+  const maxCount = Math.max(4, ...counts.values());
   const floor = bbox.top + bbox.height;
-  const room = floor - plot.valToPos(0, 'y', true) - 3 * devicePixelRatio;
+  const availableHeight = floor - plot.valToPos(0, 'y', true) - 3 * devicePixelRatio;
   ctx.save();
-  ctx.fillStyle = token('--accent');
+  ctx.fillStyle = cssVariable('--accent');
   for (const [at, count] of counts) {
-    const high = Math.max(2 * devicePixelRatio, Math.sqrt(count / most) * room);
+    const high = Math.max(2 * devicePixelRatio, Math.sqrt(count / maxCount) * availableHeight);
     ctx.fillRect(bbox.left + at * step, floor - high, step - devicePixelRatio, high);
   }
   ctx.restore();

@@ -1,7 +1,7 @@
 // What is said of a brick one points at.
 import type { JSX } from 'preact';
 import type { Cluster } from './model/cluster';
-import { memory } from './model/words';
+import { formatMemory } from './model/words';
 import type { Hover } from './stage/drag';
 
 export function Tip({
@@ -13,7 +13,7 @@ export function Tip({
 }): JSX.Element | null {
   const process = cluster.processes.get(pid);
   if (process === undefined) return null;
-  const { comm, wants, rssMib, home, node, nmigs, isLocked } = process;
+  const { comm, demand, rssMib, home, node, nmigs, isLocked } = process;
   const x = Math.min(innerWidth - 250, Math.max(8, box.left));
   const isBelow = box.top < 130;
   const transform = isBelow
@@ -23,7 +23,7 @@ export function Tip({
     <div class="tip" style={{ transform }}>
       <b>{comm}</b> {pid}
       <br />
-      {wants.toFixed(1)} CPUs, {memory(rssMib)}
+      {demand.toFixed(1)} CPUs, {formatMemory(rssMib)}
       {home !== node && (
         <>
           <br />

@@ -1,42 +1,42 @@
 // What the page has the agent do, in the name of whoever started krgview. The words of a request are looked at here.
 import { array, boolean, integer, number, object, parse, picklist, pipe, string } from 'valibot';
 import type { ViewAgent } from '../view-agent';
-import type { Answer, EmptyingEvent, MoveAnswer } from '../wire';
-import { answer } from './questions';
+import type { Reply, DrainProgress, MigrateResponse } from '../wire';
+import { toReply } from './questions';
 
-type Act = (agent: ViewAgent, asked: unknown) => Promise<Answer<object>>;
+type ActionHandler = (agent: ViewAgent, body: unknown) => Promise<Reply<object>>;
 
 const REASON = 'requested in krgview';
 const pid = pipe(number(), integer());
-const Move = object({ pid, target: string() });
-const Lock = object({ pid, on: boolean() });
-const Signal = object({ pids: array(pid), number: picklist([9, 15, 18, 19]) });
-const Balance = object({ on: boolean() });
-const Emptying = object({ node: string() });
+const MigrateBody = object({ pid, target: string() });
+const LockBody = object({ pid, on: boolean() });
+const SignalBody = object({ pids: array(pid), number: picklist([9, 15, 18, 19]) });
+const BalanceBody = object({ on: boolean() });
+const DrainBody = object({ node: string() });
 
 /** By their names in the address. */
-export const ACTS: Readonly<Record<string, Act>> = { move, lock, signal, balance };
+export const ACTIONS: Readonly<Record<string, ActionHandler>> = { move, lock, signal, balance };
 
-async function move(agent: ViewAgent, asked: unknown): Promise<Answer<MoveAnswer>> {
-  const done = await agent.migrate({ ...parse(Move, asked), reason: REASON });
-  return answer(done, ({ node, frozenMs, note }) => ({ node, frozenMs, note }));
+async function move(agent: ViewAgent, body: unknown): Promise<Reply<MigrateResponse>> {
+  const done = await agent.migrate({ ...parse(MigrateBody, body), reason: REASON });
+  return toReply(done, ({ node, downtimeMs, note }) => ({ node, downtimeMs, note }));
 }
 
-async function lock(agent: ViewAgent, asked: unknown): Promise<Answer<object>> {
-  const { pid: locked, on } = parse(Lock, asked);
+async function lock(agent: ViewAgent, body: unknown): Promise<Reply<object>> {
+  const { pid: locked, on } = parse(LockBody, body);
   const changes = [{ set: 'lock', spec: on ? 'on' : 'off' }];
-  return answer(await agent.capabilities({ pid: locked, changes }), () => ({}));
+  return toReply(await agent.capabilities({ pid: locked, changes }), () => ({}));
 }
 
-async function signal(agent: ViewAgent, asked: unknown): Promise<Answer<object>> {
-  const { pids, number: value } = parse(Signal, asked);
+async function signal(agent: ViewAgent, body: unknown): Promise<Reply<object>> {
+  const { pids, number: value } = parse(SignalBody, body);
   const targets = pids.map((id) => ({ kind: 'process', id }));
-  const done = await agent.act({ act: 'kill', value, targets });
+  const done = await agent.control({ action: 'kill', value, targets });
   const failed = done.ok
-    ? done.value.results.find(({ errno, sentence }) => errno !== 0 || sentence !== '')
+    ? done.value.results.find(({ errno, message }) => errno !== 0 || message !== '')
     : undefined;
-  if (failed === undefined) return answer(done, () => ({}));
-  return { ok: false, sentence: failed.sentence === '' ? refusalOf(failed.errno) : failed.sentence };
+  if (failed === undefined) return toReply(done, () => ({}));
+  return { ok: false, message: failed.message === '' ? refusalOf(failed.errno) : failed.message };
 }
 
 function refusalOf(errno: number): string {
@@ -44,24 +44,24 @@ function refusalOf(errno: number): string {
   return errno === 3 ? 'it has ended' : `the kernel refused it (errno ${errno})`;
 }
 
-async function balance(agent: ViewAgent, asked: unknown): Promise<Answer<object>> {
-  const done = await agent.balance(parse(Balance, asked).on);
-  return answer(done, ({ unreachable }) => ({ unreachable }));
+async function balance(agent: ViewAgent, body: unknown): Promise<Reply<object>> {
+  const done = await agent.balance(parse(BalanceBody, body).on);
+  return toReply(done, ({ unreachable }) => ({ unreachable }));
 }
 
 /** Sends away what may move by itself, until nothing of it is left or `stop`; tells each step. */
-export async function empty(
+export async function drain(
   agent: ViewAgent,
-  asked: unknown,
-  tell: (event: EmptyingEvent) => void,
+  body: unknown,
+  send: (event: DrainProgress) => void,
   stop: AbortSignal,
 ): Promise<void> {
-  const { node } = parse(Emptying, asked);
-  const done = await agent.expel(
+  const { node } = parse(DrainBody, body);
+  const done = await agent.drain(
     { node },
-    ({ units, pid: about, comm, target, reason }) =>
-      tell({ units, pid: about, comm, target, reason, refused: '' }),
+    ({ treeCount, pid: about, comm, target, reason }) =>
+      send({ treeCount, pid: about, comm, target, reason, refused: '' }),
     stop,
   );
-  if (!done.ok) tell({ units: 0, pid: 0, comm: '', target: '', reason: '', refused: done.error.sentence });
+  if (!done.ok) send({ treeCount: 0, pid: 0, comm: '', target: '', reason: '', refused: done.error.message });
 }

@@ -6,50 +6,52 @@ import { entryRow, nodeRow, processRow, viewerRow } from './rows';
 
 interface Versioned<T> {
   readonly version: number;
-  readonly what: T;
+  readonly value: T;
 }
 
-const MOST_GONE = 5_000;
-const MOST_ENTRIES = 600;
+const MAX_REMOVED = 5_000;
+const MAX_ENTRIES = 600;
 
 export class ClusterState {
   #version = 1;
   /** Whoever has seen less than this gets everything. */
-  #wholeSince = 1;
+  #snapshotBefore = 1;
   readonly #nodes = new Map<number, Versioned<NodeStatus__Output>>();
   readonly #idle = new Map<number, number>();
   readonly #processes = new Map<number, Versioned<Process__Output>>();
-  #moving: ReadonlySet<number> = new Set();
-  #gone: Versioned<number>[] = [];
-  #nodesGone: Versioned<number>[] = [];
+  #migrating: ReadonlySet<number> = new Set();
+  #removedPids: Versioned<number>[] = [];
+  #removedNodes: Versioned<number>[] = [];
   #entries: Versioned<EntryRow>[] = [];
   #viewer: ViewerRow | undefined;
-  #trouble = '';
+  #agentError = '';
 
-  hear(change: ClusterChange__Output): void {
-    if (this.#trouble !== '' || !isEmpty(change)) this.#take(change);
+  apply(change: ClusterChange__Output): void {
+    if (this.#agentError !== '' || !isEmpty(change)) this.#applyChange(change);
   }
 
-  #take(change: ClusterChange__Output): void {
+  #applyChange(change: ClusterChange__Output): void {
     this.#version += 1;
-    this.#trouble = '';
-    if (change.whole) this.#forget();
-    for (const node of change.nodes) this.#nodes.set(node.id, this.#now(node));
-    for (const { node, processes } of change.idle) this.#count(node, processes);
-    for (const id of change.nodesGone) if (this.#nodes.delete(id)) this.#nodesGone.push(this.#now(id));
-    for (const process of change.processes) this.#processes.set(process.pid, this.#now(process));
-    for (const pid of change.gone) if (this.#processes.delete(pid)) this.#gone.push(this.#now(pid));
-    if (change.movesChanged) this.#hearMoves(new Set(change.moves.map(({ pid }) => pid)));
-    this.#entries.push(...change.entries.map((entry) => this.#now(entryRow(entry))));
-    this.#entries = this.#entries.slice(-MOST_ENTRIES);
+    this.#agentError = '';
+    if (change.isSnapshot) this.#reset();
+    for (const node of change.nodes) this.#nodes.set(node.id, this.#stamp(node));
+    for (const { node, processes } of change.idle) this.#setIdleCount(node, processes);
+    for (const id of change.removedNodes)
+      if (this.#nodes.delete(id)) this.#removedNodes.push(this.#stamp(id));
+    for (const process of change.processes) this.#processes.set(process.pid, this.#stamp(process));
+    for (const pid of change.removedPids)
+      if (this.#processes.delete(pid)) this.#removedPids.push(this.#stamp(pid));
+    if (change.migrationsChanged) this.#updateMigrating(new Set(change.migrations.map(({ pid }) => pid)));
+    this.#entries.push(...change.entries.map((entry) => this.#stamp(entryRow(entry))));
+    this.#entries = this.#entries.slice(-MAX_ENTRIES);
     if (change.viewer !== null) this.#viewer = viewerRow(change.viewer);
-    this.#bound();
+    this.#trimRemoved();
   }
 
   /** Why nothing is heard; what was known stays. */
-  hearTrouble(sentence: string): void {
-    if (sentence === this.#trouble) return;
-    this.#trouble = sentence;
+  setAgentError(message: string): void {
+    if (message === this.#agentError) return;
+    this.#agentError = message;
     this.#version += 1;
   }
 
@@ -58,57 +60,59 @@ export class ClusterState {
   }
 
   /** Everything newer than `seen`, 0 for everything; undefined when there is nothing. */
-  since(seen: number, nowMs: number): FeedMessage | undefined {
-    if (seen === this.#version) return undefined;
-    const isWhole = seen < this.#wholeSince;
+  since(seenVersion: number, nowMs: number): FeedMessage | undefined {
+    if (seenVersion === this.#version) return undefined;
+    const isSnapshot = seenVersion < this.#snapshotBefore;
     const newer = <T>(list: Iterable<Versioned<T>>): T[] =>
-      [...list].filter(({ version }) => isWhole || version > seen).map(({ what }) => what);
+      [...list].filter(({ version }) => isSnapshot || version > seenVersion).map(({ value }) => value);
     return {
-      ...{ version: this.#version, isWhole, nowMs, trouble: this.#trouble },
+      ...{ version: this.#version, isSnapshot, nowMs, agentError: this.#agentError },
       nodes: newer(this.#nodes.values()).map((node) => nodeRow(node, this.#idle.get(node.id) ?? 0)),
-      nodesGone: isWhole ? [] : newer(this.#nodesGone),
-      processes: newer(this.#processes.values()).map((one) => processRow(one, this.#moving.has(one.pid))),
-      gone: isWhole ? [] : newer(this.#gone),
+      removedNodes: isSnapshot ? [] : newer(this.#removedNodes),
+      processes: newer(this.#processes.values()).map((process) =>
+        processRow(process, this.#migrating.has(process.pid)),
+      ),
+      removedPids: isSnapshot ? [] : newer(this.#removedPids),
       entries: newer(this.#entries),
-      ...(isWhole && this.#viewer !== undefined ? { viewer: this.#viewer } : {}),
+      ...(isSnapshot && this.#viewer !== undefined ? { viewer: this.#viewer } : {}),
     };
   }
 
-  #now<T>(what: T): Versioned<T> {
-    return { version: this.#version, what };
+  #stamp<T>(value: T): Versioned<T> {
+    return { version: this.#version, value };
   }
 
-  #count(id: number, processes: number): void {
+  #setIdleCount(id: number, processes: number): void {
     this.#idle.set(id, processes);
     const node = this.#nodes.get(id);
-    if (node !== undefined) this.#nodes.set(id, this.#now(node.what));
+    if (node !== undefined) this.#nodes.set(id, this.#stamp(node.value));
   }
 
-  #hearMoves(moving: ReadonlySet<number>): void {
-    for (const pid of [...this.#moving, ...moving]) {
+  #updateMigrating(migrating: ReadonlySet<number>): void {
+    for (const pid of [...this.#migrating, ...migrating]) {
       const process = this.#processes.get(pid);
-      if (process !== undefined && moving.has(pid) !== this.#moving.has(pid))
-        this.#processes.set(pid, this.#now(process.what));
+      if (process !== undefined && migrating.has(pid) !== this.#migrating.has(pid))
+        this.#processes.set(pid, this.#stamp(process.value));
     }
-    this.#moving = moving;
+    this.#migrating = migrating;
   }
 
-  #forget(): void {
-    this.#wholeSince = this.#version;
+  #reset(): void {
+    this.#snapshotBefore = this.#version;
     for (const map of [this.#nodes, this.#idle, this.#processes]) map.clear();
-    for (const list of [this.#gone, this.#nodesGone, this.#entries]) list.length = 0;
+    for (const list of [this.#removedPids, this.#removedNodes, this.#entries]) list.length = 0;
   }
 
-  #bound(): void {
-    if (this.#gone.length <= MOST_GONE) return;
-    this.#gone = this.#gone.slice(-MOST_GONE / 2);
-    this.#wholeSince = Math.max(this.#wholeSince, this.#gone[0]?.version ?? 0);
+  #trimRemoved(): void {
+    if (this.#removedPids.length <= MAX_REMOVED) return;
+    this.#removedPids = this.#removedPids.slice(-MAX_REMOVED / 2);
+    this.#snapshotBefore = Math.max(this.#snapshotBefore, this.#removedPids[0]?.version ?? 0);
   }
 }
 
 // It says no more than that the agent lives.
-function isEmpty({ whole, movesChanged, ...change }: ClusterChange__Output): boolean {
-  const { nodes, nodesGone, processes, gone, idle, entries } = change;
-  const lists = [nodes, nodesGone, processes, gone, idle, entries];
-  return !whole && !movesChanged && lists.every(({ length }) => length === 0);
+function isEmpty({ isSnapshot, migrationsChanged, ...change }: ClusterChange__Output): boolean {
+  const { nodes, removedNodes, processes, removedPids, idle, entries } = change;
+  const lists = [nodes, removedNodes, processes, removedPids, idle, entries];
+  return !isSnapshot && !migrationsChanged && lists.every(({ length }) => length === 0);
 }

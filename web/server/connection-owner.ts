@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 
-export interface Ends {
+export interface ConnectionEndpoints {
   readonly address: string;
   readonly port: number;
   readonly serverAddress: string;
@@ -12,7 +12,7 @@ export interface Ends {
 
 type Owners = ReadonlyMap<string, number>;
 
-const GATHER_MS = 20;
+const BATCH_DELAY_MS = 20;
 const ESTABLISHED = '01';
 const MAPPED = /^0{16}F{4}0{4}/; // an IPv6 address that stands for one of IPv4
 
@@ -22,14 +22,14 @@ let reading: Promise<Owners> | undefined;
  * The user at the other end; undefined when nobody holds it any more. The kernel takes milliseconds for its list, so
  * all who come at about the same time are looked up in one.
  */
-export async function connectionOwner(ends: Ends): Promise<number | undefined> {
+export async function connectionOwner(endpoints: ConnectionEndpoints): Promise<number | undefined> {
   reading ??= new Promise((resolve) =>
     setTimeout(() => {
       reading = undefined;
       resolve(readOwners(['/proc/net/tcp', '/proc/net/tcp6'].map(readTable).join('\n')));
-    }, GATHER_MS),
+    }, BATCH_DELAY_MS),
   );
-  return (await reading).get(nameOf(ends));
+  return (await reading).get(connectionKey(endpoints));
 }
 
 /**
@@ -47,7 +47,7 @@ export function readOwners(table: string): Owners {
 }
 
 /** A connection in the words of the kernel, from its other end. Of both the whole: each alone others may have too. */
-export function nameOf({ address, port, serverAddress, serverPort }: Ends): string {
+export function connectionKey({ address, port, serverAddress, serverPort }: ConnectionEndpoints): string {
   return `${kernelAddress(address, port)} ${kernelAddress(serverAddress, serverPort)}`;
 }
 

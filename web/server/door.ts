@@ -4,7 +4,7 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { PAGE_KEY, type Keys } from '../wire';
 
-export interface Visit {
+export interface IncomingRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
@@ -13,12 +13,12 @@ export interface Visit {
 }
 
 /** A status of HTTP, and a sentence. */
-export interface Turned {
+export interface Rejection {
   readonly status: number;
-  readonly sentence: string;
+  readonly message: string;
 }
 
-const OPEN_MS = 60_000;
+const INVITATION_TTL_MS = 60_000;
 
 /** Headers of every answer. */
 export const HEADERS = {
@@ -31,10 +31,10 @@ export const HEADERS = {
   'Cache-Control': 'no-store',
 };
 
-export class Door {
+export class AccessControl {
   readonly #keys: Keys = { page: secret(), server: secret() };
   readonly #host: string;
-  #invitation: { readonly word: string; readonly untilMs: number } | undefined;
+  #invitation: { readonly token: string; readonly untilMs: number } | undefined;
 
   /** For connections of the users `uids` to a port of loopback. */
   constructor(
@@ -47,14 +47,14 @@ export class Door {
 
   /** A word that opens once, within a minute. The one before opens no more. */
   invite(): string {
-    this.#invitation = { word: secret(), untilMs: this.now() + OPEN_MS };
-    return this.#invitation.word;
+    this.#invitation = { token: secret(), untilMs: this.now() + INVITATION_TTL_MS };
+    return this.#invitation.token;
   }
 
   /** The keys for whoever knows the word. */
-  enter(word: string): Keys | undefined {
+  redeem(token: string): Keys | undefined {
     const invitation = this.#invitation;
-    if (invitation === undefined || !isSame(word, invitation.word)) return undefined;
+    if (invitation === undefined || !constantTimeEquals(token, invitation.token)) return undefined;
     this.#invitation = undefined;
     return this.now() <= invitation.untilMs ? this.#keys : undefined;
   }
@@ -65,34 +65,34 @@ export class Door {
   }
 
   /** Undefined: come in. */
-  refuse(visit: Visit): Turned | undefined {
-    return this.#refuseStranger(visit) ?? this.#refuseOtherPage(visit) ?? this.#refuseKey(visit);
+  check(request: IncomingRequest): Rejection | undefined {
+    return this.#checkUserAndHost(request) ?? this.#checkOrigin(request) ?? this.#checkKey(request);
   }
 
-  #refuseStranger({ uid, headers: { host = '' } }: Visit): Turned | undefined {
+  #checkUserAndHost({ uid, headers: { host = '' } }: IncomingRequest): Rejection | undefined {
     if (uid === undefined || !this.uids.includes(uid))
-      return { status: 403, sentence: 'this krgview belongs to another user; start one of your own' };
+      return { status: 403, message: 'this krgview belongs to another user; start one of your own' };
     // Any name may lead to 127.0.0.1, and localhost to ::1 as well, where another user can listen.
-    if (host !== this.#host) return { status: 421, sentence: `${host} is no address of krgview` };
+    if (host !== this.#host) return { status: 421, message: `${host} is no address of krgview` };
     return undefined;
   }
 
-  #refuseOtherPage({ method, path, headers }: Visit): Turned | undefined {
+  #checkOrigin({ method, path, headers }: IncomingRequest): Rejection | undefined {
     const { host = '', origin, 'sec-fetch-site': site, 'content-type': type } = headers;
-    const other = { status: 403, sentence: 'another page asks this' };
-    if (origin !== undefined && origin !== `http://${host}`) return other;
+    const crossOrigin = { status: 403, message: 'another page asks this' };
+    if (origin !== undefined && origin !== `http://${host}`) return crossOrigin;
     // A link leads to the page itself from anywhere: there is nothing in it yet.
     const isLink = method === 'GET' && path === '/';
-    if (site !== undefined && site !== 'same-origin' && !isLink) return other;
-    if (method === 'POST' && (origin === undefined || type !== 'application/json')) return other;
+    if (site !== undefined && site !== 'same-origin' && !isLink) return crossOrigin;
+    if (method === 'POST' && (origin === undefined || type !== 'application/json')) return crossOrigin;
     return undefined;
   }
 
-  #refuseKey({ path, headers }: Visit): Turned | undefined {
+  #checkKey({ path, headers }: IncomingRequest): Rejection | undefined {
     if (!needsKey(path)) return undefined;
     const key = headers[PAGE_KEY];
-    if (typeof key === 'string' && isSame(key, this.#keys.page)) return undefined;
-    return { status: 401, sentence: 'open the address that krgview prints' };
+    if (typeof key === 'string' && constantTimeEquals(key, this.#keys.page)) return undefined;
+    return { status: 401, message: 'open the address that krgview prints' };
   }
 }
 
@@ -105,7 +105,7 @@ function secret(): string {
   return randomBytes(24).toString('base64url');
 }
 
-function isSame(one: string, other: string): boolean {
-  const [left, right] = [Buffer.from(one), Buffer.from(other)];
+function constantTimeEquals(a: string, b: string): boolean {
+  const [left, right] = [Buffer.from(a), Buffer.from(b)];
   return left.length === right.length && timingSafeEqual(left, right);
 }

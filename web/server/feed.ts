@@ -8,24 +8,24 @@ import type { Watcher } from './watcher';
 const HEARTBEAT_MS = 5_000;
 
 /** Resolves with undefined when there is nothing new for long, or nobody waits for it any more. */
-export function newsSince(
-  seen: number,
+export function awaitUpdate(
+  seenVersion: number,
   watcher: Watcher,
   response: ServerResponse,
 ): Promise<FeedMessage | undefined> {
   return new Promise((resolve) => {
-    const end = (news?: FeedMessage): void => {
-      leave();
+    const end = (update?: FeedMessage): void => {
+      unsubscribe();
       clearTimeout(timer);
-      resolve(news);
+      resolve(update);
     };
-    const tell = (): void => {
-      const news = watcher.state.since(seen, Date.now());
-      if (news !== undefined) end(news);
+    const onChange = (): void => {
+      const update = watcher.state.since(seenVersion, Date.now());
+      if (update !== undefined) end(update);
     };
     const timer = setTimeout(end, HEARTBEAT_MS);
-    const leave = watcher.listen(tell);
+    const unsubscribe = watcher.listen(onChange);
     response.once('close', () => end());
-    tell();
+    onChange();
   });
 }

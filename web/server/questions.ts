@@ -2,95 +2,95 @@
 import { readlink } from 'node:fs/promises';
 import type { Result } from '../../proto/errors';
 import type {
-  Answer,
-  DestinationsAnswer,
-  JournalAnswer,
-  LoadsAnswer,
-  ProcessAnswer,
-  ProcessesAnswer,
-  SpansAnswer,
+  Reply,
+  DestinationsResponse,
+  JournalResponse,
+  LoadsResponse,
+  ProcessResponse,
+  ProcessesResponse,
+  SpansResponse,
 } from '../wire';
 import type { ViewAgent } from '../view-agent';
 import { entryRow, loadsOf, processRow, spansOf } from './rows';
 
 /** `proc`: the cluster's /proc. */
-type Question = (agent: ViewAgent, asked: URLSearchParams, proc: string) => Promise<Answer<object>>;
+type QueryHandler = (agent: ViewAgent, params: URLSearchParams, proc: string) => Promise<Reply<object>>;
 
 const HOUR_MS = 3_600_000;
-const MOST_ENTRIES = 6_000; // of all nodes together
+const MAX_ENTRIES = 6_000; // of all nodes together
 
 /** By their names in the address. */
-export const QUESTIONS: Readonly<Record<string, Question>> = {
-  destinations: (agent, asked) => destinations(agent, Number(asked.get('pid'))),
-  process: (agent, asked, proc) => process(agent, Number(asked.get('pid')), proc),
-  family: (agent, asked) => family(agent, Number(asked.get('pid'))),
-  journal: (agent, asked) => journal(agent, Number(asked.get('nodes'))),
-  processes: (agent, asked) => processes(agent, Number(asked.get('node'))),
+export const QUERIES: Readonly<Record<string, QueryHandler>> = {
+  destinations: (agent, params) => destinations(agent, Number(params.get('pid'))),
+  process: (agent, params, proc) => process(agent, Number(params.get('pid')), proc),
+  family: (agent, params) => family(agent, Number(params.get('pid'))),
+  journal: (agent, params) => journal(agent, Number(params.get('nodes'))),
+  processes: (agent, params) => processes(agent, Number(params.get('node'))),
   loads,
   spans,
 };
 
-async function destinations(agent: ViewAgent, pid: number): Promise<Answer<DestinationsAnswer>> {
-  return answer(await agent.destinations(pid), ({ cantmove, nodes }) => ({
+async function destinations(agent: ViewAgent, pid: number): Promise<Reply<DestinationsResponse>> {
+  return toReply(await agent.destinations(pid), ({ cantmove, nodes }) => ({
     cantmove,
     reasons: Object.fromEntries(
-      nodes.filter(({ sentence }) => sentence !== '').map(({ node, sentence }) => [node, sentence]),
+      nodes.filter(({ message }) => message !== '').map(({ node, message }) => [node, message]),
     ),
   }));
 }
 
-async function process(agent: ViewAgent, pid: number, proc: string): Promise<Answer<ProcessAnswer>> {
-  const [list, why, past, output] = await Promise.all([
+async function process(agent: ViewAgent, pid: number, proc: string): Promise<Reply<ProcessResponse>> {
+  const [list, why, history, output] = await Promise.all([
     agent.listProcesses({ pids: [pid], withReasons: true }),
     agent.why(pid),
-    agent.past({ pid, fromMs: Date.now() - HOUR_MS }),
+    agent.history({ pid, fromMs: Date.now() - HOUR_MS }),
     readlink(`${proc}/${pid}/fd/1`).catch(() => ''), // another user's: nobody's business
   ]);
-  if (!list.ok) return { ok: false, sentence: list.error.sentence };
+  if (!list.ok) return { ok: false, message: list.error.message };
   const [found] = list.value.processes;
-  if (found === undefined) return { ok: false, sentence: `there is no process ${pid}` };
+  if (found === undefined) return { ok: false, message: `there is no process ${pid}` };
   const { args, ageMs, cantmove } = found;
   return {
     ok: true,
     process: { ...processRow(found), args, ageMs, cantmove, output },
-    why: why.ok ? why.value.sentences : [why.error.sentence],
-    spans: past.ok ? past.value.nodes.flatMap(spansOf) : [],
+    why: why.ok ? why.value.reasons : [why.error.message],
+    spans: history.ok ? history.value.nodes.flatMap(spansOf) : [],
   };
 }
 
-async function processes(agent: ViewAgent, node: number): Promise<Answer<ProcessesAnswer>> {
+async function processes(agent: ViewAgent, node: number): Promise<Reply<ProcessesResponse>> {
   const list = await agent.listProcesses({ pids: [], withReasons: false, node });
-  return answer(list, (reply) => ({ processes: reply.processes.map((one) => processRow(one)) }));
+  return toReply(list, (reply) => ({ processes: reply.processes.map((row) => processRow(row)) }));
 }
 
 /** The process, who started it, and whom it has started. */
-async function family(agent: ViewAgent, pid: number): Promise<Answer<ProcessesAnswer>> {
+async function family(agent: ViewAgent, pid: number): Promise<Reply<ProcessesResponse>> {
   const list = await agent.listProcesses({ pids: [pid], withRelatives: true });
-  return answer(list, (reply) => ({ processes: reply.processes.map((one) => processRow(one)) }));
+  return toReply(list, (reply) => ({ processes: reply.processes.map((row) => processRow(row)) }));
 }
 
 /** Asked once: from then on a page hears what is new. */
-async function journal(agent: ViewAgent, nodes: number): Promise<Answer<JournalAnswer>> {
-  const log = await agent.log({ last: Math.ceil(MOST_ENTRIES / Math.max(1, nodes)) });
+async function journal(agent: ViewAgent, nodes: number): Promise<Reply<JournalResponse>> {
+  const log = await agent.log({ last: Math.ceil(MAX_ENTRIES / Math.max(1, nodes)) });
   const sinceMs = Date.now() - HOUR_MS;
-  return answer(log, ({ entries }) => ({
+  return toReply(log, ({ entries }) => ({
     entries: entries
       .filter(({ timeMs, kind, pid }) => timeMs > sinceMs && (kind !== 'decision' || pid !== 0))
       .map(entryRow),
   }));
 }
 
-async function loads(agent: ViewAgent): Promise<Answer<LoadsAnswer>> {
-  const past = await agent.past({ fromMs: Date.now() - HOUR_MS, loadsOnly: true });
-  return answer(past, ({ nodes }) => ({ loads: nodes.map(loadsOf) }));
+async function loads(agent: ViewAgent): Promise<Reply<LoadsResponse>> {
+  const history = await agent.history({ fromMs: Date.now() - HOUR_MS, loadsOnly: true });
+  return toReply(history, ({ nodes }) => ({ loads: nodes.map(loadsOf) }));
 }
 
-async function spans(agent: ViewAgent): Promise<Answer<SpansAnswer>> {
-  const past = await agent.past({ fromMs: Date.now() - HOUR_MS });
-  return answer(past, ({ nodes }) => ({ spans: nodes.flatMap(spansOf) }));
+async function spans(agent: ViewAgent): Promise<Reply<SpansResponse>> {
+  const history = await agent.history({ fromMs: Date.now() - HOUR_MS });
+  return toReply(history, ({ nodes }) => ({ spans: nodes.flatMap(spansOf) }));
 }
 
 /** The agent's answer as the page gets it: what `pick` takes of it, or its sentence. */
-export function answer<T, U extends object>(result: Result<T>, pick: (value: T) => U): Answer<U> {
-  return result.ok ? { ok: true, ...pick(result.value) } : { ok: false, sentence: result.error.sentence };
+export function toReply<T, U extends object>(result: Result<T>, pick: (value: T) => U): Reply<U> {
+  return result.ok ? { ok: true, ...pick(result.value) } : { ok: false, message: result.error.message };
 }

@@ -1,7 +1,7 @@
 // What the agent says, in the few words that the page needs. Pure.
 import type {
   LogEntry__Output,
-  NodePast__Output,
+  NodeLoadHistory__Output,
   NodeStatus__Output,
   Process__Output,
   Viewer__Output,
@@ -23,37 +23,37 @@ export function nodeRow(node: NodeStatus__Output, idle: number): NodeRow {
   };
 }
 
-export function processRow(process: Process__Output, isMoving = false): ProcessRow {
+export function processRow(process: Process__Output, isMigrating = false): ProcessRow {
   const { pid, ppid, node, home, nmigs, comm, locked } = process;
   return {
-    ...{ pid, ppid, node, home, nmigs, comm, isMoving },
-    wants: round(Math.max(process.wants, process.load), 100),
+    ...{ pid, ppid, node, home, nmigs, comm, isMigrating },
+    demand: round(Math.max(process.demand, process.load), 100),
     rssMib: Math.round(process.rssBytes / MIB),
     isLocked: locked,
   };
 }
 
-export function entryRow({ timeMs, node, kind, text, pid, move }: LogEntry__Output): EntryRow {
-  if (move === null) return { timeMs, node, kind, text, pid };
-  const { comm, source, target, frozenMs, reason } = move;
+export function entryRow({ timeMs, node, kind, text, pid, migration }: LogEntry__Output): EntryRow {
+  if (migration === null) return { timeMs, node, kind, text, pid };
+  const { comm, source, target, downtimeMs, reason } = migration;
   return {
-    ...{ timeMs, node, kind, text, pid: move.pid },
-    move: { comm, source, target, frozenMs: Math.round(frozenMs), reason },
+    ...{ timeMs, node, kind, text, pid: migration.pid },
+    migration: { comm, source, target, downtimeMs: Math.round(downtimeMs), reason },
   };
 }
 
 export function viewerRow({ name, node, refused }: Viewer__Output): ViewerRow {
-  return { name, node, refused: Object.fromEntries(refused.map(({ call, sentence }) => [call, sentence])) };
+  return { name, node, refused: Object.fromEntries(refused.map(({ call, message }) => [call, message])) };
 }
 
-export function loadsOf({ node, beginMs, intervalMs, loadCenti }: NodePast__Output): NodeLoads {
-  return { node, beginMs, everyMs: intervalMs, load: loadCenti.map((centi) => round(centi / 100, 10)) };
+export function loadsOf({ node, startMs, intervalMs, loadCenti }: NodeLoadHistory__Output): NodeLoads {
+  return { node, startMs, intervalMs, load: loadCenti.map((centi) => round(centi / 100, 10)) };
 }
 
-export function spansOf({ node, spans }: NodePast__Output): SpanRow[] {
-  return spans.map(({ pid, comm, home, beginMs, endMs, wantsCenti, usedCenti, rssBytes }) => ({
-    ...{ pid, node, home, comm, beginMs, endMs },
-    wants: Math.max(wantsCenti, usedCenti) / 100,
+export function spansOf({ node, spans }: NodeLoadHistory__Output): SpanRow[] {
+  return spans.map(({ pid, comm, home, startMs, endMs, demandCenti, usedCenti, rssBytes }) => ({
+    ...{ pid, node, home, comm, startMs, endMs },
+    demand: Math.max(demandCenti, usedCenti) / 100,
     rssMib: Math.round(rssBytes / MIB),
   }));
 }

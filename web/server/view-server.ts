@@ -7,15 +7,15 @@ import { gzipSync } from 'node:zlib';
 import { object, parse, string, ValiError } from 'valibot';
 import { SERVER_KEY } from '../wire';
 import type { ViewAgent } from '../view-agent';
-import { ACTS, empty } from './acts';
+import { ACTIONS, drain } from './acts';
 import { connectionOwner } from './connection-owner';
-import { Door, HEADERS, needsKey, type Turned } from './door';
-import { newsSince } from './feed';
-import { QUESTIONS } from './questions';
+import { AccessControl, HEADERS, needsKey, type Rejection } from './door';
+import { awaitUpdate } from './feed';
+import { QUERIES } from './questions';
 import { Watcher } from './watcher';
 
-const MOST_BODY = 10_000;
-const MOST_STRANGERS = 16;
+const MAX_BODY_LENGTH = 10_000;
+const MAX_FOREIGN_CONNECTIONS = 16;
 const Invitation = object({ word: string() });
 const FILES: Readonly<Record<string, readonly [string, string]>> = {
   '/': ['index.html', 'text/html; charset=utf-8'],
@@ -38,8 +38,8 @@ export class ViewServer {
   readonly #watcher: Watcher;
   readonly #owners = new WeakMap<Socket, Promise<number | undefined>>();
   readonly #server: Server;
-  #door: Door | undefined;
-  #strangers = 0;
+  #accessControl: AccessControl | undefined;
+  #foreignConnections = 0;
 
   constructor(
     private readonly agent: ViewAgent,
@@ -47,9 +47,9 @@ export class ViewServer {
   ) {
     this.#watcher = new Watcher(agent);
     this.#server = createServer((request, response) => {
-      this.#answer(request, response).catch((error: unknown) => fail(response, error));
+      this.#handleRequest(request, response).catch((error: unknown) => fail(response, error));
     });
-    this.#server.on('connection', (socket) => void this.#meet(socket));
+    this.#server.on('connection', (socket) => void this.#onConnection(socket));
   }
 
   /** Rejects when the port is taken. */
@@ -58,7 +58,7 @@ export class ViewServer {
       this.#server.once('error', reject);
       this.#server.listen(this.options.port ?? 0, '127.0.0.1', resolve);
     });
-    this.#door = new Door(this.port, this.options.uids, Date.now);
+    this.#accessControl = new AccessControl(this.port, this.options.uids, Date.now);
   }
 
   get port(): number {
@@ -67,8 +67,8 @@ export class ViewServer {
 
   /** An address that opens the page once, within a minute. */
   invite(): string {
-    if (this.#door === undefined) throw new Error('it does not listen');
-    return `http://127.0.0.1:${this.port}/#${this.#door.invite()}`;
+    if (this.#accessControl === undefined) throw new Error('it does not listen');
+    return `http://127.0.0.1:${this.port}/#${this.#accessControl.invite()}`;
   }
 
   close(): void {
@@ -78,65 +78,75 @@ export class ViewServer {
   }
 
   // Other users are told why they are refused, but cannot have everything wait by holding thousands of connections.
-  async #meet(socket: Socket): Promise<void> {
-    const asked = ownerOf(socket);
-    this.#owners.set(socket, asked);
-    const owner = await asked;
+  async #onConnection(socket: Socket): Promise<void> {
+    const input = ownerOf(socket);
+    this.#owners.set(socket, input);
+    const owner = await input;
     if (socket.destroyed || (owner !== undefined && this.options.uids.includes(owner))) return;
-    if (this.#strangers >= MOST_STRANGERS) return void socket.resetAndDestroy();
-    this.#strangers += 1;
-    socket.once('close', () => (this.#strangers -= 1));
+    if (this.#foreignConnections >= MAX_FOREIGN_CONNECTIONS) return void socket.resetAndDestroy();
+    this.#foreignConnections += 1;
+    socket.once('close', () => (this.#foreignConnections -= 1));
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const door = this.#door;
+  async #handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const accessControl = this.#accessControl;
     const { method = '', url = '/', headers } = request;
     const { pathname: path, searchParams } = new URL(url, 'http://krgview');
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
     const uid = await this.#owners.get(request.socket);
-    const turned = door?.refuse({ method, path, headers, uid });
-    if (door === undefined || turned !== undefined) return turn(response, turned);
-    if (needsKey(path)) response.setHeader(SERVER_KEY, door.proof);
-    if (method === 'POST') return this.#act(door, path, await readBody(request), response);
-    if (method !== 'GET') return turn(response, { status: 405, sentence: `nothing here is for ${method}` });
-    return this.#show(path, searchParams, response);
+    const rejection = accessControl?.check({ method, path, headers, uid });
+    if (accessControl === undefined || rejection !== undefined) return sendRejection(response, rejection);
+    if (needsKey(path)) response.setHeader(SERVER_KEY, accessControl.proof);
+    if (method === 'POST') return this.#handlePost(accessControl, path, await readBody(request), response);
+    if (method !== 'GET')
+      return sendRejection(response, { status: 405, message: `nothing here is for ${method}` });
+    return this.#handleGet(path, searchParams, response);
   }
 
-  async #show(path: string, asked: URLSearchParams, response: ServerResponse): Promise<void> {
+  async #handleGet(path: string, input: URLSearchParams, response: ServerResponse): Promise<void> {
     if (path === '/api/feed')
-      return send(response, (await newsSince(Number(asked.get('seen')), this.#watcher, response)) ?? {});
-    const question = own(QUESTIONS, path, '/api/');
-    if (question !== undefined) return send(response, await question(this.agent, asked, this.options.proc));
-    const file = own(FILES, path, '');
-    if (file === undefined) return turn(response, { status: 404, sentence: `there is no ${path}` });
+      return send(response, (await awaitUpdate(Number(input.get('seen')), this.#watcher, response)) ?? {});
+    const handler = lookUpRoute(QUERIES, path, '/api/');
+    if (handler !== undefined) return send(response, await handler(this.agent, input, this.options.proc));
+    const file = lookUpRoute(FILES, path, '');
+    if (file === undefined) return sendRejection(response, { status: 404, message: `there is no ${path}` });
     const [name, type] = file;
     return write(response, readFileSync(join(this.options.files, name)), type);
   }
 
-  async #act(door: Door, path: string, asked: unknown, response: ServerResponse): Promise<void> {
-    if (path === '/enter') return enter(door, asked, response);
-    if (path === '/do/empty') return this.#empty(asked, response);
-    const act = own(ACTS, path, '/do/');
-    if (act === undefined) return turn(response, { status: 404, sentence: `there is no ${path}` });
-    return send(response, await act(this.agent, asked));
+  async #handlePost(
+    accessControl: AccessControl,
+    path: string,
+    input: unknown,
+    response: ServerResponse,
+  ): Promise<void> {
+    if (path === '/enter') return redeemInvitation(accessControl, input, response);
+    if (path === '/do/empty') return this.#drain(input, response);
+    const handler = lookUpRoute(ACTIONS, path, '/do/');
+    if (handler === undefined)
+      return sendRejection(response, { status: 404, message: `there is no ${path}` });
+    return send(response, await handler(this.agent, input));
   }
 
   /** A line for each step; it stops when the page hangs up, as a command does at Ctrl-C. */
-  async #empty(asked: unknown, response: ServerResponse): Promise<void> {
+  async #drain(input: unknown, response: ServerResponse): Promise<void> {
     const stop = new AbortController();
     response.on('close', () => stop.abort());
-    await empty(this.agent, asked, (event) => void response.write(`${JSON.stringify(event)}\n`), stop.signal);
+    await drain(this.agent, input, (event) => void response.write(`${JSON.stringify(event)}\n`), stop.signal);
     response.end();
   }
 }
 
-function enter(door: Door, asked: unknown, response: ServerResponse): void {
-  const keys = door.enter(parse(Invitation, asked).word);
+function redeemInvitation(accessControl: AccessControl, input: unknown, response: ServerResponse): void {
+  const keys = accessControl.redeem(parse(Invitation, input).word);
   if (keys !== undefined) return send(response, keys);
-  return turn(response, { status: 401, sentence: 'this address opened once, or is older than a minute' });
+  return sendRejection(response, {
+    status: 401,
+    message: 'this address opened once, or is older than a minute',
+  });
 }
 
-function own<T>(table: Readonly<Record<string, T>>, path: string, prefix: string): T | undefined {
+function lookUpRoute<T>(table: Readonly<Record<string, T>>, path: string, prefix: string): T | undefined {
   const name = path.slice(prefix.length);
   return path.startsWith(prefix) && Object.hasOwn(table, name) ? table[name] : undefined;
 }
@@ -151,14 +161,17 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   let text = '';
   for await (const chunk of request.setEncoding('utf8')) {
     text += String(chunk);
-    if (text.length > MOST_BODY) throw new SyntaxError('that is too long');
+    if (text.length > MAX_BODY_LENGTH) throw new SyntaxError('that is too long');
   }
   return JSON.parse(text);
 }
 
-function turn(response: ServerResponse, turned: Turned = { status: 503, sentence: 'not yet' }): void {
-  response.writeHead(turned.status, { 'Content-Type': 'text/plain; charset=utf-8' });
-  response.end(`${turned.sentence}\n`);
+function sendRejection(
+  response: ServerResponse,
+  rejection: Rejection = { status: 503, message: 'not yet' },
+): void {
+  response.writeHead(rejection.status, { 'Content-Type': 'text/plain; charset=utf-8' });
+  response.end(`${rejection.message}\n`);
 }
 
 function send(response: ServerResponse, value: object): void {
@@ -171,8 +184,8 @@ function write(response: ServerResponse, bytes: Buffer, type: string): void {
 }
 
 function fail(response: ServerResponse, error: unknown): void {
-  const isTheirs = error instanceof SyntaxError || error instanceof ValiError;
-  const sentence = error instanceof Error ? error.message : String(error);
+  const isClientError = error instanceof SyntaxError || error instanceof ValiError;
+  const message = error instanceof Error ? error.message : String(error);
   if (response.headersSent) response.destroy();
-  else turn(response, { status: isTheirs ? 400 : 500, sentence });
+  else sendRejection(response, { status: isClientError ? 400 : 500, message });
 }

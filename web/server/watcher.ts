@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ViewAgent } from '../view-agent';
 import { ClusterState } from './cluster-state';
 
-const AGAIN_MS = 1_000;
+const RETRY_DELAY_MS = 1_000;
 /** A page that is loaded anew finds everything as it was. */
 const LINGER_MS = 10_000;
 
@@ -16,15 +16,15 @@ export class Watcher {
   constructor(private readonly agent: ViewAgent) {}
 
   /** Calls `tell` whenever something is new, until the returned function is called. */
-  listen(tell: () => void): () => void {
-    this.#listeners.add(tell);
+  listen(listener: () => void): () => void {
+    this.#listeners.add(listener);
     clearTimeout(this.#lingering);
     if (this.#stop === undefined) {
       this.#stop = new AbortController();
       void this.#watch(this.#stop.signal);
     }
     return () => {
-      const isLast = this.#listeners.delete(tell) && this.#listeners.size === 0;
+      const isLast = this.#listeners.delete(listener) && this.#listeners.size === 0;
       if (isLast) this.#lingering = setTimeout(() => this.close(), LINGER_MS).unref();
     };
   }
@@ -38,17 +38,17 @@ export class Watcher {
   async #watch(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const done = await this.agent.watch((change) => {
-        this.state.hear(change);
-        this.#tell();
+        this.state.apply(change);
+        this.#notify();
       }, signal);
       if (signal.aborted) return;
-      this.state.hearTrouble(done.ok ? 'the agent has ended' : done.error.sentence);
-      this.#tell();
-      await pause(AGAIN_MS, undefined, { signal }).catch(() => undefined);
+      this.state.setAgentError(done.ok ? 'the agent has ended' : done.error.message);
+      this.#notify();
+      await pause(RETRY_DELAY_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
-  #tell(): void {
-    for (const tell of this.#listeners) tell();
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
   }
 }

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { attempt, readProcLink } from './proc';
 
 /** Texts of /proc/PID; `cwd` without an end such as " (deleted)" taken off. */
-export interface KernelTexts {
+export interface ProcessSnapshot {
   readonly stat: string;
   readonly limits: string;
   readonly oomScoreAdj: string;
@@ -13,7 +13,7 @@ export interface KernelTexts {
 }
 
 /** Undefined when it has ended. */
-export function readKernelTexts(pid: number): KernelTexts | undefined {
+export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
   return attempt(() => ({
     stat: read('stat'),

@@ -2,12 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { attempt } from './proc';
-import { KeptRecord, numberAfter, readRecord } from './read-text';
+import { OpenProcFile, numberAfter, readProcFile } from './read-text';
 
 const CAP_SYS_RESOURCE = 1n << 24n;
 
-const lastPid = new KeptRecord('/proc/sys/kernel/ns_last_pid');
-const pressure = new KeptRecord('/proc/pressure/memory');
+const lastPid = new OpenProcFile('/proc/sys/kernel/ns_last_pid');
+const pressure = new OpenProcFile('/proc/pressure/memory');
 
 export function readLastPid(): number {
   return Number(lastPid.read());
@@ -39,7 +39,7 @@ export function readBootId(): string {
  * To be awaited before anybody is frozen whose locks are to be read: the first to read them after a while waits until
  * each CPU has taken note, 10 ms and more. For 20 ms from then on nobody does.
  */
-export async function settleLocks(): Promise<void> {
+export async function warmUpProcLocks(): Promise<void> {
   await readFile('/proc/locks').catch(() => undefined);
 }
 
@@ -59,11 +59,11 @@ export interface ByteLock {
 }
 
 /** Who holds POSIX locks on this byte of files alone. */
-export function readByteLocks(at: number): ByteLock[] {
+export function readByteLocks(offset: number): ByteLock[] {
   const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
   const locks = text.matchAll(/^\d+: POSIX +\S+ +\S+ +(\d+) (\S+) (\d+) (\d+)$/gm);
   return [...locks].flatMap(([, pid, file = '', start, end]) =>
-    Number(start) === at && start === end ? [{ pid: Number(pid), file }] : [],
+    Number(start) === offset && start === end ? [{ pid: Number(pid), file }] : [],
   );
 }
 
@@ -75,7 +75,7 @@ export function readMemory(): {
   freeHugePagesBytes: number;
 } {
   // by its name: a container's own may be mounted over it at any time
-  const text = readRecord('/proc/meminfo');
+  const text = readProcFile('/proc/meminfo');
   const value = (name: string): number => numberAfter(text, name);
   return {
     totalBytes: 1024 * value('MemTotal'),
@@ -96,22 +96,22 @@ export function readMemoryPressure(): number | undefined {
 
 /** Tasks that run or wait for a CPU at this moment, the asker left out. */
 export function readRunnable(): number {
-  return Number.parseInt(readRecord('/proc/loadavg').split(' ')[3] ?? '', 10) - 1;
+  return Number.parseInt(readProcFile('/proc/loadavg').split(' ')[3] ?? '', 10) - 1;
 }
 
 /** The CPUs that this process may use, a bit each. */
-export function readOwnCpus(): bigint {
+export function readAllowedCpus(): bigint {
   return BigInt(
-    `0x${/^Cpus_allowed:\s*(\S+)$/m.exec(readRecord('/proc/self/status'))?.[1]?.replaceAll(',', '') ?? ''}`,
+    `0x${/^Cpus_allowed:\s*(\S+)$/m.exec(readProcFile('/proc/self/status'))?.[1]?.replaceAll(',', '') ?? ''}`,
   );
 }
 
 /** How many descriptors a process that we begin can have at most, if it asks for them. */
-export function readMostDescriptors(): number {
-  const own = /^CapEff:\s*(\S+)$/m.exec(readRecord('/proc/self/status'))?.[1] ?? '0';
-  if ((BigInt(`0x${own}`) & CAP_SYS_RESOURCE) !== 0n)
+export function readMaxDescriptors(): number {
+  const effectiveCapabilities = /^CapEff:\s*(\S+)$/m.exec(readProcFile('/proc/self/status'))?.[1] ?? '0';
+  if ((BigInt(`0x${effectiveCapabilities}`) & CAP_SYS_RESOURCE) !== 0n)
     return Number(readFileSync('/proc/sys/fs/nr_open', 'latin1'));
-  return Number(/^Max open files\s+\S+\s+(\d+)/m.exec(readRecord('/proc/self/limits'))?.[1] ?? Infinity);
+  return Number(/^Max open files\s+\S+\s+(\d+)/m.exec(readProcFile('/proc/self/limits'))?.[1] ?? Infinity);
 }
 
 /** CPU feature flags of the first CPU: a body needs at least those of the machine it was born on. */

@@ -1,7 +1,7 @@
 // The only folder that knows /proc: reads it and returns plain values. What has vanished reads as undefined.
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../proto/byte-text';
-import { KeptRecord, readRecord } from './read-text';
+import { OpenProcFile, readProcFile } from './read-text';
 
 /** One line of /proc/PID/stat; times in clock ticks (USER_HZ, always 100 on Linux), sizes as named. */
 export interface ProcStat {
@@ -48,7 +48,7 @@ export interface NetworkSocket {
 /** One of TCP or UDP that has a port. */
 export interface InternetSocket extends NetworkSocket {
   /** In a sentence. */
-  readonly text: string;
+  readonly description: string;
 }
 
 /**
@@ -58,7 +58,7 @@ export interface InternetSocket extends NetworkSocket {
 export interface ProcFd {
   readonly fd: number;
   /** A name in /proc that leads to the very file, whatever its own name leads to now. */
-  readonly at: string;
+  readonly procPath: string;
   readonly link: string;
   readonly inode: number;
   readonly rdev: number;
@@ -74,7 +74,7 @@ export interface ProcFd {
   /** What is on the disk of it. */
   readonly allocatedBytes: number;
   /** How many names the file has. */
-  readonly names: number;
+  readonly linkCount: number;
   /** Of a socket of TCP or UDP that has a port. */
   readonly internet?: InternetSocket | undefined;
   /** Kinds of the locks held through this descriptor: FLOCK, POSIX, OFDLCK, LEASE. */
@@ -83,7 +83,7 @@ export interface ProcFd {
 
 /** A mapping of a process that has a file behind it, or is shared; `at` as of a descriptor. */
 export interface ProcMap {
-  readonly at: string;
+  readonly procPath: string;
   readonly perms: string;
   readonly dev: string;
   readonly inode: number;
@@ -92,10 +92,10 @@ export interface ProcMap {
 
 export const TICK_MS = 10;
 const PAGE_BYTES = 4096;
-const MOST_FDS = 4096;
+const MAX_FDS = 4096;
 const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
-const uptime = new KeptRecord('/proc/uptime');
+const uptime = new OpenProcFile('/proc/uptime');
 
 /** What `read` returns, or undefined when it throws. */
 export function attempt<T>(read: () => T): T | undefined {
@@ -107,10 +107,10 @@ export function attempt<T>(read: () => T): T | undefined {
 }
 
 /** The first of each process group; those that have ended are in none. */
-export function firstOfGroups<T extends { readonly hostPid: number }>(processes: readonly T[]): T[] {
+export function onePerProcessGroup<T extends { readonly outerPid: number }>(processes: readonly T[]): T[] {
   const groups = new Set<number | undefined>([undefined]);
-  return processes.filter(({ hostPid }) => {
-    const group = readStat(hostPid)?.pgrp;
+  return processes.filter(({ outerPid }) => {
+    const group = readStat(outerPid)?.pgrp;
     const isFirst = !groups.has(group);
     groups.add(group);
     return isFirst;
@@ -155,7 +155,7 @@ export function parseStat(text: string): ProcStat {
 }
 
 export function readStat(pid: number): ProcStat | undefined {
-  return attempt(() => parseStat(readRecord(`/proc/${pid}/stat`)));
+  return attempt(() => parseStat(readProcFile(`/proc/${pid}/stat`)));
 }
 
 /** The threads of a process; none when it has ended. */
@@ -165,12 +165,12 @@ export function listTasks(pid: number): number[] {
 
 /** All of /proc/PID/status; undefined when it has ended. */
 export function readStatusText(pid: number): string | undefined {
-  return attempt(() => readRecord(`/proc/${pid}/status`));
+  return attempt(() => readProcFile(`/proc/${pid}/status`));
 }
 
 export function readStatus(pid: number): ProcStatus | undefined {
   return attempt(() => {
-    const text = readRecord(`/proc/${pid}/status`);
+    const text = readProcFile(`/proc/${pid}/status`);
     const field = (name: string): string => new RegExp(`^${name}:\\s*(.*)$`, 'm').exec(text)?.[1] ?? '';
     const bytes = (name: string): number => 1024 * Number.parseInt(field(name) || '0', 10);
     return {
@@ -192,8 +192,8 @@ export function readStatus(pid: number): ProcStatus | undefined {
  */
 export function readTracer(pid: number): number {
   const text = readStatusText(pid) ?? '';
-  const at = text.indexOf('TracerPid:');
-  return at < 0 ? 0 : Number.parseInt(text.slice(at + 'TracerPid:'.length), 10);
+  const index = text.indexOf('TracerPid:');
+  return index < 0 ? 0 : Number.parseInt(text.slice(index + 'TracerPid:'.length), 10);
 }
 
 /**
@@ -201,13 +201,13 @@ export function readTracer(pid: number): number {
  * another process's mounts.
  */
 export function readThreadGroup(pid: number | 'self', tid: number): number | undefined {
-  const text = attempt(() => readRecord(`${rootOf(pid)}/proc/${tid}/status`));
+  const text = attempt(() => readProcFile(`${rootOf(pid)}/proc/${tid}/status`));
   return text === undefined ? undefined : Number(/^Tgid:\t(\d+)$/m.exec(text)?.[1] ?? 0);
 }
 
 /** Whose files a process may open: its user, group and other groups for files; nobody's when it has ended. */
-export function readFileRights(pid: number): { uid: number; gid: number; groups: number[] } {
-  const text = attempt(() => readRecord(`/proc/${pid}/status`)) ?? '';
+export function readFileCredentials(pid: number): { uid: number; gid: number; groups: number[] } {
+  const text = attempt(() => readProcFile(`/proc/${pid}/status`)) ?? '';
   const numbers = (name: string): number[] =>
     (new RegExp(`^${name}:[ \\t]*(.*)$`, 'm').exec(text)?.[1] ?? '')
       .trim()
@@ -219,12 +219,12 @@ export function readFileRights(pid: number): { uid: number; gid: number; groups:
 
 /** Who logged in for it, of which the kernel keeps account; undefined: nobody, as for what the system starts. */
 export function readLoginUser(pid: number): number | undefined {
-  const uid = Number(attempt(() => readRecord(`/proc/${pid}/loginuid`)) ?? NO_USER);
+  const uid = Number(attempt(() => readProcFile(`/proc/${pid}/loginuid`)) ?? NO_USER);
   return uid === NO_USER ? undefined : uid;
 }
 
 /** Whether its own user may not look into its memory: the kernel gives its files to root then. */
-export function isGuarded(pid: number, uid: number): boolean {
+export function isNonDumpable(pid: number, uid: number): boolean {
   const owner = attempt(() => lstatSync(`/proc/${pid}/status`).uid);
   return owner !== undefined && owner !== uid;
 }
@@ -236,10 +236,10 @@ export function readInnerGroup(pid: number): number {
 
 // Filters belong to a thread; that of the process says nothing of the others.
 function readSeccomp(pid: number, text: string): { strict: boolean; filters: number } {
-  const others = /^Threads:\t1$/m.test(text)
+  const threadStatuses = /^Threads:\t1$/m.test(text)
     ? []
-    : listTasks(pid).map((task) => attempt(() => readRecord(`/proc/${pid}/task/${task}/status`)) ?? '');
-  const all = [text, ...others].map((status) => ({
+    : listTasks(pid).map((task) => attempt(() => readProcFile(`/proc/${pid}/task/${task}/status`)) ?? '');
+  const all = [text, ...threadStatuses].map((status) => ({
     strict: /^Seccomp:\t1$/m.test(status),
     filters: Number(/^Seccomp_filters:\t(\d+)$/m.exec(status)?.[1] ?? 0),
   }));
@@ -254,7 +254,7 @@ function readSeccomp(pid: number, text: string): { strict: boolean; filters: num
  * others native/memory-texts.ts tells.
  */
 export function readArgs(pid: number): string[] {
-  const text = attempt(() => readRecord(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
+  const text = attempt(() => readProcFile(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
   return text === '' ? [] : text.replace(/\0$/, '').split('\0');
 }
 
@@ -274,9 +274,9 @@ export function isDeputy(pid: number): boolean {
 }
 
 /** The working directory of a process and the name in /proc that leads to it; undefined when it has ended. */
-export function readWorkingDirectory(pid: number): { path: string; at: string } | undefined {
+export function readWorkingDirectory(pid: number): { path: string; procPath: string } | undefined {
   const path = readProcLink(pid, 'cwd');
-  return path === undefined ? undefined : { path, at: `/proc/${pid}/cwd` };
+  return path === undefined ? undefined : { path, procPath: `/proc/${pid}/cwd` };
 }
 
 /** The directory that is / for a process, with its mounts; empty for the reader's own. */
@@ -286,18 +286,18 @@ export function rootOf(pid: number | 'self'): string {
 
 /** Path of a process inside the cgroup v2 hierarchy, as the reader's cgroup namespace sees it. */
 export function readCgroupPath(pid: number | 'self'): string | undefined {
-  const text = attempt(() => readRecord(`/proc/${pid}/cgroup`, 'names')) ?? '';
+  const text = attempt(() => readProcFile(`/proc/${pid}/cgroup`, 'names')) ?? '';
   return /^0::(.*)$/m.exec(text)?.[1];
 }
 
 /** Whether locks are held through a descriptor; false when it is closed. */
 export function holdsLocks(pid: number, fd: number): boolean {
-  return /^lock:/m.test(attempt(() => readRecord(`/proc/${pid}/fdinfo/${fd}`)) ?? '');
+  return /^lock:/m.test(attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '');
 }
 
 /** What an epoll descriptor watches: the descriptor by which it was told, and the inode. */
-export function readWatched(pid: number, fd: number): { readonly fd: number; readonly inode: number }[] {
-  const info = attempt(() => readRecord(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
+export function readEpollTargets(pid: number, fd: number): { readonly fd: number; readonly inode: number }[] {
+  const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
   return [...info.matchAll(/^tfd: *(\d+) .* ino:([0-9a-f]+) /gm)].map(([, watched, inode = '']) => ({
     fd: Number(watched),
     inode: Number.parseInt(inode, 16),
@@ -305,21 +305,21 @@ export function readWatched(pid: number, fd: number): { readonly fd: number; rea
 }
 
 /** Whether a lock on this byte alone was taken through the descriptor. */
-export function hasLockAt(pid: number, fd: number, type: 'READ' | 'WRITE', at: number): boolean {
-  const info = attempt(() => readRecord(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
-  return new RegExp(`^lock:.* ${type} .* ${at} ${at}$`, 'm').test(info);
+export function hasLockAt(pid: number, fd: number, type: 'READ' | 'WRITE', offset: number): boolean {
+  const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
+  return new RegExp(`^lock:.* ${type} .* ${offset} ${offset}$`, 'm').test(info);
 }
 
 // The kernel tells their number since Linux 6.2. Whoever has very many shall not hold up who looks.
 function listFds(pid: number): string[] {
   const path = `/proc/${pid}/fd`;
   const count = statSync(path).size;
-  if (count > 0 && count <= MOST_FDS) return readdirSync(path);
+  if (count > 0 && count <= MAX_FDS) return readdirSync(path);
   const directory = opendirSync(path);
   try {
     const names: string[] = [];
     for (let entry = directory.readSync(); entry !== null; entry = directory.readSync())
-      if (names.push(entry.name) === MOST_FDS) break;
+      if (names.push(entry.name) === MAX_FDS) break;
     return names;
   } finally {
     directory.closeSync();
@@ -354,7 +354,7 @@ export function readFdAccess(pid: number, fd: number): { reads: boolean; writes:
 export function parseMaps(text: string, pid: number): ProcMap[] {
   const line = /^0*(\w+)-0*(\w+) (\S+) \S+ (\S+) (\d+) *(.*)$/gm;
   return [...text.matchAll(line)].map((match) => ({
-    at: `/proc/${pid}/map_files/${match[1] ?? ''}-${match[2] ?? ''}`,
+    procPath: `/proc/${pid}/map_files/${match[1] ?? ''}-${match[2] ?? ''}`,
     perms: match[3] ?? '',
     dev: match[4] ?? '',
     inode: Number(match[5]),

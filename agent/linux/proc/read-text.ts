@@ -6,17 +6,17 @@ import { textOf } from '../../../proto/byte-text';
 /** `names`: as byte-text.ts has them. */
 type Encoding = 'latin1' | 'utf8' | 'names';
 
-const MOST_BYTES = 65_536;
-const shared = Buffer.allocUnsafeSlow(MOST_BYTES);
+const BUFFER_BYTES = 65_536;
+const sharedBuffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
 
 /**
  * The text of a file that the kernel hands out whole in one read, as it does all that are one record (stat,
  * status, cgroup...). Throws as openSync does.
  */
-export function readRecord(path: string, encoding: Encoding = 'latin1'): string {
+export function readProcFile(path: string, encoding: Encoding = 'latin1'): string {
   const file = openSync(path, 'r');
   try {
-    return readKept(file, encoding);
+    return readOpenFile(file, encoding);
   } finally {
     closeSync(file);
   }
@@ -25,13 +25,13 @@ export function readRecord(path: string, encoding: Encoding = 'latin1'): string 
 /**
  * A file of the machine that is read every second: opened once. Throws as openSync does where there is none.
  */
-export class KeptRecord {
+export class OpenProcFile {
   private file: number | undefined;
 
   constructor(private readonly path: string) {}
 
   read(): string {
-    return readKept((this.file ??= openSync(this.path, 'r')));
+    return readOpenFile((this.file ??= openSync(this.path, 'r')));
   }
 }
 
@@ -44,24 +44,26 @@ export function numberAfter(text: string, name: string): number {
 }
 
 /** The same of a file that is kept open. */
-export function readKept(file: number, encoding: Encoding = 'latin1'): string {
-  const size = readSync(file, shared, 0, MOST_BYTES, 0);
-  return encoding === 'names' ? textOf(shared.subarray(0, size)) : shared.toString(encoding, 0, size);
+export function readOpenFile(file: number, encoding: Encoding = 'latin1'): string {
+  const size = readSync(file, sharedBuffer, 0, BUFFER_BYTES, 0);
+  return encoding === 'names'
+    ? textOf(sharedBuffer.subarray(0, size))
+    : sharedBuffer.toString(encoding, 0, size);
 }
 
 /**
  * The text of a file that may need more than one read, as bytes that are characters. Throws as openSync does.
  */
-export function readWhole(path: string): string {
+export function readLongProcFile(path: string): string {
   const file = openSync(path, 'r');
   try {
     let text = '';
     for (
-      let count = readSync(file, shared, 0, MOST_BYTES, null);
+      let count = readSync(file, sharedBuffer, 0, BUFFER_BYTES, null);
       count > 0;
-      count = readSync(file, shared, 0, MOST_BYTES, null)
+      count = readSync(file, sharedBuffer, 0, BUFFER_BYTES, null)
     )
-      text += shared.toString('latin1', 0, count);
+      text += sharedBuffer.toString('latin1', 0, count);
     return text;
   } finally {
     closeSync(file);

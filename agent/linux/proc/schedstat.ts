@@ -2,38 +2,40 @@
 // proc.ts. The file is kept open: one read a look, and a PID used again is not taken for the old one.
 import { closeSync, openSync } from 'node:fs';
 import { attempt } from './proc';
-import { readKept, readRecord } from './read-text';
+import { readOpenFile, readProcFile } from './read-text';
 
 // of the descriptors an agent may have; of processes beyond that the file is opened each time
-const MOST_KEPT = 1024;
+const MAX_OPEN_FILES = 1024;
 
-export class Activity {
+export class SchedstatReader {
   private readonly files = new Map<number, number>();
 
   /**
    * What the scheduler has counted for the first thread of a process so far, as text; undefined when it has
    * ended.
    */
-  look(hostPid: number): string | undefined {
-    const kept = this.files.get(hostPid);
-    if (kept !== undefined) {
-      const text = attempt(() => readKept(kept));
+  read(outerPid: number): string | undefined {
+    const openFile = this.files.get(outerPid);
+    if (openFile !== undefined) {
+      const text = attempt(() => readOpenFile(openFile));
       if (text !== undefined) return text;
-      this.forget(hostPid); // it has ended; another may have its PID by now
+      this.close(outerPid); // it has ended; another may have its PID by now
     }
-    return this.files.size < MOST_KEPT ? this.open(hostPid) : attempt(() => readRecord(nameOf(hostPid)));
+    return this.files.size < MAX_OPEN_FILES
+      ? this.open(outerPid)
+      : attempt(() => readProcFile(schedstatPath(outerPid)));
   }
 
-  private open(hostPid: number): string | undefined {
-    const file = attempt(() => openSync(nameOf(hostPid), 'r'));
+  private open(outerPid: number): string | undefined {
+    const file = attempt(() => openSync(schedstatPath(outerPid), 'r'));
     if (file === undefined) return undefined;
-    this.files.set(hostPid, file);
-    return attempt(() => readKept(file));
+    this.files.set(outerPid, file);
+    return attempt(() => readOpenFile(file));
   }
 
   /** Lets go of the files of all processes but these. */
-  keepOnly(hostPids: ReadonlyMap<number, unknown>): void {
-    for (const hostPid of this.files.keys()) if (!hostPids.has(hostPid)) this.forget(hostPid);
+  closeAllExcept(outerPids: ReadonlyMap<number, unknown>): void {
+    for (const outerPid of this.files.keys()) if (!outerPids.has(outerPid)) this.close(outerPid);
   }
 
   /** How many files are kept open. */
@@ -41,13 +43,13 @@ export class Activity {
     return this.files.size;
   }
 
-  private forget(hostPid: number): void {
-    const file = this.files.get(hostPid);
-    this.files.delete(hostPid);
+  private close(outerPid: number): void {
+    const file = this.files.get(outerPid);
+    this.files.delete(outerPid);
     if (file !== undefined) closeSync(file);
   }
 }
 
-function nameOf(hostPid: number): string {
-  return `/proc/${hostPid}/schedstat`;
+function schedstatPath(outerPid: number): string {
+  return `/proc/${outerPid}/schedstat`;
 }

@@ -1,7 +1,7 @@
 // What /proc knows of single threads; part of proc.ts. A vanished thread reads as undefined.
 import { readFileSync } from 'node:fs';
 import { attempt, listTasks, type ProcStat } from './proc';
-import { readRecord } from './read-text';
+import { readProcFile } from './read-text';
 
 /**
  * What the scheduler counted for a thread: nanoseconds on a CPU and waiting for one, and how often it was
@@ -21,7 +21,7 @@ export function readRunTimes(stat: ProcStat): ThreadTimes[] {
 }
 
 export function readThreadTimes(pid: number, tid: number): ThreadTimes | undefined {
-  return attempt(() => parseThreadTimes(tid, readRecord(`/proc/${pid}/task/${tid}/schedstat`)));
+  return attempt(() => parseThreadTimes(tid, readProcFile(`/proc/${pid}/task/${tid}/schedstat`)));
 }
 
 /** The text of a schedstat file. */
@@ -39,7 +39,7 @@ export function readSignals(
   tid: number,
 ): { innerTid: number; pending: bigint; blocked: bigint; caught: bigint } | undefined {
   return attempt(() => {
-    const text = readRecord(`/proc/${pid}/task/${tid}/status`);
+    const text = readProcFile(`/proc/${pid}/task/${tid}/status`);
     const mask = (name: string): bigint =>
       BigInt(`0x${new RegExp(`^${name}:\\s*(\\w+)`, 'm').exec(text)?.[1] ?? '0'}`);
     return {
@@ -56,32 +56,37 @@ export function readSignals(
  * ended.
  */
 export function readIoBytes(pid: number): number | undefined {
-  const text = attempt(() => readRecord(`/proc/${pid}/io`));
+  const text = attempt(() => readProcFile(`/proc/${pid}/io`));
   return text === undefined
     ? undefined
     : Number(/^rchar: (\d+)/m.exec(text)?.[1] ?? 0) + Number(/^wchar: (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
 /** A system call that a thread is in, its six arguments, and where its stack and its program are. */
-export interface ThreadCall {
+export interface ThreadSyscall {
   readonly number: number;
   readonly args: readonly bigint[];
 }
 
 const OFF_CPU_TRIES = 200;
-const AN_INSTANT = new Int32Array(new SharedArrayBuffer(4)); // waited at for 1 ms
+const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // waited at for 1 ms
 
 /**
  * The system call that a frozen thread is in; undefined when it is in none. The kernel counts a thread as
  * frozen a moment before it leaves its CPU, and does not tell the call until then. On a busy machine that
  * takes milliseconds, in which it needs the CPU that we would look with. `looks`: at most; 1 for one that runs.
  */
-export function readCallArguments(pid: number, tid: number, looks = OFF_CPU_TRIES): ThreadCall | undefined {
-  const look = (): string => attempt(() => readFileSync(`/proc/${pid}/task/${tid}/syscall`, 'latin1')) ?? '';
-  let text = look();
-  for (let tries = 1; text.startsWith('running') && tries < looks; tries++) {
-    Atomics.wait(AN_INSTANT, 0, 0, 1);
-    text = look();
+export function readThreadSyscall(
+  pid: number,
+  tid: number,
+  maxAttempts = OFF_CPU_TRIES,
+): ThreadSyscall | undefined {
+  const readSyscallFile = (): string =>
+    attempt(() => readFileSync(`/proc/${pid}/task/${tid}/syscall`, 'latin1')) ?? '';
+  let text = readSyscallFile();
+  for (let tries = 1; text.startsWith('running') && tries < maxAttempts; tries++) {
+    Atomics.wait(SLEEP_CELL, 0, 0, 1);
+    text = readSyscallFile();
   }
   const [number = '', ...args] = text.trim().split(' ');
   return /^\d+$/.test(number) ? { number: Number(number), args: args.map(BigInt) } : undefined;

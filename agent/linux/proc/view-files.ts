@@ -2,7 +2,7 @@
 // next kernel may have one more file that blocks or writes when it is read.
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { attempt, listTasks } from './proc';
-import { readRecord, readWhole } from './read-text';
+import { readProcFile, readLongProcFile } from './read-text';
 
 /**
  * Files of a process, and of its threads, beyond stat, status and cmdline; the order is that of the numbers
@@ -31,19 +31,19 @@ export const VIEW_LINKS = ['exe', 'cwd', 'root'] as const;
 export const PRIVATE_FILES: readonly string[] = ['environ', 'io', 'wchan', 'exe', 'cwd', 'root'];
 /** Files of the machine that everybody gets, and those for who asks for more. */
 export const MACHINE_FILES = ['stat', 'meminfo', 'loadavg', 'uptime'] as const;
-export const MORE_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
+export const EXTRA_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
 
 /** A file of a process as bytes that are characters (latin1); undefined when there is none. */
 export function readViewText(pid: number, name: string, tid = pid): string | undefined {
   const folder = tid === pid ? `/proc/${pid}` : `/proc/${pid}/task/${tid}`;
   // most of all that is read
-  if (name === 'stat' || name === 'status') return attempt(() => readRecord(`${folder}/${name}`));
+  if (name === 'stat' || name === 'status') return attempt(() => readProcFile(`${folder}/${name}`));
   if ((VIEW_LINKS as readonly string[]).includes(name))
     return attempt(() => readlinkSync(`${folder}/${name}`));
   if (name === 'fd') return attempt(() => listDescriptors(folder));
   // Of these the kernel hands out more than one page: read to their end.
-  if (name === 'environ' || name === 'cmdline') return attempt(() => readWhole(`${folder}/${name}`));
-  return attempt(() => readRecord(`${folder}/${name}`));
+  if (name === 'environ' || name === 'cmdline') return attempt(() => readLongProcFile(`${folder}/${name}`));
+  return attempt(() => readProcFile(`${folder}/${name}`));
 }
 
 function listDescriptors(folder: string): string {

@@ -2,16 +2,16 @@
 // the length that they had. What others write to as well is left.
 import type { FileIdentity__Output } from '../../../proto';
 import { appendedFiles } from '../../criu/images';
-import { Turn } from '../../daemon/turn';
+import { TimeSlice } from '../../daemon/turn';
 import { readFdAccess, readFdLinks } from '../../linux/proc/proc';
 import type { FileUser } from '../../linux/proc/user-rights';
 import type { NodeProcess } from '../../linux/process-table';
 import { compareFiles } from '../../preflight/file-identity';
-import type { Machine } from '../../units/machine';
-import { readUnitFiles } from '../unit-manifest';
-import { judgeWriting, userText } from './open-files';
+import type { AgentContext } from '../../units/machine';
+import { readManifest } from '../unit-manifest';
+import { createWriteCheck, formatUserArg } from './open-files';
 
-const MOST_FILES = 256; // its host could name any number of them
+const MAX_FILES = 256; // its host could name any number of them
 
 /** A file as this node has it. */
 export interface AppendedLength {
@@ -25,30 +25,32 @@ export interface AppendedLength {
  * By the images in `directory`, with the rights of this user, for a program that had the files of the node where it ran:
  * of its home's the server knows more. Resolves with those that were left, and why.
  */
-export async function cutBack(
-  agent: Pick<Machine, 'files' | 'fileServers' | 'table'>,
+export async function truncateAppendedFiles(
+  agent: Pick<AgentContext, 'files' | 'fileServers' | 'table'>,
   directory: string,
 ): Promise<string[]> {
-  if (readUnitFiles(directory).description.files.length === 0 && appendedFiles(directory).size > 0)
+  if (readManifest(directory).description.files.length === 0 && appendedFiles(directory).size > 0)
     return [
       'what it has appended since it was saved may be there twice: only its host has said to which files',
     ];
-  const lengths = await appendedLengths(agent, directory, undefined);
+  const lengths = await readAppendedLengths(agent, directory, undefined);
   if (lengths.length === 0) return [];
-  agent.table.refreshRan();
-  const written = await writtenBy(agent.table.all(), new Set(lengths.map(({ path }) => path)));
-  const whose = userText(userOf(directory));
-  const left = [...written].map((path) => `${path} has some of its lines twice: others write to it as well`);
+  agent.table.refreshChanged();
+  const written = await findOpenForWriting(agent.table.all(), new Set(lengths.map(({ path }) => path)));
+  const userArg = formatUserArg(readImageUser(directory));
+  const warnings = [...written].map(
+    (path) => `${path} has some of its lines twice: others write to it as well`,
+  );
   for (const { path, inode, sizeBytes } of lengths)
     if (!written.has(path))
       await agent.files
-        .run(['cut', whose, `${inode}:${sizeBytes}:${path}`])
-        .catch((error: unknown) => left.push(error instanceof Error ? error.message : String(error)));
-  return left;
+        .run(['cut', userArg, `${inode}:${sizeBytes}:${path}`])
+        .catch((error: unknown) => warnings.push(error instanceof Error ? error.message : String(error)));
+  return warnings;
 }
 
-function userOf(directory: string): FileUser | null {
-  return readUnitFiles(directory).description.user;
+function readImageUser(directory: string): FileUser | null {
+  return readManifest(directory).description.user;
 }
 
 /**
@@ -56,64 +58,66 @@ function userOf(directory: string): FileUser | null {
  * up to its last write. Of one to which it had not written yet nothing is known. The host could name any file of its
  * user's: only those count that it could write to itself.
  */
-export async function appendedLengths(
-  agent: Pick<Machine, 'files' | 'fileServers'>,
+export async function readAppendedLengths(
+  agent: Pick<AgentContext, 'files' | 'fileServers'>,
   directory: string,
   fileServer: number | undefined,
 ): Promise<AppendedLength[]> {
-  const ends = [...appendedFiles(directory)].slice(0, MOST_FILES);
+  const ends = [...appendedFiles(directory)].slice(0, MAX_FILES);
   if (ends.length === 0) return [];
-  const user = userOf(directory);
-  const { files } = readUnitFiles(directory).description;
-  const known = new Map(files.map((file) => [file.path, file]));
-  const mayWrite = fileServer === undefined ? undefined : await judgeWriting(agent, user, fileServer);
-  const isOpen = async (path: string, file: FileIdentity__Output | undefined): Promise<boolean> =>
+  const user = readImageUser(directory);
+  const { files } = readManifest(directory).description;
+  const describedFiles = new Map(files.map((file) => [file.path, file]));
+  const mayWrite = fileServer === undefined ? undefined : await createWriteCheck(agent, user, fileServer);
+  const couldHaveOpened = async (path: string, file: FileIdentity__Output | undefined): Promise<boolean> =>
     mayWrite === undefined
       ? file !== undefined && (await compareFiles(agent.files, 'self', user, [file])).reason === undefined
       : mayWrite(path);
-  const there = await agent.files.find(
+  const foundFiles = await agent.files.find(
     user,
     '',
     ends.map(([path]) => path),
   );
   const lengths: AppendedLength[] = [];
   for (const [index, [path, end]] of ends.entries()) {
-    const file = known.get(path);
+    const file = describedFiles.get(path);
     const sizeBytes = file?.sizeBytes ?? end;
-    const found = there[index];
+    const found = foundFiles[index];
     const isKnown = found?.path === path && (sizeBytes > 0 || file !== undefined);
-    if (isKnown && (await isOpen(path, file))) lengths.push({ path, inode: found.inode, sizeBytes });
+    if (isKnown && (await couldHaveOpened(path, file))) lengths.push({ path, inode: found.inode, sizeBytes });
   }
   return lengths;
 }
 
 /** Which of these files some of the processes have open to write to. */
-export async function writtenBy(
+export async function findOpenForWriting(
   processes: readonly NodeProcess[],
   wanted: { has(path: string): boolean },
 ): Promise<Set<string>> {
   const found = new Set<string>();
-  const turn = new Turn();
-  for (const { hostPid } of processes) {
-    await turn.pause();
-    for (const { fd, link } of readFdLinks(hostPid))
-      if (wanted.has(link) && readFdAccess(hostPid, fd).writes) found.add(link);
+  const timeSlice = new TimeSlice();
+  for (const { outerPid } of processes) {
+    await timeSlice.yieldIfExpired();
+    for (const { fd, link } of readFdLinks(outerPid))
+      if (wanted.has(link) && readFdAccess(outerPid, fd).writes) found.add(link);
   }
   return found;
 }
 
 /** The same of all programs on this node but the one with these PIDs, and what that has started. */
-export async function writtenByOthers(
-  { table }: Pick<Machine, 'table'>,
-  members: readonly number[],
+export async function findWrittenByOthers(
+  { table }: Pick<AgentContext, 'table'>,
+  treePids: readonly number[],
   wanted: ReadonlySet<string>,
 ): Promise<Set<string>> {
   if (wanted.size === 0) return new Set();
-  table.refreshRan();
-  const all = table.all().filter(({ place }) => place !== 'krg' && place !== 'deputy');
-  const own = new Set(all.filter(({ pid }) => members.includes(pid)).flatMap((one) => table.unitOf(one)));
-  return writtenBy(
-    all.filter((process) => !own.has(process)),
+  table.refreshChanged();
+  const all = table.all().filter(({ kind }) => kind !== 'krg' && kind !== 'deputy');
+  const treeProcesses = new Set(
+    all.filter(({ pid }) => treePids.includes(pid)).flatMap((item) => table.treeOf(item)),
+  );
+  return findOpenForWriting(
+    all.filter((process) => !treeProcesses.has(process)),
     wanted,
   );
 }

@@ -1,190 +1,211 @@
 // Coordinates the moves of the units that were born here, whoever asked: finds the target, lets a unit make one
 // move at a time, and writes down what came of it.
-import { homeNode, ok, type MigrateRequest__Output, type MoveUnderWay, type Result } from '../../../proto';
+import { homeNode, ok, type MigrateRequest__Output, type ActiveMigration, type Result } from '../../../proto';
 import { failure, formatRefusal, refuse } from '../../../proto/errors';
-import { nextMoveNumber, planMove, type MovePlan } from '../../../scheduler/handoff/home-record';
+import { nextMigrationId, planMigration, type MigrationPlan } from '../../../scheduler/handoff/home-record';
 import type { ClusterNode } from '../../cluster/member-names';
-import { moveId } from '../../daemon/log';
-import type { HomeRecord, SavedRecord } from '../../daemon/record-store';
+import { formatMigrationId } from '../../daemon/log';
+import type { HomeRecord, CheckpointRecord } from '../../daemon/record-store';
 import { StepTimer } from '../../daemon/step-timer';
 import { SYSTEM_ACTOR } from '../../native/may-signal';
-import type { Machine } from '../../units/machine';
-import { journalLine, notMoved, type Moved } from '../../units/move-metrics';
-import { RunningUnit } from './move-source';
-import { SavedUnit } from './saved-unit';
-import { UnitMove, type Originals } from './unit-move';
+import type { AgentContext } from '../../units/machine';
+import { formatJournalLine, alreadyThereResult, type MigrationResult } from '../../units/move-metrics';
+import { RunningTreeSource } from './move-source';
+import { CheckpointSource } from './saved-unit';
+import { TreeMigration, type FrozenOriginals } from './unit-move';
 
-const MEMORY_LIMIT_MS = 300_000;
-const KRGS_OWN = {
+const MEMORY_TIMEOUT_MS = 300_000;
+const SYSTEM_REQUEST_DEFAULTS = {
   actor: SYSTEM_ACTOR,
   mode: 'copy',
   automatic: false,
   limitRunnable: 0,
-  waitMemory: false,
-  waitsForFiles: false,
+  awaitMemory: false,
+  ioBound: false,
   nodeFiles: false,
   nodeNetwork: false,
 };
 
 /** Chooses a target for `balance`; undefined when no node is better. */
-export type Chooser = (pid: number) => Promise<ClusterNode | undefined>;
+export type TargetChooser = (pid: number) => Promise<ClusterNode | undefined>;
 
 interface UnderWay {
   readonly source: number;
   readonly target: number;
-  readonly done: Promise<Result<Moved>>;
+  readonly result: Promise<Result<MigrationResult>>;
 }
 
 export class Coordinator {
-  private lastMove = 0;
-  private readonly underWay = new Map<number, UnderWay>(); // by PID
+  private lastMigrationId = 0;
+  private readonly activeMigrations = new Map<number, UnderWay>(); // by PID
 
   constructor(
-    private readonly agent: Machine,
-    private readonly originals: Originals,
-    private readonly choose: Chooser,
+    private readonly agent: AgentContext,
+    private readonly originals: FrozenOriginals,
+    private readonly chooseTarget: TargetChooser,
   ) {}
 
   /** Moves a unit of this home. Resolves with where it is, or with the sentence why it stayed. */
-  async migrate(request: MigrateRequest__Output): Promise<Result<Moved>> {
-    const target = await this.resolve(request);
+  async migrate(request: MigrateRequest__Output): Promise<Result<MigrationResult>> {
+    const target = await this.resolveTarget(request);
     if (!target.ok) return target;
     const { pid } = request;
-    await this.agent.awayUnits.births.get(pid);
-    await this.agent.awayUnits.saves.get(pid);
-    const done = (await this.joinMove(pid, target.value)) ?? (await this.moveAlone(request, target.value));
-    return done.ok && request.waitMemory && done.value.mode === 'postcopy'
-      ? ok(await this.withMemory(pid, done.value))
-      : done;
+    await this.agent.remoteTrees.activeLaunches.get(pid);
+    await this.agent.remoteTrees.activeCheckpoints.get(pid);
+    const result =
+      (await this.joinActiveMigration(pid, target.value)) ??
+      (await this.migrateExclusively(request, target.value));
+    return result.ok && request.awaitMemory && result.value.mode === 'postcopy'
+      ? ok(await this.awaitPostcopy(pid, result.value))
+      : result;
   }
 
   // Whoever has it moved there already, it is where it shall be then. Undefined: it is not.
-  private async joinMove(pid: number, { id }: ClusterNode): Promise<Result<Moved> | undefined> {
-    const underWay = this.underWay.get(pid);
-    const done = underWay?.target === id ? await underWay.done : undefined;
-    return done?.ok === true ? done : undefined;
+  private async joinActiveMigration(
+    pid: number,
+    { id }: ClusterNode,
+  ): Promise<Result<MigrationResult> | undefined> {
+    const active = this.activeMigrations.get(pid);
+    const result = active?.target === id ? await active.result : undefined;
+    return result?.ok === true ? result : undefined;
   }
 
   /**
    * Begins a unit of this home again on this node, from its last save: the node where it ran has died, and nothing of
    * it runs any more.
    */
-  beginAgain(pid: number, target: ClusterNode, reason: string): Promise<Result<Moved>> {
-    const request = { ...KRGS_OWN, pid, reason, target: target.name };
-    return this.moveAlone(request, target, this.agent.awayUnits.get(pid)?.record.saved);
+  restartFromCheckpoint(pid: number, target: ClusterNode, reason: string): Promise<Result<MigrationResult>> {
+    const request = { ...SYSTEM_REQUEST_DEFAULTS, pid, reason, target: target.name };
+    return this.migrateExclusively(request, target, this.agent.remoteTrees.get(pid)?.record.checkpoint);
   }
 
-  private async moveAlone(
+  private async migrateExclusively(
     request: MigrateRequest__Output,
     target: ClusterNode,
-    saved?: SavedRecord,
-  ): Promise<Result<Moved>> {
+    checkpoint?: CheckpointRecord,
+  ): Promise<Result<MigrationResult>> {
     const { pid } = request;
-    const { awayUnits, peers } = this.agent;
-    const source = awayUnits.get(pid)?.record.node ?? peers.self.id;
-    if (!awayUnits.lock(pid)) return refuse('migration-in-progress', { pid });
-    const done = this.moveLocked(request, target, saved).finally(() => {
-      this.underWay.delete(pid);
-      awayUnits.unlock(pid);
+    const { remoteTrees, peers } = this.agent;
+    const source = remoteTrees.get(pid)?.record.node ?? peers.self.id;
+    if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid });
+    const result = this.migrateLocked(request, target, checkpoint).finally(() => {
+      this.activeMigrations.delete(pid);
+      remoteTrees.unlock(pid);
     });
-    this.underWay.set(pid, { source, target: target.id, done });
-    return done;
+    this.activeMigrations.set(pid, { source, target: target.id, result });
+    return result;
   }
 
   /** The moves of units of this home that are being made. */
-  moves(): MoveUnderWay[] {
-    return [...this.underWay].map(([pid, { source, target }]) => ({ pid, source, target }));
+  listActive(): ActiveMigration[] {
+    return [...this.activeMigrations].map(([pid, { source, target }]) => ({ pid, source, target }));
   }
 
   /** The node that is meant by a target. */
-  async resolve(request: MigrateRequest__Output): Promise<Result<ClusterNode>> {
+  async resolveTarget(request: MigrateRequest__Output): Promise<Result<ClusterNode>> {
     if (homeNode(request.pid) !== this.agent.peers.self.id)
       return refuse('wrong-home-node', { pid: request.pid, node: this.agent.peers.self.name });
     if (request.target === 'home') return ok(this.agent.peers.self);
     if (request.target !== 'balance') return this.agent.peers.find(request.target);
-    const chosen = await this.choose(request.pid);
+    const chosen = await this.chooseTarget(request.pid);
     return chosen === undefined ? refuse('no-better-node', { pid: request.pid }) : ok(chosen);
   }
 
-  private async moveLocked(
+  private async migrateLocked(
     request: MigrateRequest__Output,
     target: ClusterNode,
-    saved: SavedRecord | undefined,
-  ): Promise<Result<Moved>> {
+    checkpoint: CheckpointRecord | undefined,
+  ): Promise<Result<MigrationResult>> {
     const { pid } = request;
-    const { awayUnits, peers, figures, homeStays } = this.agent;
-    this.lastMove = nextMoveNumber(this.lastMove, Date.now(), Math.random());
-    const old = awayUnits.get(pid)?.record;
-    const plan = planMove(peers.self.id, old, { pid, target: target.id, move: this.lastMove });
-    const done =
-      plan.source === target.id && saved === undefined
-        ? this.stay(pid, target)
-        : await this.move(request, plan, target, old, saved);
-    figures.note(done);
-    if (done.ok && request.waitsForFiles) homeStays.begin(pid, performance.now());
-    this.report(request, plan, target, done);
-    return done;
+    const { remoteTrees, peers, migrationMetrics, homeCooldowns } = this.agent;
+    this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
+    const previousRecord = remoteTrees.get(pid)?.record;
+    const plan = planMigration(peers.self.id, previousRecord, {
+      pid,
+      target: target.id,
+      migrationId: this.lastMigrationId,
+    });
+    const result =
+      plan.source === target.id && checkpoint === undefined
+        ? this.skipMigration(pid, target)
+        : await this.runMigration(request, plan, target, previousRecord, checkpoint);
+    migrationMetrics.record(result);
+    if (result.ok && request.ioBound) homeCooldowns.start(pid, performance.now());
+    this.recordInJournal(request, plan, target, result);
+    return result;
   }
 
-  private async move(
+  private async runMigration(
     request: MigrateRequest__Output,
-    plan: MovePlan,
+    plan: MigrationPlan,
     target: ClusterNode,
-    old: HomeRecord | undefined,
-    saved: SavedRecord | undefined,
-  ): Promise<Result<Moved>> {
-    const { pid, move } = plan.before;
+    previousRecord: HomeRecord | undefined,
+    checkpoint: CheckpointRecord | undefined,
+  ): Promise<Result<MigrationResult>> {
+    const { pid, migrationId } = plan.before;
     const source =
-      saved === undefined ? new RunningUnit(this.agent, plan) : new SavedUnit(this.agent, plan, saved);
+      checkpoint === undefined
+        ? new RunningTreeSource(this.agent, plan)
+        : new CheckpointSource(this.agent, plan, checkpoint);
     const text = `${pid} is to go to ${target.name} (${request.reason})`;
-    this.agent.log.info({ pid, move: moveId(move), target: target.name }, text);
+    this.agent.log.info({ pid, move: formatMigrationId(migrationId), target: target.name }, text);
     try {
-      return ok(await new UnitMove(this.agent, this.originals, plan, source, target, old, request).run());
+      return ok(
+        await new TreeMigration(
+          this.agent,
+          this.originals,
+          plan,
+          source,
+          target,
+          previousRecord,
+          request,
+        ).run(),
+      );
     } catch (error) {
       return { ok: false, error: failure(`moving ${pid} failed`, error) };
     }
   }
 
   // Whatever forbids moves, it need not be asked: nothing moves.
-  private stay(pid: number, target: ClusterNode): Result<Moved> {
-    const { awayUnits, table } = this.agent;
-    table.refreshRan();
-    return awayUnits.get(pid) !== undefined || table.byPid(pid) !== undefined
-      ? ok(notMoved(target.id))
+  private skipMigration(pid: number, target: ClusterNode): Result<MigrationResult> {
+    const { remoteTrees, table } = this.agent;
+    table.refreshChanged();
+    return remoteTrees.get(pid) !== undefined || table.byPid(pid) !== undefined
+      ? ok(alreadyThereResult(target.id))
       : refuse('process-not-on-node', { pid, node: target.name });
   }
 
-  private report(
+  private recordInJournal(
     { pid, reason }: MigrateRequest__Output,
-    { source, before }: MovePlan,
+    { source, before }: MigrationPlan,
     target: ClusterNode,
-    done: Result<Moved>,
+    result: Result<MigrationResult>,
   ): void {
-    const { awayUnits, journal } = this.agent;
-    const comm = awayUnits.get(pid)?.record.comm ?? 'process';
-    if (!done.ok) {
-      const why = `(${reason}): ${formatRefusal(done.error)}`;
+    const { remoteTrees, journal } = this.agent;
+    const comm = remoteTrees.get(pid)?.record.comm ?? 'process';
+    if (!result.ok) {
+      const why = `(${reason}): ${formatRefusal(result.error)}`;
       journal.add('refused', `${pid} was not moved to ${target.name} ${why}`, before);
-    } else if (done.value.totalMs > 0) {
-      const move = { pid, comm, source, target: target.id, reason, frozenMs: done.value.frozenMs };
+    } else if (result.value.totalMs > 0) {
+      const event = { pid, comm, source, target: target.id, reason, downtimeMs: result.value.downtimeMs };
       journal.add(
         'migration',
-        journalLine(`${pid} (${comm})`, target.name, reason, done.value),
+        formatJournalLine(`${pid} (${comm})`, target.name, reason, result.value),
         before,
-        move,
+        event,
       );
     }
   }
 
   // Only for who wants to know: whatever comes of it, the move is made, and others may move the unit on.
-  private async withMemory(pid: number, moved: Moved): Promise<Moved> {
-    const stepTimer = new StepTimer(moved.node);
-    await this.agent.peers.ask(moved.node, 'Settled', { pid }, MEMORY_LIMIT_MS);
+  private async awaitPostcopy(pid: number, migration: MigrationResult): Promise<MigrationResult> {
+    const stepTimer = new StepTimer(migration.node);
+    await this.agent.peers.call(migration.node, 'AwaitMemory', { pid }, MEMORY_TIMEOUT_MS);
     stepTimer.end('memory');
     return {
-      ...moved,
-      steps: [...moved.steps, ...stepTimer.list],
-      totalMs: moved.totalMs + Number(stepTimer.list[0]?.ms ?? 0),
+      ...migration,
+      steps: [...migration.steps, ...stepTimer.steps],
+      totalMs: migration.totalMs + Number(stepTimer.steps[0]?.ms ?? 0),
     };
   }
 }

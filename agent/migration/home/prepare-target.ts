@@ -4,26 +4,26 @@ import type {
   PrepareReply__Output,
   PrepareRequest,
   Refusal,
-  RoomRef,
-  UnitDescription__Output,
+  SandboxRef,
+  TreeDescription__Output,
 } from '../../../proto';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/member-names';
-import { whyNotToHost } from '../../cluster/hosts';
-import { replyOf } from '../../cluster/peer-client';
-import { fullReason } from '../../daemon/own-directory';
-import type { NodeOwn } from '../../daemon/record-store';
-import { socketText } from '../../linux/sockets';
+import { untrustedTargetRefusal } from '../../cluster/hosts';
+import { unwrapReply } from '../../cluster/peer-client';
+import { diskFullReason } from '../../daemon/own-directory';
+import type { NodeLocalResources } from '../../daemon/record-store';
+import { describeSocket } from '../../linux/sockets';
 import type { FileUser } from '../../linux/proc/user-rights';
 import type { UserFiles } from '../../native/user-files';
-import { closedTo, findClosed, nameOf } from '../../preflight/file-identity';
+import { restrictedFileMessage, findRestrictedFile, describeFile } from '../../preflight/file-identity';
 import type { BorrowedServer } from '../../rooms/file-servers';
-import { PLACE_LIMIT_MS } from '../../rooms/room-end';
-import type { Machine } from '../../units/machine';
+import { PREPARE_TIMEOUT_MS } from '../../rooms/room-end';
+import type { AgentContext } from '../../units/machine';
 
-const CONSIDER_LIMIT_MS = 5_000; // within the patience of who asks where a program can go
+const CONSIDER_TIMEOUT_MS = 5_000; // within the patience of who asks where a program can go
 // A room has its host's; only krg's own part of it is there.
-const OF_THE_NODE = /^\/run\/(?!krg(\/|$))/;
+const NODE_LOCAL_RUN_PATTERN = /^\/run\/(?!krg(\/|$))/;
 
 /** A node that expects the program. */
 export interface PreparedTarget {
@@ -33,81 +33,86 @@ export interface PreparedTarget {
 }
 
 /** A program, and whose files and network it has. */
-export interface Whose extends NodeOwn {
+export interface MigrationSubject extends NodeLocalResources {
   readonly pid: number;
   /** null: root. */
   readonly user: FileUser | null;
 }
 
-type Home = Pick<Machine, 'config' | 'files' | 'fileServers' | 'peers'>;
+type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'peers'>;
 
 /** Rejects with why the target does not take it. */
 export async function prepareTarget(
-  agent: Home,
+  agent: HomeContext,
   target: ClusterNode,
-  whose: Whose,
+  subject: MigrationSubject,
   request: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { peers } = agent;
-  const full = fullReason(agent.config.paths);
-  if (full !== undefined)
+  const capacityError = diskFullReason(agent.config.paths);
+  if (capacityError !== undefined)
     throw new RefusalError(
-      refusal('node-out-of-disk', { node: `home node ${peers.self.name}`, shortage: full }),
+      refusal('node-out-of-disk', { node: `home node ${peers.self.name}`, shortage: capacityError }),
     );
-  const room = request.description?.room ?? null;
-  checkHost(peers, target, whose, room);
-  const { nodeFiles, nodeNetwork } = whose;
-  if (!nodeFiles && room === null) return prepareServed(agent, target, whose, request);
-  const asked =
-    nodeFiles || room === null ? request : await withLentFiles(peers, target, room, nodeNetwork, request);
-  return { reply: replyOf(await peers.ask(target.id, 'Prepare', asked, PLACE_LIMIT_MS)), files: undefined };
+  const sandbox = request.description?.sandbox ?? null;
+  assertTargetTrustedEnough(peers, target, subject, sandbox);
+  const { nodeFiles, nodeNetwork } = subject;
+  if (!nodeFiles && sandbox === null) return prepareWithFileServer(agent, target, subject, request);
+  const fullRequest =
+    nodeFiles || sandbox === null
+      ? request
+      : await withExportedFiles(peers, target, sandbox, nodeNetwork, request);
+  return {
+    reply: unwrapReply(await peers.call(target.id, 'Prepare', fullRequest, PREPARE_TIMEOUT_MS)),
+    files: undefined,
+  };
 }
 
 // Whose files it has there is another home, which would have to judge as well.
-function checkHost(
-  peers: Machine['peers'],
+function assertTargetTrustedEnough(
+  peers: AgentContext['peers'],
   target: ClusterNode,
-  { user }: Whose,
-  room: RoomRef | null,
+  { user }: MigrationSubject,
+  sandbox: SandboxRef | null,
 ): void {
   const rejection =
-    whyNotToHost(peers, target, user === null) ??
-    (target.isHost === true && room !== null
+    untrustedTargetRefusal(peers, target, user === null) ??
+    (target.isUntrusted === true && sandbox !== null
       ? refusal('foreign-files-on-untrusted-node', { node: target.name })
       : undefined);
   if (rejection !== undefined) throw new RefusalError(rejection);
 }
 
-async function prepareServed(
-  agent: Home,
+async function prepareWithFileServer(
+  agent: HomeContext,
   target: ClusterNode,
-  whose: Whose,
+  subject: MigrationSubject,
   request: PrepareRequest,
 ): Promise<PreparedTarget> {
   const { fileServers, peers } = agent;
-  const { user } = whose;
-  const named = peers.isBelieved(request.source ?? 0) ? (request.description?.files ?? []) : [];
-  const borrower = { ...whose, target: target.id, files: named.flatMap(({ path }) => path ?? []) };
+  const { user } = subject;
+  const openFiles = peers.isTrusted(request.source ?? 0) ? (request.description?.files ?? []) : [];
+  const borrower = { ...subject, target: target.id, files: openFiles.flatMap(({ path }) => path ?? []) };
   const described = await fileServers.describe();
-  const ask = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
+  const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
     const { port = 0, token = '', networkPort = 0 } = server ?? {};
     const offered = { ...request, files: { ...described, port, token, networkPort } };
-    return replyOf(await peers.ask(target.id, 'Prepare', offered, PLACE_LIMIT_MS));
+    return unwrapReply(await peers.call(target.id, 'Prepare', offered, PREPARE_TIMEOUT_MS));
   };
-  const unserved = whyStays(agent, target, user, request);
-  const isServed = target.id !== peers.self.id && unserved === undefined;
+  const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
+  const isServed = target.id !== peers.self.id && unservedRefusal === undefined;
   let files = isServed ? await fileServers.find(borrower) : undefined;
   if (files === undefined) {
-    const reply = await ask();
-    if (!reply.wantsFiles) return { reply, files };
-    if (unserved !== undefined) throw new RefusalError(unserved);
+    const reply = await callPrepare();
+    if (!reply.needsHomeFiles) return { reply, files };
+    if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
     files = await fileServers.open(borrower);
   }
   try {
-    await checkOpenable(agent.files, user, request, files.hidden);
-    return { reply: await ask(files), files };
+    await assertFilesOpenable(agent.files, user, request, files.hidden);
+    return { reply: await callPrepare(files), files };
   } catch (error) {
-    files.giveBack();
+    files.release();
     throw error;
   }
 }
@@ -117,83 +122,90 @@ async function prepareServed(
  * that can be said before its home serves it its files.
  */
 export async function considerTarget(
-  agent: Home,
+  agent: HomeContext,
   target: ClusterNode,
-  whose: Whose,
+  subject: MigrationSubject,
   request: PrepareRequest,
-): Promise<TiesKept> {
+): Promise<TargetServices> {
   const { config, fileServers, peers } = agent;
-  const { user, nodeFiles, nodeNetwork } = whose;
-  checkHost(peers, target, whose, request.description?.room ?? null);
+  const { user, nodeFiles, nodeNetwork } = subject;
+  assertTargetTrustedEnough(peers, target, subject, request.description?.sandbox ?? null);
   const files = nodeFiles
     ? null
-    : { ...(await fileServers.describe()), home: request.description?.room?.home };
-  const reply = replyOf(await peers.ask(target.id, 'Consider', { ...request, files }, CONSIDER_LIMIT_MS));
-  if (!reply.wantsFiles) return { files: null, network: false };
-  const unserved = whyStays(agent, target, user, request);
-  if (unserved !== undefined) throw new RefusalError(unserved);
-  if (request.description?.room === null)
-    await checkOpenable(agent.files, user, request, await fileServers.hidden(user));
-  return { files: { shared: [] }, network: config.rooms.network && !nodeNetwork };
+    : { ...(await fileServers.describe()), home: request.description?.sandbox?.home };
+  const reply = unwrapReply(
+    await peers.call(target.id, 'CheckTarget', { ...request, files }, CONSIDER_TIMEOUT_MS),
+  );
+  if (!reply.needsHomeFiles) return { files: null, homeNetwork: false };
+  const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);
+  if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
+  if (request.description?.sandbox === null)
+    await assertFilesOpenable(agent.files, user, request, await fileServers.hidden(user));
+  return { files: { shared: [] }, homeNetwork: config.rooms.network && !nodeNetwork };
 }
 
 /** What a program will have of its home on a target. */
-export type TiesKept = Pick<PrepareReply__Output, 'files' | 'network'>;
+export type TargetServices = Pick<PrepareReply__Output, 'files' | 'homeNetwork'>;
 
 /** Rejects with why a program cannot go where it has less of its home than this. */
-export function checkTies(
+export function assertTargetServices(
   target: ClusterNode,
-  { lock, members, sockets: [socket], unit }: UnitDescription__Output,
-  { files, network }: TiesKept,
+  { lockObstacle, processes, sockets: [socket], tree }: TreeDescription__Output,
+  { files, homeNetwork }: TargetServices,
 ): void {
   const { name } = target;
-  const why =
+  const reason =
     // the nodes that share files do not know of each other's locks
-    lock !== '' && files === null
-      ? decodeRefusal({ kind: 'cannot-move', code: 'holds-file-lock', sentence: lock })
+    lockObstacle !== '' && files === null
+      ? decodeRefusal({ kind: 'cannot-move', code: 'holds-file-lock', message: lockObstacle })
       : // what it has open stays at home, and it can have that only where it has its home's network
-        socket !== undefined && !network
-        ? refusal('home-network-unavailable', { socket: socketText(socket), node: name })
+        socket !== undefined && !homeNetwork
+        ? refusal('home-network-unavailable', { socket: describeSocket(socket), node: name })
         : undefined;
-  if (why === undefined) return;
-  throw new RefusalError(cannotMigrate(unit?.pid ?? 0, members[0]?.comm ?? '', why));
+  if (reason === undefined) return;
+  throw new RefusalError(cannotMigrate(tree?.pid ?? 0, processes[0]?.comm ?? '', reason));
 }
 
 // A child that was born in a room keeps the files that it has there.
-async function withLentFiles(
-  peers: Machine['peers'],
+async function withExportedFiles(
+  peers: AgentContext['peers'],
   target: ClusterNode,
-  { id = '', home = 0 }: RoomRef,
+  { id = '', home = 0 }: SandboxRef,
   nodeNetwork: boolean,
   request: PrepareRequest,
 ): Promise<PrepareRequest> {
-  const { files, userName } = replyOf(
-    await peers.ask(home, 'LendFiles', { room: id, target: target.id, nodeNetwork }, PLACE_LIMIT_MS),
+  const { files, userName } = unwrapReply(
+    await peers.call(
+      home,
+      'ExportFiles',
+      { sandbox: id, target: target.id, nodeNetwork },
+      PREPARE_TIMEOUT_MS,
+    ),
   );
   const uid = request.description?.user?.uid;
-  const members = request.description?.members?.map((member) =>
-    member.uid === uid ? { ...member, userName } : member,
+  const processes = request.description?.processes?.map((process) =>
+    process.uid === uid ? { ...process, userName } : process,
   );
-  return { ...request, description: { ...request.description, members }, files };
+  return { ...request, description: { ...request.description, processes }, files };
 }
 
 // Why a program of root's sees no files there but those that both nodes share.
-function whyStays(
-  { config, peers }: Pick<Machine, 'config' | 'peers'>,
+function whyRootFilesNotServed(
+  { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
   target: ClusterNode,
   user: FileUser | null,
   { description }: PrepareRequest,
 ): Refusal | undefined {
-  const told = description?.unserved ?? '';
-  if (user !== null || (config.rooms.root && told === '')) return undefined;
+  const unservedReason = description?.homefsObstacle ?? '';
+  if (user !== null || (config.rooms.root && unservedReason === '')) return undefined;
   return config.rooms.root
-    ? refusal('credentials-not-servable', { node: target.name, cause: told })
+    ? refusal('credentials-not-servable', { node: target.name, cause: unservedReason })
     : refusal('root-files-not-exported', { node: target.name, homeName: peers.self.name });
 }
 
 // What root has opened for a program its user may not open, and so the server does not open it either: open files are
 // streams there, without anything else it stays. What is hidden the server does not even find.
-async function checkOpenable(
+async function assertFilesOpenable(
   files: UserFiles,
   user: FileUser | null,
   { description }: PrepareRequest,
@@ -201,15 +213,15 @@ async function checkOpenable(
 ): Promise<void> {
   const wanted = (description?.files ?? []) as FileIdentity__Output[];
   const isHidden = ({ path }: FileIdentity__Output): boolean =>
-    hidden.some((secret) => `${path}/`.startsWith(`${secret}/`));
-  const unseen = wanted.find(isHidden);
-  const own = wanted.find(({ path }) => OF_THE_NODE.test(path));
-  const named = wanted.filter(({ use }) => !isStream(use));
-  const closed = await findClosed(files, user, named);
+    hidden.some((hiddenPath) => `${path}/`.startsWith(`${hiddenPath}/`));
+  const hiddenFile = wanted.find(isHidden);
+  const nodeLocalFile = wanted.find(({ path }) => NODE_LOCAL_RUN_PATTERN.test(path));
+  const openFiles = wanted.filter(({ use }) => !isStream(use));
+  const restrictedFile = await findRestrictedFile(files, user, openFiles);
   const cause =
-    (unseen && refusal('file-hidden', { file: nameOf(unseen) })) ??
-    (own && refusal('file-node-local', { file: nameOf(own) })) ??
-    (closed && closedTo(closed));
+    (hiddenFile && refusal('file-hidden', { file: describeFile(hiddenFile) })) ??
+    (nodeLocalFile && refusal('file-node-local', { file: describeFile(nodeLocalFile) })) ??
+    (restrictedFile && restrictedFileMessage(restrictedFile));
   if (cause !== undefined) throw new RefusalError(withContext('cannot migrate', cause));
 }
 

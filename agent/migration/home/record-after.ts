@@ -1,84 +1,100 @@
 // The home's record of a unit as a move leaves it: writing it is the commit.
 import type { DumpReply__Output } from '../../../proto';
-import type { MovePlan } from '../../../scheduler/handoff/home-record';
-import type { HomeRecord, NodeOwn, SavedRecord, ServedSince, StreamPlace } from '../../daemon/record-store';
-import type { Machine } from '../../units/machine';
-import { hostPidsOf } from '../../units/nested-units';
+import type { MigrationPlan } from '../../../scheduler/handoff/home-record';
+import type {
+  HomeRecord,
+  NodeLocalResources,
+  CheckpointRecord,
+  FileServerSavepoint,
+  StreamPosition,
+} from '../../daemon/record-store';
+import type { AgentContext } from '../../units/machine';
+import { outerPidsOf } from '../../units/nested-units';
 
 /** Where it has its home's files from now on; undefined: they are the node's own. */
-interface FilesThere {
+interface TargetFileServer {
   readonly fileServer: number | undefined;
   /** What `FileServers.mark` said of that. */
-  readonly served: readonly ServedSince[];
+  readonly savepoints: readonly FileServerSavepoint[];
 }
 
 /**
  * `unit`: as it was found when it was frozen. `old`: the record before, if the unit was away. `streams`: where they go
  * back to, if it was begun again.
  */
-export function recordAfter(
-  agent: Machine,
-  { after, target }: MovePlan,
-  unit: Pick<DumpReply__Output, 'members' | 'channels' | 'ppid'> & {
+export function buildCommitRecord(
+  agent: AgentContext,
+  { after, target }: MigrationPlan,
+  tree: Pick<DumpReply__Output, 'processes' | 'channels' | 'ppid'> & {
     readonly limits: HomeRecord['limits'] | null;
   },
-  old: HomeRecord | undefined,
-  own: NodeOwn,
-  { fileServer, served }: FilesThere,
-  streams: readonly StreamPlace[] | undefined,
+  previousRecord: HomeRecord | undefined,
+  nodeOptions: NodeLocalResources,
+  { fileServer, savepoints }: TargetFileServer,
+  streams: readonly StreamPosition[] | undefined,
 ): HomeRecord {
   return {
     ...(fileServer === undefined ? {} : { fileServer }),
-    ...own,
-    ...(old === undefined ? firstHistory(agent, unit, after.move) : historyOf(agent, old)),
-    visited: [...(old?.visited ?? [agent.peers.self.id]), target],
+    ...nodeOptions,
+    ...(previousRecord === undefined
+      ? initialFields(agent, tree, after.migrationId)
+      : carriedFields(agent, previousRecord)),
+    visited: [...(previousRecord?.visited ?? [agent.peers.self.id]), target],
     pid: after.pid,
-    comm: unit.members[0]?.comm ?? '',
-    incarnation: after.incarnation,
+    comm: tree.processes[0]?.comm ?? '',
+    generation: after.generation,
     node: target,
-    nmigs: (old?.nmigs ?? 0) + 1,
-    ppid: unit.ppid,
-    limits: unit.limits ?? undefined,
-    ...savedSince(agent, target, old?.saved, served, streams),
-    ...(streams === undefined ? {} : begunAgain(after.incarnation, streams, old)),
+    nmigs: (previousRecord?.nmigs ?? 0) + 1,
+    ppid: tree.ppid,
+    limits: tree.limits ?? undefined,
+    ...checkpointFields(agent, target, previousRecord?.checkpoint, savepoints, streams),
+    ...(streams === undefined ? {} : restartFields(after.generation, streams, previousRecord)),
   };
 }
 
 // What it does at home nobody notes: of that no server is known.
-function savedSince(
-  { peers }: Machine,
+function checkpointFields(
+  { peers }: AgentContext,
   target: number,
-  saved: SavedRecord | undefined,
-  served: readonly ServedSince[],
-  streams: readonly StreamPlace[] | undefined,
-): Pick<HomeRecord, 'saved'> {
-  if (saved === undefined) return {};
-  const earlier = streams === undefined ? saved.served : []; // begun again: all of that was undone
+  checkpoint: CheckpointRecord | undefined,
+  savepoints: readonly FileServerSavepoint[],
+  streams: readonly StreamPosition[] | undefined,
+): Pick<HomeRecord, 'checkpoint'> {
+  if (checkpoint === undefined) return {};
+  const earlier = streams === undefined ? checkpoint.savepoints : []; // begun again: all of that was undone
   const isAtHome = target === peers.self.id;
-  return { saved: { ...saved, served: isAtHome ? [{ server: 0, mark: 0 }] : [...earlier, ...served] } };
-}
-
-function begunAgain(
-  incarnation: number,
-  streams: readonly StreamPlace[],
-  old: HomeRecord | undefined,
-): Pick<HomeRecord, 'again' | 'untold'> {
-  return { again: { incarnation, streams }, untold: old?.killed ?? [] };
-}
-
-type History = Pick<HomeRecord, 'move' | 'members' | 'untold' | 'channels' | 'hostPids' | 'killed'>;
-
-function firstHistory(
-  agent: Machine,
-  { members, channels }: Pick<DumpReply__Output, 'members' | 'channels'>,
-  move: number,
-): History {
-  const hostPids = hostPidsOf(agent, members);
   return {
-    move,
-    members: members.map((member) => member.pid),
-    untold: [],
-    ...(hostPids === undefined ? {} : { hostPids }),
+    checkpoint: {
+      ...checkpoint,
+      savepoints: isAtHome ? [{ server: 0, savepoint: 0 }] : [...earlier, ...savepoints],
+    },
+  };
+}
+
+function restartFields(
+  generation: number,
+  streams: readonly StreamPosition[],
+  previousRecord: HomeRecord | undefined,
+): Pick<HomeRecord, 'restarted' | 'unreportedKills'> {
+  return { restarted: { generation, streams }, unreportedKills: previousRecord?.killed ?? [] };
+}
+
+type CarriedFields = Pick<
+  HomeRecord,
+  'migrationId' | 'pids' | 'unreportedKills' | 'channels' | 'outerPids' | 'killed'
+>;
+
+function initialFields(
+  agent: AgentContext,
+  { processes, channels }: Pick<DumpReply__Output, 'processes' | 'channels'>,
+  migrationId: number,
+): CarriedFields {
+  const outerPids = outerPidsOf(agent, processes);
+  return {
+    migrationId,
+    pids: processes.map((process) => process.pid),
+    unreportedKills: [],
+    ...(outerPids === undefined ? {} : { outerPids }),
     channels: channels.map(({ id, kind, direction, fd, pid, key, path, shared }) => ({
       id,
       kind,
@@ -93,14 +109,19 @@ function firstHistory(
 }
 
 // What the first move laid down, and who has ended at home since: also while this move was under way.
-function historyOf(agent: Machine, old: HomeRecord): History {
-  const { members, untold, killed = [], hostPids } = agent.awayUnits.get(old.pid)?.record ?? old;
+function carriedFields(agent: AgentContext, previousRecord: HomeRecord): CarriedFields {
+  const {
+    pids: processes,
+    unreportedKills,
+    killed = [],
+    outerPids,
+  } = agent.remoteTrees.get(previousRecord.pid)?.record ?? previousRecord;
   return {
-    move: old.move,
-    members,
-    untold: untold ?? [],
+    migrationId: previousRecord.migrationId,
+    pids: processes,
+    unreportedKills: unreportedKills ?? [],
     ...(killed.length === 0 ? {} : { killed }),
-    ...(hostPids === undefined ? {} : { hostPids }),
-    channels: old.channels,
+    ...(outerPids === undefined ? {} : { outerPids }),
+    channels: previousRecord.channels,
   };
 }

@@ -1,94 +1,97 @@
 // A unit that is taken from its last save, for the node on which it ran has died: this node, its home, has that on
 // disk and sends it as a source sends what it has dumped.
-import type { DumpReply__Output, PrepareReply__Output, UnitDescription__Output } from '../../../proto';
+import type { DumpReply__Output, PrepareReply__Output, TreeDescription__Output } from '../../../proto';
 import { legacyRefusal, refusal, RefusalError } from '../../../proto/errors';
-import type { MovePlan } from '../../../scheduler/handoff/home-record';
-import { damagedText, findDamaged } from '../../criu/checksums';
-import { removeCopy, unpackedCopy } from '../../criu/packed-memory';
+import type { MigrationPlan } from '../../../scheduler/handoff/home-record';
+import { describeDamage, findDamaged } from '../../criu/checksums';
+import { removeCopy, makeDecompressedCopy } from '../../criu/packed-memory';
 import { roundDirectory, roundsIn } from '../../criu/pre-dump-rounds';
-import { replyOf } from '../../cluster/peer-client';
-import type { SavedRecord, StreamPlace } from '../../daemon/record-store';
-import { toldName } from '../../linux/user-names';
+import { unwrapReply } from '../../cluster/peer-client';
+import type { CheckpointRecord, StreamPosition } from '../../daemon/record-store';
+import { reportedUserName } from '../../linux/user-names';
 import { FRAME } from '../../native/frames';
 import { pagesId } from '../../native/native-link';
-import type { Pages } from '../../native/pages-link';
-import type { MarkedProgram } from '../../rooms/file-servers';
-import type { Machine } from '../../units/machine';
+import type { PagesLink } from '../../native/pages-link';
+import type { ProgramSavepoint } from '../../rooms/file-servers';
+import type { AgentContext } from '../../units/machine';
 import { connectSender } from '../data-link';
 import { sendRound } from '../round-transfer';
-import { readUnitFiles } from '../unit-manifest';
-import { cutBack } from './appended-files';
-import type { MoveSource } from './move-source';
-import { makeOpenFiles } from './open-files';
+import { readManifest } from '../unit-manifest';
+import { truncateAppendedFiles } from './appended-files';
+import type { MigrationSource } from './move-source';
+import { recreateOpenFiles } from './open-files';
 
-const IMAGES_LIMIT_MS = 300_000;
+const IMAGES_TIMEOUT_MS = 300_000;
 
-type Data = NonNullable<PrepareReply__Output['data']>;
+type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
 
-export class SavedUnit implements MoveSource {
+export class CheckpointSource implements MigrationSource {
   readonly node: number;
-  readonly streams: readonly StreamPlace[];
+  readonly streams: readonly StreamPosition[];
 
   constructor(
-    private readonly agent: Machine,
-    private readonly plan: MovePlan,
-    private readonly saved: SavedRecord,
+    private readonly agent: AgentContext,
+    private readonly plan: MigrationPlan,
+    private readonly checkpoint: CheckpointRecord,
   ) {
     this.node = agent.peers.self.id;
-    this.streams = saved.streams;
+    this.streams = checkpoint.streams;
   }
 
-  async describe(): Promise<UnitDescription__Output> {
-    const { awayUnits, peers } = this.agent;
-    const { directory } = this.saved;
-    const description = this.read();
+  async describe(): Promise<TreeDescription__Output> {
+    const { remoteTrees, peers } = this.agent;
+    const { directory } = this.checkpoint;
+    const description = this.readDescription();
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
-      throw new RefusalError(legacyRefusal('failed', damagedText(directory, damaged)));
-    const unit = awayUnits.get(this.plan.before.pid);
-    if (unit?.isJoined === true)
-      throw new RefusalError(refusal('remote-node-returned', { node: peers.name(unit.record.node) }));
-    unit?.suspend(); // it may be back from now on, and the program must not run there
-    await this.keepOut(); // first: a host that is back would get the server of its files that it had
-    const members = description.members.map((member) => ({ ...member, userName: toldName(member.uid) }));
-    return { ...description, unit: this.plan.before, members };
+      throw new RefusalError(legacyRefusal('failed', describeDamage(directory, damaged)));
+    const tree = remoteTrees.get(this.plan.before.pid);
+    if (tree?.isJoined === true)
+      throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));
+    tree?.suspend(); // it may be back from now on, and the program must not run there
+    await this.fenceAndRollBackFiles(); // first: a host that is back would get the server of its files that it had
+    const processes = description.processes.map((process) => ({
+      ...process,
+      userName: reportedUserName(process.uid),
+    }));
+    return { ...description, tree: this.plan.before, processes };
   }
 
-  private read(): UnitDescription__Output {
-    const { directory } = this.saved;
+  private readDescription(): TreeDescription__Output {
+    const { directory } = this.checkpoint;
     try {
-      return readUnitFiles(directory).description;
+      return readManifest(directory).description;
     } catch {
       throw new RefusalError(refusal('checkpoint-missing', { path: directory }));
     }
   }
 
-  expect(): void {
+  expectDump(): void {
     // it lies there
   }
 
   async dump(target: number, { data }: PrepareReply__Output): Promise<DumpReply__Output> {
     if (data === null) throw new RefusalError(refusal('no-image-endpoint'));
     const { after, before } = this.plan;
-    const { directory } = this.saved;
-    const description = this.read();
-    const { fileServer } = this.agent.awayUnits.get(before.pid)?.record ?? {};
-    for (const left of fileServer === undefined ? await cutBack(this.agent, directory) : [])
-      this.agent.journal.add('note', `${after.pid}: ${left}`, before);
-    await makeOpenFiles(this.agent, directory, description.user);
-    const images = await unpackedCopy(directory);
+    const { directory } = this.checkpoint;
+    const description = this.readDescription();
+    const { fileServer } = this.agent.remoteTrees.get(before.pid)?.record ?? {};
+    for (const warning of fileServer === undefined ? await truncateAppendedFiles(this.agent, directory) : [])
+      this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
+    await recreateOpenFiles(this.agent, directory, description.user);
+    const images = await makeDecompressedCopy(directory);
     try {
-      await this.send(images, target, data);
+      await this.sendImages(images, target, data);
     } finally {
       await removeCopy(images);
     }
-    const { members, channels, ppid, limits } = description;
-    const modeReason = `from what was saved as version ${this.saved.version}`;
-    return { refusal: null, members, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
+    const { processes, channels, ppid, limits } = description;
+    const modeReason = `from what was saved as version ${this.checkpoint.version}`;
+    return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
   }
 
   // First what they build on.
-  private async send(images: string, target: number, data: Data): Promise<void> {
+  private async sendImages(images: string, target: number, data: DataEndpoint): Promise<void> {
     const { after } = this.plan;
     for (const round of roundsIn(images)) {
       const from = roundDirectory(images, round);
@@ -98,8 +101,8 @@ export class SavedUnit implements MoveSource {
     const pages = await connectSender(this.agent, { id: pagesId(after), target, ...data });
     try {
       pages.send(FRAME.images, [`directory=${images}`, 'phase=end']);
-      const arrived = this.agent.peers.ask(target, 'Arrived', after, IMAGES_LIMIT_MS);
-      replyOf(await Promise.race([arrived, givenUp(pages)]));
+      const arrived = this.agent.peers.call(target, 'FinishTransfer', after, IMAGES_TIMEOUT_MS);
+      unwrapReply(await Promise.race([arrived, rejectOnTransferFailure(pages)]));
     } finally {
       pages.end();
     }
@@ -107,42 +110,47 @@ export class SavedUnit implements MoveSource {
 
   // What is left on the host that was given up changes no file here any more. Where others of this home are still heard
   // from there, it was that host that said that the unit is gone.
-  private async keepOut(): Promise<void> {
-    const { awayUnits, fileServers, journal } = this.agent;
+  private async fenceAndRollBackFiles(): Promise<void> {
+    const { remoteTrees, fileServers, journal } = this.agent;
     const { before } = this.plan;
-    const number = awayUnits.get(before.pid)?.record.fileServer;
-    const units = awayUnits.all().filter(({ record }) => record.fileServer === number);
-    const isGivenUp = number !== undefined && !units.some((unit) => unit.isJoined);
-    if (isGivenUp) awayUnits.giveUp(units);
-    const lost = units.flatMap(({ record }) => markOf(record.pid, record.saved, number) ?? []);
-    const cut = isGivenUp ? await fileServers.cut(number, lost, before.pid) : 0;
-    const mixed = cut + (await this.undoElsewhere(isGivenUp ? number : undefined));
-    const why = 'others have changed them as well, there were too many, or it ran at home meanwhile';
-    if (mixed > 0)
+    const serverNumber = remoteTrees.get(before.pid)?.record.fileServer;
+    const trees = remoteTrees.all().filter(({ record }) => record.fileServer === serverNumber);
+    const isAbandoned = serverNumber !== undefined && !trees.some((tree) => tree.isJoined);
+    if (isAbandoned) remoteTrees.abandonNode(trees);
+    const savepointsToRestore = trees.flatMap(
+      ({ record }) => findSavepoint(record.pid, record.checkpoint, serverNumber) ?? [],
+    );
+    const notRolledBackHere = isAbandoned
+      ? await fileServers.fenceAndRollBack(serverNumber, savepointsToRestore, before.pid)
+      : 0;
+    const notRolledBack =
+      notRolledBackHere + (await this.rollBackOnOtherServers(isAbandoned ? serverNumber : undefined));
+    const reason = 'others have changed them as well, there were too many, or it ran at home meanwhile';
+    if (notRolledBack > 0)
       journal.add(
         'note',
-        `${before.pid}: some of its changes to files since it was saved are not undone: ${why}`,
+        `${before.pid}: some of its changes to files since it was saved are not undone: ${reason}`,
         before,
       );
   }
 
   // What it has done by way of other servers since it was saved, the last one first. Resolves with how much is left.
-  private async undoElsewhere(done: number | undefined): Promise<number> {
-    const { served } = this.saved;
-    const servers = served.map(({ server }) => server);
-    let left = 0;
+  private async rollBackOnOtherServers(fencedServer: number | undefined): Promise<number> {
+    const { savepoints } = this.checkpoint;
+    const servers = savepoints.map(({ server }) => server);
+    let notRolledBack = 0;
     for (const server of new Set([...servers].reverse())) {
-      const program = markOf(this.plan.before.pid, this.saved, server);
-      if (server === done || program === undefined) continue;
-      const next = served[servers.lastIndexOf(server) + 1];
-      left += await this.agent.fileServers.undo(server, program, next?.mark); // marks are times
+      const savepoint = findSavepoint(this.plan.before.pid, this.checkpoint, server);
+      if (server === fencedServer || savepoint === undefined) continue;
+      const next = savepoints[servers.lastIndexOf(server) + 1];
+      notRolledBack += await this.agent.fileServers.rollBack(server, savepoint, next?.savepoint); // marks are times
     }
-    return left;
+    return notRolledBack;
   }
 
   // The next attempt finds it as it is, and is only made for a unit whose host is looked after.
   thaw(): Promise<void> {
-    this.agent.awayUnits.get(this.plan.before.pid)?.resume();
+    this.agent.remoteTrees.get(this.plan.before.pid)?.resume();
     return Promise.resolve();
   }
 
@@ -152,11 +160,15 @@ export class SavedUnit implements MoveSource {
 }
 
 // Since when a program has had its files from this server, as far as that was after its save.
-function markOf(pid: number, saved: SavedRecord | undefined, server?: number): MarkedProgram | undefined {
-  const since = saved?.served.find((one) => one.server === server);
-  return since && { pid, mark: since.mark };
+function findSavepoint(
+  pid: number,
+  checkpoint: CheckpointRecord | undefined,
+  server?: number,
+): ProgramSavepoint | undefined {
+  const since = checkpoint?.savepoints.find((item) => item.server === server);
+  return since && { pid, savepoint: since.savepoint };
 }
 
-function givenUp(pages: Pages): Promise<never> {
-  return new Promise((_, reject) => pages.onFailure((sentence) => reject(new Error(sentence))));
+function rejectOnTransferFailure(pages: PagesLink): Promise<never> {
+  return new Promise((_, reject) => pages.onFailure((message) => reject(new Error(message))));
 }

@@ -4,135 +4,135 @@ import type {
   DumpReply__Output,
   MigrateRequest__Output,
   PrepareReply__Output,
-  UnitDescription__Output,
+  TreeDescription__Output,
 } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
-import { endOfSource, type MovePlan } from '../../../scheduler/handoff/home-record';
+import { sourceCleanupKind, type MigrationPlan } from '../../../scheduler/handoff/home-record';
 import type { ClusterNode } from '../../cluster/member-names';
-import { replyOf } from '../../cluster/peer-client';
-import type { HomeRecord, NodeOwn, ServedSince } from '../../daemon/record-store';
+import { unwrapReply } from '../../cluster/peer-client';
+import type { HomeRecord, NodeLocalResources, FileServerSavepoint } from '../../daemon/record-store';
 import { msBefore, StepTimer } from '../../daemon/step-timer';
 import { yieldToSend } from '../../daemon/ticker';
-import { findSharer, sharedDatabase } from '../../preflight/databases';
-import { barred } from '../../preflight/node-affinity';
-import type { AwayUnit } from '../../units/away-unit';
-import type { Machine } from '../../units/machine';
-import type { Moved } from '../../units/move-metrics';
+import { findDatabaseSharer, sharedDatabaseError } from '../../preflight/databases';
+import { checkAffinity } from '../../preflight/node-affinity';
+import type { RemoteTree } from '../../units/away-unit';
+import type { AgentContext } from '../../units/machine';
+import type { MigrationResult } from '../../units/move-metrics';
 import type { BorrowedServer } from '../../rooms/file-servers';
-import { checkTies, prepareTarget } from './prepare-target';
-import type { MoveSource } from './move-source';
-import { recordAfter } from './record-after';
-import { sendGo } from './send-go';
+import { assertTargetServices, prepareTarget } from './prepare-target';
+import type { MigrationSource } from './move-source';
+import { buildCommitRecord } from './record-after';
+import { sendResume } from './send-go';
 
-const ASK_LIMIT_MS = 5_000;
-const HOLD_LIMIT_MS = 420_000; // with all memory of a unit that is held until it is across
-const FRESH_MS = 5; // asking once more takes about as long
+const RPC_TIMEOUT_MS = 5_000;
+const AWAIT_PAUSED_TIMEOUT_MS = 420_000; // with all memory of a unit that is held until it is across
+const PAUSED_RECHECK_AFTER_MS = 5; // asking once more takes about as long
 
 /** The frozen originals of a unit that leaves its home for the first time. */
-export interface Originals {
+export interface FrozenOriginals {
   /** The member that was killed while it was frozen, if any. */
-  killedMember(pid: number): number | undefined;
+  findKilledProcess(pid: number): number | undefined;
   /** After the commit. False: not all did, which is tried again. */
   becomeDeputies(pid: number): Promise<boolean>;
 }
 
-export class UnitMove {
+export class TreeMigration {
   private readonly stepTimer: StepTimer;
   private readonly pid: number;
   /** On performance.now()'s clock. */
   private frozenAtMs = 0;
-  private goneAtMs = 0;
+  private resumedAtMs = 0;
   private note = '';
-  private files: BorrowedServer | undefined;
-  private served: readonly ServedSince[] = [];
-  private readonly own: NodeOwn;
+  private fileServer: BorrowedServer | undefined;
+  private savepoints: readonly FileServerSavepoint[] = [];
+  private readonly nodeOptions: NodeLocalResources;
 
   /** `old`: the home's record of the unit, if it is away. */
   constructor(
-    private readonly agent: Machine,
-    private readonly originals: Originals,
-    private readonly plan: MovePlan,
-    private readonly source: MoveSource,
+    private readonly agent: AgentContext,
+    private readonly originals: FrozenOriginals,
+    private readonly plan: MigrationPlan,
+    private readonly source: MigrationSource,
     private readonly target: ClusterNode,
-    private readonly old: HomeRecord | undefined,
-    private readonly request: NodeOwn & Pick<MigrateRequest__Output, 'limitRunnable' | 'mode'>,
+    private readonly previousRecord: HomeRecord | undefined,
+    private readonly request: NodeLocalResources & Pick<MigrateRequest__Output, 'limitRunnable' | 'mode'>,
   ) {
     this.stepTimer = new StepTimer(agent.peers.self.id);
     this.pid = plan.before.pid;
-    const { nodeFiles = false, nodeNetwork = false } = old ?? request;
-    this.own = { nodeFiles, nodeNetwork };
+    const { nodeFiles = false, nodeNetwork = false } = previousRecord ?? request;
+    this.nodeOptions = { nodeFiles, nodeNetwork };
   }
 
   /**
    * Resolves when the unit runs on the target; rejects with why it stays where it is. What fails before the
    * commit is undone, and nothing after the commit can fail the move.
    */
-  async run(): Promise<Moved> {
+  async run(): Promise<MigrationResult> {
     const startMs = performance.now();
-    let undo = (): Promise<void> => this.source.thaw(); // nothing is frozen yet, but the source makes itself ready
-    let dumped: DumpReply__Output, away: AwayUnit;
+    let rollBack = (): Promise<void> => this.source.thaw(); // nothing is frozen yet, but the source makes itself ready
+    let dumped: DumpReply__Output, remoteTree: RemoteTree;
     try {
       const description = await this.describe();
       const prepared = await this.prepare(description);
-      undo = () => this.abortAndThaw(); // also when no answer comes: the source may have frozen it
-      checkTies(this.target, description, prepared);
+      rollBack = () => this.abortAndThaw(); // also when no answer comes: the source may have frozen it
+      assertTargetServices(this.target, description, prepared);
       dumped = await this.dump(prepared);
-      const heardMs = await this.awaitHeld();
+      const pausedAtMs = await this.awaitPaused();
       // now it runs nowhere: what comes later it does there
-      if (this.old?.saved?.survives === true)
-        this.served = await this.agent.fileServers.mark(this.files?.number, this.pid);
-      if (performance.now() - heardMs >= FRESH_MS) await this.askStillHeld();
-      this.lookHome();
-      away = this.commit(dumped);
+      if (this.previousRecord?.checkpoint?.survives === true)
+        this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
+      if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
+      this.assertStillAliveAtHome();
+      remoteTree = this.commit(dumped);
       this.agent.homeLocks.settle(this.pid, true);
     } catch (error) {
       this.agent.homeLocks.settle(this.pid, false);
-      await this.settleSockets(this.old?.fileServer);
-      await undo().catch((again: unknown) => this.logError(again, 'cannot undo a move'));
-      await this.settleSockets(this.old?.fileServer); // the source may have gone on until then
+      await this.settleSockets(this.previousRecord?.fileServer);
+      await rollBack().catch((rollbackError: unknown) => this.logError(rollbackError, 'cannot undo a move'));
+      await this.settleSockets(this.previousRecord?.fileServer); // the source may have gone on until then
       throw error;
     } finally {
-      this.files?.giveBack();
+      this.fileServer?.release();
     }
-    await this.settleSockets(this.files?.number);
-    await this.letLocksGo(dumped);
-    await this.finish(away).catch((error: unknown) => this.logError(error, 'after the commit'));
+    await this.settleSockets(this.fileServer?.number);
+    await this.releaseHomeLocks(dumped);
+    await this.finish(remoteTree).catch((error: unknown) => this.logError(error, 'after the commit'));
     const { mode, modeReason, steps } = dumped;
     return {
       node: this.target.id,
-      frozenMs: this.goneAtMs - this.frozenAtMs - msBefore('freeze', steps),
+      downtimeMs: this.resumedAtMs - this.frozenAtMs - msBefore('freeze', steps),
       totalMs: performance.now() - startMs,
       note: this.note,
-      steps: this.stepTimer.list,
+      steps: this.stepTimer.steps,
       mode,
       modeReason,
     };
   }
 
-  private async describe(): Promise<UnitDescription__Output> {
+  private async describe(): Promise<TreeDescription__Output> {
     const description = await this.source.describe();
     this.stepTimer.end('describe', this.source.node);
-    await this.agent.failpoints.pass('home-described');
-    this.checkAffinity(description);
+    await this.agent.failpoints.trigger('home-described');
+    this.assertAffinity(description);
     return description;
   }
 
   // Resolves with where the target waits for images and memory. The source gets ready meanwhile.
-  private async prepare(description: UnitDescription__Output): Promise<PrepareReply__Output> {
+  private async prepare(description: TreeDescription__Output): Promise<PrepareReply__Output> {
     const request = {
       description,
-      incarnation: this.plan.after.incarnation,
-      nmigs: (this.old?.nmigs ?? 0) + 1,
+      generation: this.plan.after.generation,
+      nmigs: (this.previousRecord?.nmigs ?? 0) + 1,
       limitRunnable: this.request.limitRunnable,
       source: this.source.node,
     };
-    const whose = { pid: this.pid, user: description.user, ...this.own };
-    const preparing = prepareTarget(this.agent, this.target, whose, request);
-    this.source.expect();
-    const { reply, files } = await preparing;
-    this.files = files;
+    const subject = { pid: this.pid, user: description.user, ...this.nodeOptions };
+    const preparing = prepareTarget(this.agent, this.target, subject, request);
+    this.source.expectDump();
+    const { reply, files: fileServer } = await preparing;
+    this.fileServer = fileServer;
     this.stepTimer.end('prepare', this.target.id);
-    await this.agent.failpoints.pass('home-prepared');
+    await this.agent.failpoints.trigger('home-prepared');
     return reply;
   }
 
@@ -144,100 +144,115 @@ export class UnitMove {
   }
 
   // Those that its home kept for it while it was away.
-  private async letLocksGo({ members }: DumpReply__Output): Promise<void> {
+  private async releaseHomeLocks({ processes }: DumpReply__Output): Promise<void> {
     const { homeLocks, peers } = this.agent;
-    if (this.old?.fileServer === undefined || this.target.id !== peers.self.id) return;
-    const pids = members.map(({ pid }) => pid);
+    if (this.previousRecord?.fileServer === undefined || this.target.id !== peers.self.id) return;
+    const pids = processes.map(({ pid }) => pid);
     await homeLocks
-      .letGo(this.old.fileServer, pids)
+      .release(this.previousRecord.fileServer, pids)
       .catch((error: unknown) => this.logError(error, 'cannot let go of its locks'));
   }
 
   // Resolves with the unit as it was found when it was frozen: only that counts.
   private async dump(prepared: PrepareReply__Output): Promise<DumpReply__Output> {
-    const { failpoints, awayUnits } = this.agent;
+    const { failpoints, remoteTrees } = this.agent;
     this.frozenAtMs = performance.now();
-    awayUnits.get(this.pid)?.suspend();
+    remoteTrees.get(this.pid)?.suspend();
     const dumped = await this.source.dump(this.target.id, prepared, this.request.mode);
-    this.stepTimer.take(dumped.steps);
-    await failpoints.pass('home-dumped');
-    this.checkAffinity(dumped); // its node sets may have changed since it was described
+    this.stepTimer.addRemoteSteps(dumped.steps);
+    await failpoints.trigger('home-dumped');
+    this.assertAffinity(dumped); // its node sets may have changed since it was described
     return dumped;
   }
 
   // Resolves with when the target said that it holds the unit.
-  private async awaitHeld(): Promise<number> {
+  private async awaitPaused(): Promise<number> {
     const { peers, failpoints } = this.agent;
-    const held = replyOf(await peers.ask(this.target.id, 'AwaitHeld', this.plan.after, HOLD_LIMIT_MS));
-    const heardMs = performance.now();
-    this.stepTimer.take(held.steps);
-    await failpoints.pass('home-restored');
-    return heardMs;
+    const pausedReply = unwrapReply(
+      await peers.call(this.target.id, 'AwaitPaused', this.plan.after, AWAIT_PAUSED_TIMEOUT_MS),
+    );
+    const pausedAtMs = performance.now();
+    this.stepTimer.addRemoteSteps(pausedReply.steps);
+    await failpoints.trigger('home-restored');
+    return pausedAtMs;
   }
 
   // What holds the unit may die at any moment, and after the commit the unit would be lost.
-  private async askStillHeld(): Promise<void> {
-    replyOf(await this.agent.peers.ask(this.target.id, 'StillHeld', this.plan.after, ASK_LIMIT_MS));
+  private async assertStillPaused(): Promise<void> {
+    unwrapReply(await this.agent.peers.call(this.target.id, 'StillPaused', this.plan.after, RPC_TIMEOUT_MS));
     this.stepTimer.end('ask again', this.target.id);
   }
 
   // Who was killed at home is dead for its parent: it must not live on elsewhere.
-  private lookHome(): void {
+  private assertStillAliveAtHome(): void {
     const { pid } = this;
-    const hasDeputy = this.agent.awayUnits.get(pid)?.record.members.includes(pid) === true;
-    const killed = this.old === undefined ? this.originals.killedMember(pid) : hasDeputy ? undefined : pid;
+    const hasDeputy = this.agent.remoteTrees.get(pid)?.record.pids.includes(pid) === true;
+    const killed =
+      this.previousRecord === undefined ? this.originals.findKilledProcess(pid) : hasDeputy ? undefined : pid;
     if (killed !== undefined) throw new RefusalError(refusal('killed-during-migration', { pid: killed }));
-    this.checkDatabases();
+    this.assertNoSharedDatabase();
   }
 
   // From now on nobody here can open those of the unit; who did so since it was frozen keeps it here.
-  private checkDatabases(): void {
+  private assertNoSharedDatabase(): void {
     const { table } = this.agent;
-    const root = this.old === undefined && this.files !== undefined ? table.byPid(this.pid) : undefined;
-    const sharer = root === undefined ? undefined : findSharer(table.unitOf(root));
-    if (root !== undefined && sharer !== undefined) throw sharedDatabase(root, sharer);
+    const root =
+      this.previousRecord === undefined && this.fileServer !== undefined ? table.byPid(this.pid) : undefined;
+    const sharer = root === undefined ? undefined : findDatabaseSharer(table.treeOf(root));
+    if (root !== undefined && sharer !== undefined) throw sharedDatabaseError(root, sharer);
   }
 
-  private commit(dumped: DumpReply__Output): AwayUnit {
+  private commit(dumped: DumpReply__Output): RemoteTree {
     const { streams } = this.source;
-    const files = { fileServer: this.files?.number, served: this.served };
-    const { limits = null, ppid = 0 } = this.old ?? {};
-    const unit = this.agent.peers.isBelieved(this.source.node) ? dumped : { ...dumped, limits, ppid };
-    const record = recordAfter(this.agent, this.plan, unit, this.old, this.own, files, streams);
-    const away = this.agent.awayUnits.commitMove(this.plan, record);
+    const fileServer = { fileServer: this.fileServer?.number, savepoints: this.savepoints };
+    const { limits = null, ppid = 0 } = this.previousRecord ?? {};
+    const tree = this.agent.peers.isTrusted(this.source.node) ? dumped : { ...dumped, limits, ppid };
+    const record = buildCommitRecord(
+      this.agent,
+      this.plan,
+      tree,
+      this.previousRecord,
+      this.nodeOptions,
+      fileServer,
+      streams,
+    );
+    const remoteTree = this.agent.remoteTrees.commitMigration(this.plan, record);
     this.stepTimer.end('commit');
-    return away;
+    return remoteTree;
   }
 
   // What cannot be said now is found out by whom it concerns.
-  private async finish(away: AwayUnit): Promise<void> {
-    this.goneAtMs = performance.now();
+  private async finish(remoteTree: RemoteTree): Promise<void> {
+    this.resumedAtMs = performance.now();
     try {
-      await this.agent.failpoints.pass('home-committed');
-      await this.letGo();
-      await this.agent.failpoints.pass('home-done');
+      await this.agent.failpoints.trigger('home-committed');
+      await this.resumeTargetAndEndSource();
+      await this.agent.failpoints.trigger('home-done');
     } finally {
-      await this.agent.awayUnits.join(away);
+      await this.agent.remoteTrees.join(remoteTree);
       this.stepTimer.end('join');
     }
   }
 
   // The body runs, and the copy that it was made from ends, at the same time.
-  private async letGo(): Promise<void> {
-    const sinceMs = performance.now();
-    const passedMs = (): number => performance.now() - sinceMs;
-    const [{ isHeard, goMs }, endMs] = await Promise.all([
-      sendGo(this.agent, this.target, this.plan.after).then((isHeard) => ({ isHeard, goMs: passedMs() })),
+  private async resumeTargetAndEndSource(): Promise<void> {
+    const startMs = performance.now();
+    const elapsedMs = (): number => performance.now() - startMs;
+    const [{ isHeard: isAcknowledged, goMs: resumeMs }, endMs] = await Promise.all([
+      sendResume(this.agent, this.target, this.plan.after).then((isAcknowledged) => ({
+        isHeard: isAcknowledged,
+        goMs: elapsedMs(),
+      })),
       yieldToSend()
-        .then(() => (this.old === undefined ? this.becomeDeputies() : this.source.discard()))
-        .then(passedMs),
+        .then(() => (this.previousRecord === undefined ? this.becomeDeputies() : this.source.discard()))
+        .then(elapsedMs),
     ]);
-    this.goneAtMs = sinceMs + goMs;
-    this.stepTimer.endBoth(
-      { name: 'go', node: this.target.id, ms: goMs },
-      { name: endOfSource(this.plan), node: this.source.node, ms: endMs },
+    this.resumedAtMs = startMs + resumeMs;
+    this.stepTimer.endConcurrent(
+      { name: 'go', node: this.target.id, ms: resumeMs },
+      { name: sourceCleanupKind(this.plan), node: this.source.node, ms: endMs },
     );
-    if (!isHeard) this.note = `${this.target.name} has not answered yet`;
+    if (!isAcknowledged) this.note = `${this.target.name} has not answered yet`;
   }
 
   private async becomeDeputies(): Promise<void> {
@@ -247,18 +262,18 @@ export class UnitMove {
   // Either may be out of reach: then it asks, and hears the same. One after the other: what is being restored may
   // still take the names of the unit's sockets.
   private async abortAndThaw(): Promise<void> {
-    const { peers, awayUnits } = this.agent;
-    await peers.ask(this.target.id, 'Abort', this.plan.after, ASK_LIMIT_MS);
+    const { peers, remoteTrees } = this.agent;
+    await peers.call(this.target.id, 'Abort', this.plan.after, RPC_TIMEOUT_MS);
     await this.source.thaw();
-    awayUnits.get(this.pid)?.resume();
+    remoteTrees.get(this.pid)?.resume();
   }
 
-  private checkAffinity(unit: Pick<UnitDescription__Output, 'members'>): void {
-    const refusal = barred(unit, this.target, (node) => this.agent.peers.name(node));
+  private assertAffinity(tree: Pick<TreeDescription__Output, 'processes'>): void {
+    const refusal = checkAffinity(tree, this.target, (node) => this.agent.peers.name(node));
     if (refusal !== undefined) throw new RefusalError(refusal);
   }
 
-  private logError(error: unknown, when: string): void {
-    this.agent.log.error({ pid: this.pid, error: String(error) }, when);
+  private logError(error: unknown, description: string): void {
+    this.agent.log.error({ pid: this.pid, error: String(error) }, description);
   }
 }

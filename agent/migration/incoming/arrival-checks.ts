@@ -4,19 +4,23 @@ import {
   type FileIdentity__Output,
   type Refusal,
   type Result,
-  type UnitDescription__Output,
+  type TreeDescription__Output,
 } from '../../../proto';
-import { isBornInGuest } from '../../../proto/pid';
+import { isGuestRangePid } from '../../../proto/pid';
 import { cannotAccept, refusal, refused } from '../../../proto/errors';
-import type { Machine } from '../../units/machine';
-import { criuVersion, isOlder } from '../../criu/criu';
-import type { EntrustedFile } from '../../criu/image-entrusted';
-import { descriptorReason, noLazyReason, tracingReason } from '../../criu/kernel-settings';
-import { fullReason } from '../../daemon/own-directory';
-import { closedTo, compareFiles, type Comparison } from '../../preflight/file-identity';
-import { lackingText, ownFeatures } from '../../linux/cpu-features';
+import type { AgentContext } from '../../units/machine';
+import { criuVersion, isOlderVersion } from '../../criu/criu';
+import type { RootOpenedFile } from '../../criu/image-entrusted';
+import {
+  descriptorLimitReason,
+  postcopyUnavailableReason,
+  ptraceRefusalReason,
+} from '../../criu/kernel-settings';
+import { diskFullReason } from '../../daemon/own-directory';
+import { restrictedFileMessage, compareFiles, type FileComparison } from '../../preflight/file-identity';
+import { describeMissingFeatures, localCpuFeatures } from '../../linux/cpu-features';
 import { readMemory } from '../../linux/proc/machine';
-import { otherUserReason } from '../../linux/user-names';
+import { userMismatchReason } from '../../linux/user-names';
 
 const MEMORY_MARGIN = 1.1; // page tables and the shim, on top of what is resident
 
@@ -24,66 +28,70 @@ const MEMORY_MARGIN = 1.1; // page tables and the shim, on top of what is reside
  * Why this unit cannot run here, whatever files it has; undefined: it can.
  */
 export function checkArrival(
-  agent: Pick<Machine, 'config' | 'peers' | 'table'>,
-  unit: UnitDescription__Output,
+  agent: Pick<AgentContext, 'config' | 'peers' | 'table'>,
+  tree: TreeDescription__Output,
 ): Refusal | undefined {
-  agent.table.refreshRan();
-  const taken = unit.members.find((member) => agent.table.guestPidTaken(member.pid));
-  if (taken !== undefined && isBornInGuest(taken.pid, agent.peers.self.id))
-    return refusal('pid-held-by-deputy', { pid: taken.pid });
-  if (taken !== undefined) return refusal('pid-in-use', { pid: taken.pid });
+  agent.table.refreshChanged();
+  const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
+  if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
+    return refusal('pid-held-by-deputy', { pid: conflicting.pid });
+  if (conflicting !== undefined) return refusal('pid-in-use', { pid: conflicting.pid });
   return (
-    criuSentence(agent.config.criu.command, unit.criuVersion) ??
-    tracingReason(unit.criuVersion !== '' && unit.user !== null) ??
-    cpuSentence(unit) ??
-    descriptorReason(unit.highestDescriptor) ??
-    userSentence(unit) ??
-    memorySentence(unit) ??
-    imagesSentence(agent, unit)
+    criuMismatchReason(agent.config.criu.command, tree.criuVersion) ??
+    ptraceRefusalReason(tree.criuVersion !== '' && tree.user !== null) ??
+    cpuMismatchReason(tree) ??
+    descriptorLimitReason(tree.highestDescriptor) ??
+    userSentence(tree) ??
+    memoryShortageReason(tree) ??
+    imageSpaceReason(agent, tree)
   );
 }
 
 /** Why the files that it has of this node itself will not do; or those of them that root has to open for it. */
-export async function checkOwnFiles(
-  agent: Pick<Machine, 'files' | 'guest'>,
-  unit: UnitDescription__Output,
-): Promise<Result<readonly EntrustedFile[]>> {
-  const { reason, entrusted } = await compare(agent, unit);
-  return reason === undefined ? ok(entrusted) : refused(reason);
+export async function checkLocalFiles(
+  agent: Pick<AgentContext, 'files' | 'guestNamespace'>,
+  tree: TreeDescription__Output,
+): Promise<Result<readonly RootOpenedFile[]>> {
+  const { reason, rootOpened } = await compareWithLocalFiles(agent, tree);
+  return reason === undefined ? ok(rootOpened) : refused(reason);
 }
 
-function criuSentence(command: string, theirs: string): Refusal | undefined {
-  if (theirs === '') return undefined; // nothing is restored: it is born there
-  const own = criuVersion(command);
-  if (own === undefined) return refusal('criu-unavailable', { command });
-  return isOlder(own, theirs) ? refusal('criu-too-old', { version: own, sourceVersion: theirs }) : undefined;
+function criuMismatchReason(command: string, sourceVersion: string): Refusal | undefined {
+  if (sourceVersion === '') return undefined; // nothing is restored: it is born there
+  const localVersion = criuVersion(command);
+  if (localVersion === undefined) return refusal('criu-unavailable', { command });
+  return isOlderVersion(localVersion, sourceVersion)
+    ? refusal('criu-too-old', { version: localVersion, sourceVersion })
+    : undefined;
 }
 
-function cpuSentence({ cpuFeatures }: UnitDescription__Output): Refusal | undefined {
-  const lacking = lackingText(cpuFeatures, ownFeatures());
-  return lacking === undefined ? undefined : refusal('cpu-features-missing', { lacking });
+function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | undefined {
+  const missingFeatures = describeMissingFeatures(cpuFeatures, localCpuFeatures());
+  return missingFeatures === undefined ? undefined : refusal('cpu-features-missing', { missingFeatures });
 }
 
-function userSentence({ members }: UnitDescription__Output): Refusal | undefined {
-  return members
-    .map(({ uid, userName }) => otherUserReason(uid, userName))
+function userSentence({ processes }: TreeDescription__Output): Refusal | undefined {
+  return processes
+    .map(({ uid, userName }) => userMismatchReason(uid, userName))
     .find((reason) => reason !== undefined);
 }
 
 // What is born here opens its files itself, and all processes begin in one directory.
-async function compare(
-  { files, guest }: Pick<Machine, 'files' | 'guest'>,
-  unit: Pick<UnitDescription__Output, 'criuVersion' | 'files' | 'user'>,
-): Promise<Comparison> {
+async function compareWithLocalFiles(
+  { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
+  tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
+): Promise<FileComparison> {
   try {
-    const found = await compareFiles(files, guest.initPid, unit.user, unit.files);
-    const closed =
-      unit.criuVersion === '' ? found.entrusted[0] : found.entrusted.filter(({ use }) => use === 'cwd')[1];
-    return closed === undefined ? found : { reason: closedTo(closed), entrusted: [] };
+    const found = await compareFiles(files, guestNamespace.initPid, tree.user, tree.files);
+    const restrictedFile =
+      tree.criuVersion === '' ? found.rootOpened[0] : found.rootOpened.filter(({ use }) => use === 'cwd')[1];
+    return restrictedFile === undefined
+      ? found
+      : { reason: restrictedFileMessage(restrictedFile), rootOpened: [] };
   } catch (error) {
     return {
       reason: refusal('inspection-failed', { error: error instanceof Error ? error.message : String(error) }),
-      entrusted: [],
+      rootOpened: [],
     };
   }
 }
@@ -92,54 +100,58 @@ async function compare(
  * The same for a frozen unit that was promised a place: what it has open that it had not, or not in this way, when
  * it was announced. It must not have other users. `hasOwnFiles`: those of this node.
  */
-export async function checkFrozen(
-  agent: Pick<Machine, 'files' | 'guest' | 'peers'>,
-  announced: UnitDescription__Output,
-  frozen: UnitDescription__Output,
-  hasOwnFiles: boolean,
-): Promise<Result<readonly EntrustedFile[]>> {
-  const nameOf = ({ path, use, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
+export async function checkFrozenTree(
+  agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'peers'>,
+  announced: TreeDescription__Output,
+  frozen: TreeDescription__Output,
+  usesLocalFiles: boolean,
+): Promise<Result<readonly RootOpenedFile[]>> {
+  const keyOf = ({ path, use, mode, uid, gid, inode, fileSystem }: FileIdentity__Output): string =>
     [path, use, mode, uid, gid, inode, fileSystem].join('\0');
-  const known = new Set(announced.files.map(nameOf));
-  const files = frozen.files.filter((file) => !known.has(nameOf(file)));
-  const users = new Set(announced.members.map(({ uid }) => uid));
-  const other = frozen.members.find(({ uid }) => !users.has(uid));
-  const since =
-    other === undefined ? cpuSentence(frozen) : refusal('uid-changed', { pid: other.pid, uid: other.uid });
-  const { reason, entrusted } =
-    since === undefined
-      ? await compare(agent, { ...frozen, files: hasOwnFiles ? files : [] })
-      : { reason: since, entrusted: [] };
+  const announcedKeys = new Set(announced.files.map(keyOf));
+  const files = frozen.files.filter((file) => !announcedKeys.has(keyOf(file)));
+  const users = new Set(announced.processes.map(({ uid }) => uid));
+  const changedProcess = frozen.processes.find(({ uid }) => !users.has(uid));
+  const changeReason =
+    changedProcess === undefined
+      ? cpuMismatchReason(frozen)
+      : refusal('uid-changed', { pid: changedProcess.pid, uid: changedProcess.uid });
+  const { reason, rootOpened } =
+    changeReason === undefined
+      ? await compareWithLocalFiles(agent, { ...frozen, files: usesLocalFiles ? files : [] })
+      : { reason: changeReason, rootOpened: [] };
   return reason === undefined
-    ? ok(entrusted)
-    : refused(cannotAccept(agent.peers.self.name, frozen.unit?.pid ?? 0, reason));
+    ? ok(rootOpened)
+    : refused(cannotAccept(agent.peers.self.name, frozen.tree?.pid ?? 0, reason));
 }
 
-function imagesSentence(
-  { config, peers }: Pick<Machine, 'config' | 'peers'>,
-  { criuVersion: written, user, rssBytes }: UnitDescription__Output,
+function imageSpaceReason(
+  { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
+  { criuVersion: dumpCriuVersion, user, rssBytes }: TreeDescription__Output,
 ): Refusal | undefined {
   const { name } = peers.self;
-  const isHeldThere = written !== '' && noLazyReason(name, user !== null) !== '';
-  const full = fullReason(config.paths, isHeldThere ? rssBytes : 0);
-  return full === undefined ? undefined : refusal('node-out-of-disk', { node: name, shortage: full });
+  const needsFullImages = dumpCriuVersion !== '' && postcopyUnavailableReason(name, user !== null) !== '';
+  const capacityError = diskFullReason(config.paths, needsFullImages ? rssBytes : 0);
+  return capacityError === undefined
+    ? undefined
+    : refusal('node-out-of-disk', { node: name, shortage: capacityError });
 }
 
-function memorySentence(unit: UnitDescription__Output): Refusal | undefined {
+function memoryShortageReason(tree: TreeDescription__Output): Refusal | undefined {
   const { availableBytes, freeHugePagesBytes } = readMemory();
-  if (unit.rssBytes * MEMORY_MARGIN > availableBytes)
+  if (tree.rssBytes * MEMORY_MARGIN > availableBytes)
     return refusal('target-out-of-memory', {
-      needed: mebibytes(unit.rssBytes),
-      available: mebibytes(availableBytes),
+      needed: formatMebibytes(tree.rssBytes),
+      available: formatMebibytes(availableBytes),
     });
-  if (unit.hugePagesBytes > freeHugePagesBytes)
+  if (tree.hugePagesBytes > freeHugePagesBytes)
     return refusal('target-out-of-huge-pages', {
-      needed: mebibytes(unit.hugePagesBytes),
-      available: mebibytes(freeHugePagesBytes),
+      needed: formatMebibytes(tree.hugePagesBytes),
+      available: formatMebibytes(freeHugePagesBytes),
     });
   return undefined;
 }
 
-function mebibytes(bytes: number): string {
+function formatMebibytes(bytes: number): string {
   return `${Math.round(bytes / (1 << 20))} MiB`;
 }

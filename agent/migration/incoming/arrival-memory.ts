@@ -2,40 +2,40 @@
 // it will need, for its images lie in memory too.
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
-import { bytesText } from '../../../scheduler/state/quantities';
+import { formatBytes } from '../../../scheduler/state/quantities';
 
-interface Arriving {
+interface IncomingSize {
   readonly pid: number;
   readonly rssBytes: number;
 }
 
-export class ArrivalMemory {
-  private readonly bytes = new Map<number, number>();
+export class IncomingMemory {
+  private readonly reservedBytes = new Map<number, number>();
 
   /**
    * Counts a unit from now on, before anything is waited for, so that of many that ask at once no more are
    * taken than there is room for. Returns why it has to wait instead, as `whyFull`.
    */
-  claim(unit: Arriving, mostBytes: number, followingBytes: number): Refusal | undefined {
-    const full = this.whyFull(unit, mostBytes, followingBytes);
-    if (full === undefined) this.bytes.set(unit.pid, unit.rssBytes);
-    return full;
+  claim(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
+    const capacityError = this.whyFull(tree, maxBytes, postcopyBytes);
+    if (capacityError === undefined) this.reservedBytes.set(tree.pid, tree.rssBytes);
+    return capacityError;
   }
 
   /**
    * Why a unit would have to wait; one alone never has to. `followingBytes`: of programs that run here already
    * and miss memory yet.
    */
-  whyFull(unit: Arriving, mostBytes: number, followingBytes: number): Refusal | undefined {
-    const others = [...this.bytes].reduce(
-      (sum, [pid, bytes]) => sum + (pid === unit.pid ? 0 : bytes),
-      followingBytes,
+  whyFull(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
+    const otherBytes = [...this.reservedBytes].reduce(
+      (sum, [pid, bytes]) => sum + (pid === tree.pid ? 0 : bytes),
+      postcopyBytes,
     );
-    if (others > 0 && others + unit.rssBytes > mostBytes) {
+    if (otherBytes > 0 && otherBytes + tree.rssBytes > maxBytes) {
       return refusal('incoming-memory-limit', {
-        pending: bytesText(others),
-        needed: bytesText(unit.rssBytes),
-        maximum: bytesText(mostBytes),
+        pending: formatBytes(otherBytes),
+        needed: formatBytes(tree.rssBytes),
+        maximum: formatBytes(maxBytes),
       });
     }
     return undefined;
@@ -43,6 +43,6 @@ export class ArrivalMemory {
 
   /** It is here, or will not come. */
   release(pid: number): void {
-    this.bytes.delete(pid);
+    this.reservedBytes.delete(pid);
   }
 }

@@ -1,39 +1,39 @@
 // A unit on its way to this node, and the phases it goes through.
-import type { MoveMode, Refusal, Result, Step, UnitDescription__Output } from '../../../proto';
+import type { MigrationMode, Refusal, Result, Step, TreeDescription__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import type { PendingRef } from '../../../scheduler/handoff/target-copy';
-import type { BodyRecord } from '../../daemon/record-store';
-import type { EntrustedFile } from '../../criu/image-entrusted';
-import type { LazyMember } from '../../criu/lazy-pages';
+import type { GuestRecord } from '../../daemon/record-store';
+import type { RootOpenedFile } from '../../criu/image-entrusted';
+import type { LazyProcess } from '../../criu/lazy-pages';
 import type { NativeLink } from '../../native/native-link';
-import type { Pages } from '../../native/pages-link';
+import type { PagesLink } from '../../native/pages-link';
 import type { PlannedShim, ShimPlan } from './shim';
 
 /** Its home has announced it; the source freezes and dumps it. */
-export interface Expected {
+export interface ExpectedPhase {
   readonly name: 'expected';
   readonly plan: ShimPlan;
-  readonly entrusted: readonly EntrustedFile[];
+  readonly rootOpened: readonly RootOpenedFile[];
   /** Started meanwhile; undefined where nothing will be restored by CRIU. */
-  readonly early: Promise<Result<PlannedShim>> | undefined;
+  readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
 }
 
 /** What came with the images. */
 export interface ArrivedImages {
   /** The unit as it was when it was frozen. */
-  readonly description: UnitDescription__Output;
-  readonly mode: MoveMode;
+  readonly description: TreeDescription__Output;
+  readonly mode: MigrationMode;
   /** Memory that is not in the images. */
-  readonly lazy: readonly LazyMember[];
+  readonly lazy: readonly LazyProcess[];
 }
 
 export type RestorePlan = ShimPlan & ArrivedImages;
 
 /** Its shim has CRIU restore it, or has it begin if it is born here. */
-export interface Restoring {
+export interface RestoringPhase {
   readonly name: 'restoring';
   readonly plan: RestorePlan;
-  readonly early: Promise<Result<PlannedShim>> | undefined;
+  readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
   /** Once it is known which one restores it. */
   shim: NativeLink | undefined;
   /** Resolves when it is held, or with why it cannot be. */
@@ -41,23 +41,23 @@ export interface Restoring {
 }
 
 /** Complete and on record, and not one instruction run: its home decides. */
-export interface Held {
+export interface PausedPhase {
   readonly name: 'held';
   readonly shim: NativeLink;
-  readonly record: BodyRecord;
+  readonly record: GuestRecord;
   /** What restoring it took; empty if an earlier agent did it. */
   readonly steps: Required<Step>[];
 }
 
 /** It was given up, or died. */
-interface Undoing {
+interface RollingBackPhase {
   readonly name: 'undoing';
   /** Resolves when nothing of it is left. */
-  readonly undone: Promise<void>;
+  readonly rolledBack: Promise<void>;
 }
 
 /** Its shim was told to let it run: it is one of the node's bodies. */
-interface Running {
+interface RunningPhase {
   readonly name: 'running';
 }
 
@@ -65,9 +65,9 @@ interface Running {
  *   expected ──▶ restoring ──▶ held ──▶ running     (then it is one of the node's bodies)
  *       └─────────────┴──────────┴────▶ undoing     (then nothing of it is left)
  */
-export type Phase = Expected | Restoring | Held | Running | Undoing;
+export type IncomingPhase = ExpectedPhase | RestoringPhase | PausedPhase | RunningPhase | RollingBackPhase;
 
-const NEXT: Readonly<Record<Phase['name'], readonly Phase['name'][]>> = {
+const ALLOWED_TRANSITIONS: Readonly<Record<IncomingPhase['name'], readonly IncomingPhase['name'][]>> = {
   expected: ['restoring', 'undoing'],
   restoring: ['held', 'undoing'],
   held: ['running', 'undoing'],
@@ -75,57 +75,57 @@ const NEXT: Readonly<Record<Phase['name'], readonly Phase['name'][]>> = {
   undoing: [],
 };
 
-export interface IncomingUnit {
+export interface IncomingTree {
   readonly pid: number;
-  readonly incarnation: number;
+  readonly generation: number;
   /** Number of the attempt to move it. */
-  readonly move: number;
+  readonly migrationId: number;
   readonly nmigs: number;
   /** Node it comes from. */
   readonly source: number;
   readonly directory: string;
   /** The data connection; undefined if it is born here, or if that was gone when the agent started. */
-  readonly pages: Pages | undefined;
+  readonly pages: PagesLink | undefined;
   /** PIDs of its processes: as it was announced, and then as it was frozen. */
-  members: readonly number[];
+  processes: readonly number[];
   /** Changed by `enterPhase` alone. */
-  readonly phase: Phase;
+  readonly phase: IncomingPhase;
   /** When its home is asked next what became of the move. */
-  doubtTimer?: NodeJS.Timeout;
+  inDoubtTimer?: NodeJS.Timeout;
   /** Since when its home could not be asked; undefined: it answered last time. */
   silentSinceMs?: number | undefined;
 }
 
 /** The one place where a unit changes its phase. Throws where no step leads. */
-export function enterPhase(unit: IncomingUnit, next: Phase): void {
-  if (!NEXT[unit.phase.name].includes(next.name))
-    throw new Error(`${unit.pid} cannot be ${next.name} after ${unit.phase.name}`);
-  const changing: { phase: Phase } = unit;
-  changing.phase = next;
+export function enterPhase(tree: IncomingTree, next: IncomingPhase): void {
+  if (!ALLOWED_TRANSITIONS[tree.phase.name].includes(next.name))
+    throw new Error(`${tree.pid} cannot be ${next.name} after ${tree.phase.name}`);
+  const mutable: { phase: IncomingPhase } = tree;
+  mutable.phase = next;
 }
 
 /** Whether nothing that its home says can change any more what becomes of it. */
-export function isDecided({ phase }: IncomingUnit): boolean {
+export function isDecided({ phase }: IncomingTree): boolean {
   return phase.name === 'running' || phase.name === 'undoing';
 }
 
 /** What the decisions about it need to know. */
-export function pendingRef({ pid, incarnation, move, phase }: IncomingUnit): PendingRef {
+export function toPendingRef({ pid, generation, migrationId, phase }: IncomingTree): PendingRef {
   return {
     pid,
-    incarnation,
-    move,
-    isHeld: phase.name === 'held' && !phase.shim.closed,
-    isUndone: phase.name === 'undoing',
+    generation,
+    migrationId,
+    isPaused: phase.name === 'held' && !phase.shim.closed,
+    isRolledBack: phase.name === 'undoing',
   };
 }
 
 /** Why the home must not count on a unit it asks for. */
-export function notHeld(node: string, pid: number): Refusal {
+export function notPausedRefusal(node: string, pid: number): Refusal {
   return refusal('restored-copy-lost', { node, pid });
 }
 
 /** What the source hears of a unit that was not announced here, or given up. */
-export function notExpected(node: string, pid: number): Refusal {
+export function notExpectedRefusal(node: string, pid: number): Refusal {
   return refusal('images-not-expected', { node, pid });
 }

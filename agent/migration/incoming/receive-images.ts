@@ -1,26 +1,26 @@
 // The target's end of a move's data connection: images and memory as krg-pages brings them.
 import { randomBytes } from 'node:crypto';
-import { makeOwnDirectory } from '../../daemon/own-directory';
-import type { UnitRef } from '../../../scheduler/handoff/unit';
-import type { Machine } from '../../units/machine';
-import { numeric } from '../../cluster/numeric-address';
-import { credentialsFor } from '../data-link';
+import { makePrivateDirectory } from '../../daemon/own-directory';
+import type { TreeRef } from '../../../scheduler/handoff/unit';
+import type { AgentContext } from '../../units/machine';
+import { resolveAddress } from '../../cluster/numeric-address';
+import { tlsArgumentsFor } from '../data-link';
 import { FRAME } from '../../native/frames';
-import { openFinal } from '../../criu/pre-dump-rounds';
+import { createFinalDirectory } from '../../criu/pre-dump-rounds';
 import { expectedRanges } from '../../criu/lazy-pages';
-import { Pages } from '../../native/pages-link';
+import { PagesLink } from '../../native/pages-link';
 import { pagesId } from '../../native/native-link';
-import type { ArrivedImages, IncomingUnit } from './incoming-unit';
-import { readUnitFiles } from '../unit-manifest';
+import type { ArrivedImages, IncomingTree } from './incoming-unit';
+import { readManifest } from '../unit-manifest';
 
-const LISTEN_LIMIT_MS = 5000;
-const IMAGES_LIMIT_MS = 300_000;
-const MEMORY_LIMIT_MS = 400_000; // of a unit that is held meanwhile; post-copy has none
-const LOST_LIMIT_MS = 10_000; // a link that heals, and a sender that is started again, are back sooner
+const LISTEN_TIMEOUT_MS = 5000;
+const IMAGES_TIMEOUT_MS = 300_000;
+const MEMORY_TIMEOUT_MS = 400_000; // of a unit that is held meanwhile; post-copy has none
+const RECONNECT_TIMEOUT_MS = 10_000; // a link that heals, and a sender that is started again, are back sooner
 const TOKEN_BYTES = 32;
 
-export interface Listener {
-  readonly pages: Pages;
+export interface DataListener {
+  readonly pages: PagesLink;
   readonly port: number;
   readonly token: string;
 }
@@ -30,25 +30,25 @@ export interface Listener {
  * kept, and there is no more room; whoever sends more, or breaks off, is not heard again.
  */
 export async function listenForData(
-  agent: Machine,
-  unit: UnitRef,
+  agent: AgentContext,
+  tree: TreeRef,
   source: number,
   directory: string,
-  mostBytes?: number,
-): Promise<Listener> {
-  makeOwnDirectory(directory);
-  const address = await numeric(agent.peers.self.address);
+  maxBytes?: number,
+): Promise<DataListener> {
+  makePrivateDirectory(directory);
+  const address = await resolveAddress(agent.peers.self.address);
   const token = randomBytes(TOKEN_BYTES).toString('hex');
-  const pages = await Pages.start(agent, 'fetch', pagesId(unit));
+  const pages = await PagesLink.start(agent, 'fetch', pagesId(tree));
   try {
     pages.send(FRAME.listen, [
       `directory=${directory}`,
       `token=${token}`,
       `address=${address}`,
-      ...(mostBytes === undefined ? [] : [`most=${Math.max(1, Math.floor(mostBytes))}`]),
-      ...credentialsFor(agent, source),
+      ...(maxBytes === undefined ? [] : [`most=${Math.max(1, Math.floor(maxBytes))}`]),
+      ...tlsArgumentsFor(agent, source),
     ]);
-    await pages.until(() => pages.port !== undefined, LISTEN_LIMIT_MS, 'krg-pages does not listen');
+    await pages.until(() => pages.port !== undefined, LISTEN_TIMEOUT_MS, 'krg-pages does not listen');
     return { pages, port: pages.port ?? 0, token };
   } catch (error) {
     pages.end();
@@ -57,17 +57,17 @@ export async function listenForData(
 }
 
 /** Resolves when all images are there, with what they are of and how its memory goes. */
-export async function imagesArrived({ pages, directory }: IncomingUnit): Promise<ArrivedImages> {
+export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
   if (pages === undefined) throw new Error('nothing was agreed on');
-  await pages.until(() => pages.hasArrived, IMAGES_LIMIT_MS, 'the images have not come');
-  const { description, mode, lazy, ahead } = readUnitFiles(directory);
-  openFinal(directory, ahead);
+  await pages.until(() => pages.hasArrived, IMAGES_TIMEOUT_MS, 'the images have not come');
+  const { description, mode, lazy, precopyRounds } = readManifest(directory);
+  createFinalDirectory(directory, precopyRounds);
   return { description, mode, lazy };
 }
 
 /** Before CRIU restores: which memory it does not find in the images, and what must not run on without it. */
-export function expectMemory(
-  pages: Pages | undefined,
+export function announceLazyMemory(
+  pages: PagesLink | undefined,
   { lazy }: Pick<ArrivedImages, 'lazy'>,
   cgroup: string,
 ): void {
@@ -78,27 +78,27 @@ export function expectMemory(
  * The unit is restored and held: its memory comes from now on. In every mode but post-copy this resolves when
  * all of it is there.
  */
-export async function fillMemory(
-  pages: Pages | undefined,
+export async function fetchLazyMemory(
+  pages: PagesLink | undefined,
   { lazy, mode }: Pick<ArrivedImages, 'lazy' | 'mode'>,
 ): Promise<void> {
   if (pages === undefined || lazy.length === 0) return;
-  pages.send(FRAME.begin);
-  if (mode !== 'postcopy') await untilComplete(pages);
+  pages.send(FRAME.beginFill);
+  if (mode !== 'postcopy') await waitForAllMemory(pages);
 }
 
 // Nobody else ends the waiting for a source that is out of reach from here but not from the home.
-async function untilComplete(pages: Pages): Promise<void> {
+async function waitForAllMemory(pages: PagesLink): Promise<void> {
   const isComplete = (): boolean => pages.completion !== undefined;
-  for (const untilMs = performance.now() + MEMORY_LIMIT_MS; !isComplete();) {
+  for (const deadlineMs = performance.now() + MEMORY_TIMEOUT_MS; !isComplete();) {
     await pages.until(
       () => isComplete() || !pages.isLinked,
-      untilMs - performance.now(),
+      deadlineMs - performance.now(),
       'its memory has not come',
     );
     await pages.until(
       () => isComplete() || pages.isLinked,
-      LOST_LIMIT_MS,
+      RECONNECT_TIMEOUT_MS,
       'the connection for its memory broke and was not made again',
     );
   }

@@ -1,22 +1,22 @@
 // The host's end of a relay, which the home joins to a body: a sign that the move was committed.
 import type { TLSSocket } from 'node:tls';
 import { homeNode } from '../../../proto/pid';
-import { judgeJoin } from '../../../scheduler/handoff/target-copy';
-import type { Machine } from '../../units/machine';
-import { encodeRefused, FRAME, readJoin, type JoinedUnit } from '../../native/frames';
+import { decideJoin } from '../../../scheduler/handoff/target-copy';
+import type { AgentContext } from '../../units/machine';
+import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../native/frames';
 import { RelaySocket } from '../../cluster/relay-socket';
 import type { IncomingMigrations } from './incoming-migrations';
 
-const JOIN_LIMIT_MS = 3000; // whoever connects knows what it wants
+const JOIN_TIMEOUT_MS = 3000; // whoever connects knows what it wants
 
 /** What is frozen here to leave, by its cluster PID. */
-interface FrozenHere {
-  frozenIncarnation(pid: number): number | undefined;
-  lookNow(pid: number): void;
+interface FrozenTreeLookup {
+  frozenGeneration(pid: number): number | undefined;
+  queryHomeSoon(pid: number): void;
 }
 
 /** A node that wants to relay, as its certificate names it. */
-interface Joiner {
+interface RelayPeer {
   readonly socket: TLSSocket;
   readonly node: number;
 }
@@ -26,48 +26,48 @@ interface Joiner {
  * Everything after it is the body's business.
  */
 export function attachRelay(
-  agent: Pick<Machine, 'bodies' | 'peers'>,
-  frozen: FrozenHere,
+  agent: Pick<AgentContext, 'guests' | 'peers'>,
+  frozen: FrozenTreeLookup,
   incomingMigrations: IncomingMigrations,
-  { socket, node }: Joiner,
+  { socket, node }: RelayPeer,
 ): void {
   const relay = new RelaySocket(socket);
-  const limit = setTimeout(() => relay.close(), JOIN_LIMIT_MS);
-  relay.once('close', () => clearTimeout(limit));
+  const timer = setTimeout(() => relay.close(), JOIN_TIMEOUT_MS);
+  relay.once('close', () => clearTimeout(timer));
   relay.once('frame', (frame) => {
-    clearTimeout(limit);
+    clearTimeout(timer);
     if (frame.type !== FRAME.join) return relay.close();
-    const unit = readJoin(frame);
-    if (homeNode(unit.pid) !== node)
-      return refuse(relay, false, `only the home of ${unit.pid} may join it, not node ${node}`);
-    attach(agent, frozen, incomingMigrations, relay, unit).catch((error: unknown) =>
-      refuse(relay, false, String(error)),
+    const tree = readJoin(frame);
+    if (homeNode(tree.pid) !== node)
+      return refuseRelay(relay, false, `only the home of ${tree.pid} may join it, not node ${node}`);
+    attach(agent, frozen, incomingMigrations, relay, tree).catch((error: unknown) =>
+      refuseRelay(relay, false, String(error)),
     );
   });
 }
 
 async function attach(
-  agent: Pick<Machine, 'bodies' | 'peers'>,
-  frozen: FrozenHere,
+  agent: Pick<AgentContext, 'guests' | 'peers'>,
+  frozen: FrozenTreeLookup,
   incomingMigrations: IncomingMigrations,
   relay: RelaySocket,
-  { pid, incarnation }: JoinedUnit,
+  { pid, generation }: JoinTarget,
 ): Promise<void> {
   const name = agent.peers.self.name;
-  const ref = { pid, incarnation, move: 0 };
-  const verdict = judgeJoin(frozen.frozenIncarnation(pid), incomingMigrations.judgeGo(ref), ref);
+  const ref = { pid, generation, migrationId: 0 };
+  const verdict = decideJoin(frozen.frozenGeneration(pid), incomingMigrations.decideResume(ref), ref);
   if (verdict === 'frozen') {
-    frozen.lookNow(pid); // its home is asked what it has decided
-    return refuse(relay, false, `${pid} is frozen on ${name}`);
+    frozen.queryHomeSoon(pid); // its home is asked what it has decided
+    return refuseRelay(relay, false, `${pid} is frozen on ${name}`);
   }
-  const refusal = await incomingMigrations.go(ref);
-  const body = agent.bodies.get(pid);
-  if (verdict === 'gone' || refusal !== undefined || body?.record.incarnation !== incarnation)
-    return refuse(relay, true, `${name} runs no body ${pid} of that incarnation`);
-  if (!relay.closed) body.attach(relay); // a relay that is gone must not take the place of one that is there
+  const refusal = await incomingMigrations.resume(ref);
+  const guest = agent.guests.get(pid);
+  if (verdict === 'gone' || refusal !== undefined || guest?.record.generation !== generation)
+    return refuseRelay(relay, true, `${name} runs no body ${pid} of that incarnation`);
+  if (!relay.closed) guest.attach(relay); // a relay that is gone must not take the place of one that is there
 }
 
-function refuse(relay: RelaySocket, gone: boolean, sentence: string): void {
-  relay.send(FRAME.refused, encodeRefused(gone, sentence));
+function refuseRelay(relay: RelaySocket, isGone: boolean, message: string): void {
+  relay.send(FRAME.refused, encodeRefused(isGone, message));
   relay.finish();
 }

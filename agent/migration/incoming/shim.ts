@@ -1,45 +1,45 @@
 // The shim of a unit that arrives: started in the guest namespace, and told what to restore (PLAN and START
 // of docs/native-protocol.md).
 import { bytesOf } from '../../../proto/byte-text';
-import { letBeEntered, makeOwnDirectory } from '../../daemon/own-directory';
+import { makeTraversable, makePrivateDirectory } from '../../daemon/own-directory';
 import { join } from 'node:path';
-import type { UnitDescription__Output } from '../../../proto';
-import type { Machine } from '../../units/machine';
-import type { RoomRecord } from '../../daemon/record-store';
+import type { TreeDescription__Output } from '../../../proto';
+import type { AgentContext } from '../../units/machine';
+import type { SandboxRecord } from '../../daemon/record-store';
 import { startDaemon } from '../../linux/child-process';
 import { restoreRequest } from '../../criu/criu';
-import { inheritedFiles, openingLines, type HandedFile } from '../../criu/image-entrusted';
+import { inheritFdEntries, rootOpenArguments, type InheritedFile } from '../../criu/image-entrusted';
 import { socketSettings } from '../../criu/image-sockets';
 import { terminalSizes } from '../../criu/images';
-import { NO_SETTINGS, rankLines, userLines } from '../../criu/user-images';
+import { NO_CONFIG_ARGUMENT, schedulingAttributeLines, userPlanLines } from '../../criu/user-images';
 import { FRAME } from '../../native/frames';
-import { pagesId, untilEnded, type NativeLink } from '../../native/native-link';
+import { pagesId, waitForClose, type NativeLink } from '../../native/native-link';
 import type { ClocksUs } from '../../linux/proc/clocks';
 
-const FIRST_DESCRIPTOR = 200; // CRIU's own descriptors are far above or below; one number a channel
-const COMING = 1.5; // times the memory of a unit: what CRIU takes while it restores
-const PLAN_LIMIT_MS = 3000;
-const SENTENCE_AT = 4; // of FAILED, behind the status
-const PROGRAM_PIECE_BYTES = 512 << 10; // a frame has 1 MiB at most
+const FIRST_CHANNEL_FD = 200; // CRIU's own descriptors are far above or below; one number a channel
+const RESTORE_MEMORY_FACTOR = 1.5; // times the memory of a unit: what CRIU takes while it restores
+const PLAN_TIMEOUT_MS = 3000;
+const FAILED_MESSAGE_OFFSET = 4; // of FAILED, behind the status
+const PROGRAM_CHUNK_BYTES = 512 << 10; // a frame has 1 MiB at most
 
 export interface ShimPlan {
   readonly pid: number;
-  readonly incarnation: number;
-  readonly move: number;
-  readonly description: UnitDescription__Output;
+  readonly generation: number;
+  readonly migrationId: number;
+  readonly description: TreeDescription__Output;
   readonly directory: string;
   /** Of a unit that begins here instead of being restored. */
   readonly program?: Buffer | undefined;
   /** How far its clocks are from those of this node's kernel. */
   readonly clockOffsets: ClocksUs;
   /** Where it sees its home's files; undefined: this node's own are those. */
-  readonly room?: RoomRecord | undefined;
+  readonly sandbox?: SandboxRecord | undefined;
   /** Node whose files those are; undefined: its home's. */
-  readonly filesOf?: number | undefined;
+  readonly fileServerNode?: number | undefined;
   /** Its images come from a host: root gives it nothing by their word. */
-  readonly isFromHost?: boolean;
+  readonly isFromUntrusted?: boolean;
   /** Known once its images are here. */
-  readonly handed?: readonly HandedFile[];
+  readonly handedFiles?: readonly InheritedFile[];
 }
 
 /** A shim with its CRIU, both waiting: made for exactly this plan. */
@@ -52,24 +52,25 @@ export interface PlannedShim {
  * Starts the shim of one incarnation, and CRIU in it. Rejects with what it said when it does not come up, or
  * cannot do what the plan says.
  */
-export async function planShim(agent: Machine, plan: ShimPlan): Promise<PlannedShim> {
-  if (plan.program === undefined) makeOwnDirectory(plan.directory);
+export async function planShim(agent: AgentContext, plan: ShimPlan): Promise<PlannedShim> {
+  if (plan.program === undefined) makePrivateDirectory(plan.directory);
   // CRIU goes back there from its room as its user, before the images are his
-  if (plan.program === undefined && plan.description.user !== null) letBeEntered(plan.directory);
+  if (plan.program === undefined && plan.description.user !== null) makeTraversable(plan.directory);
   const { limits } = plan.description;
-  const comingBytes = COMING * plan.description.rssBytes;
-  if (limits !== null) agent.cgroups.count(`bodies/${plan.pid}.${plan.incarnation}`, limits, comingBytes);
-  const payload = planPayload(agent, plan, agent.cgroups.make(cgroupOf(plan)));
+  const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
+  if (limits !== null)
+    agent.cgroups.enableAccounting(`bodies/${plan.pid}.${plan.generation}`, limits, restoreBytes);
+  const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)));
   const link = await startShim(agent, plan);
   try {
-    const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_LIMIT_MS);
+    const answer = link.expect([FRAME.planned, FRAME.failed], PLAN_TIMEOUT_MS);
     link.send(FRAME.plan, payload);
-    const { type, payload: said } = await answer;
-    if (type === FRAME.failed) throw new Error(said.subarray(SENTENCE_AT).toString('utf8'));
+    const { type, payload: output } = await answer;
+    if (type === FRAME.failed) throw new Error(output.subarray(FAILED_MESSAGE_OFFSET).toString('utf8'));
     return { link, payload };
   } catch (error) {
     link.send(FRAME.abort);
-    await untilEnded(link); // the next one needs its name
+    await waitForClose(link); // the next one needs its name
     throw error;
   }
 }
@@ -78,124 +79,124 @@ export async function planShim(agent: Machine, plan: ShimPlan): Promise<PlannedS
  * The one that was started before the unit was frozen, unless that has died or the unit has changed since:
  * then another one.
  */
-export async function shimFor(
-  agent: Machine,
+export async function reuseOrStartShim(
+  agent: AgentContext,
   plan: ShimPlan,
-  early: PlannedShim | undefined,
+  earlyShim: PlannedShim | undefined,
 ): Promise<PlannedShim> {
-  if (early === undefined) return planShim(agent, plan);
+  if (earlyShim === undefined) return planShim(agent, plan);
   if (
-    !early.link.closed &&
-    early.payload.equals(planPayload(agent, plan, agent.cgroups.path(cgroupOf(plan))))
+    !earlyShim.link.closed &&
+    earlyShim.payload.equals(planPayload(agent, plan, agent.cgroups.path(restoreCgroupName(plan))))
   )
-    return early;
-  early.link.send(FRAME.abort);
-  await untilEnded(early.link); // the next one needs its name
+    return earlyShim;
+  earlyShim.link.send(FRAME.abort);
+  await waitForClose(earlyShim.link); // the next one needs its name
   return planShim(agent, plan);
 }
 
 async function startShim(
-  { guest, nativeDirectory, nativeSockets }: Machine,
+  { guestNamespace, nativeDirectory, nativeSockets }: AgentContext,
   plan: ShimPlan,
 ): Promise<NativeLink> {
   const id = pagesId(plan);
-  const { pid, incarnation, description } = plan;
-  const command = [join(nativeDirectory, 'krg-shim'), ...[pid, incarnation, description.shim].map(String)];
+  const { pid, generation, description } = plan;
+  const command = [join(nativeDirectory, 'krg-shim'), ...[pid, generation, description.shimPid].map(String)];
   const environment = { KRG_ADDRESS: nativeSockets.address('shim', id) };
-  await startDaemon('krg-shim', [...guest.enter, ...command], environment);
+  await startDaemon('krg-shim', [...guestNamespace.commandPrefix, ...command], environment);
   return nativeSockets.open('shim', id);
 }
 
 // CRIU puts all members into the root's capability cgroup.
-function cgroupOf({ pid, incarnation, description }: ShimPlan): string {
-  return `bodies/${pid}.${incarnation}/${description.members[0]?.capabilities || 'none'}`;
+function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
+  return `bodies/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
 // What PLAN says: NUL-terminated strings.
-function planPayload(agent: Machine, plan: ShimPlan, cgroup: string): Buffer {
-  const { description, program, room, handed = [] } = plan;
-  const open = description.channels.filter((channel) => channel.fd >= 0);
-  return strings([
+function planPayload(agent: AgentContext, plan: ShimPlan, cgroup: string): Buffer {
+  const { description, program, sandbox, handedFiles = [] } = plan;
+  const openChannels = description.channels.filter((channel) => channel.fd >= 0);
+  return encodeStrings([
     `cgroup=${cgroup}`,
     ...(program === undefined ? criuLines(agent, plan) : ['birth=1']),
-    ...open.map(
+    ...openChannels.map(
       (channel) =>
-        `chan=${channel.id}:${channel.kind}:${channel.direction}:${FIRST_DESCRIPTOR + channel.id}${channel.shared ? ':s' : ''}`,
+        `chan=${channel.id}:${channel.kind}:${channel.direction}:${FIRST_CHANNEL_FD + channel.id}${channel.shared ? ':s' : ''}`,
     ),
-    ...open
+    ...openChannels
       .filter((channel) => channel.kind === 'file')
       .map((channel) => `file=${channel.id}:${channel.pid}:${channel.fd}`),
-    ...open
+    ...openChannels
       .filter((channel) => channel.kind === 'tty' && channel.tty !== '')
       .map((channel) => `tty=${channel.id}:${channel.tty}`),
     ...terminalLines(description),
-    ...openingLines(handed),
-    ...(room === undefined ? [] : [`room=${room.holder}`]),
+    ...rootOpenArguments(handedFiles),
+    ...(sandbox === undefined ? [] : [`room=${sandbox.holderPid}`]),
   ]);
 }
 
 function criuLines(
-  { config, failpoints, nativeDirectory }: Machine,
-  { description: { user, members }, directory, clockOffsets, room }: ShimPlan,
+  { config, failpoints, nativeDirectory }: AgentContext,
+  { description: { user, processes }, directory, clockOffsets, sandbox }: ShimPlan,
 ): string[] {
   const command = failpoints.command('criu-restore', config.criu.command);
   return [
     `log=${join(directory, 'criu.out')}`,
     ...command.map((element) => `arg=${element}`),
     `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
-    ...(user !== null || room !== undefined ? [`arg=${NO_SETTINGS}`, `place=${directory}`] : []),
-    ...(user === null ? [] : userLines(user, clockOffsets, members[0]?.capabilities ?? '')),
+    ...(user !== null || sandbox !== undefined ? [`arg=${NO_CONFIG_ARGUMENT}`, `place=${directory}`] : []),
+    ...(user === null ? [] : userPlanLines(user, clockOffsets, processes[0]?.capabilities ?? '')),
   ];
 }
 
-function terminalLines({ terminals }: UnitDescription__Output): string[] {
+function terminalLines({ terminals }: TreeDescription__Output): string[] {
   if (terminals === null) return [];
-  const { own, holders, leaders, detached } = terminals;
+  const { internal: ownTerminals, masterHolders, sessionLeaders, detached } = terminals;
   return [
-    ...own.map(({ index, path }) => `own=${index}:${path}`),
-    ...holders.map(({ pid, index }) => `holds=${pid}:${index}`),
-    ...leaders.map(({ pid, index }) => `leader=${pid}:${index}`),
+    ...ownTerminals.map(({ index, path }) => `own=${index}:${path}`),
+    ...masterHolders.map(({ pid, index }) => `holds=${pid}:${index}`),
+    ...sessionLeaders.map(({ pid, index }) => `leader=${pid}:${index}`),
     ...(detached.length > 0 ? [`detached=${detached.join(',')}`] : []),
   ];
 }
 
 /** Has the unit begin, as its program says, up to where it is held. */
-export function startBirth(shim: NativeLink, pid: number, program: Buffer): void {
-  for (let at = 0; at < program.length; at += PROGRAM_PIECE_BYTES)
-    shim.send(FRAME.program, program.subarray(at, at + PROGRAM_PIECE_BYTES));
-  shim.send(FRAME.start, strings([`root=${pid}`, `pids=${pid}`]));
+export function startLaunch(shim: NativeLink, pid: number, program: Buffer): void {
+  for (let offset = 0; offset < program.length; offset += PROGRAM_CHUNK_BYTES)
+    shim.send(FRAME.program, program.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
+  shim.send(FRAME.start, encodeStrings([`root=${pid}`, `pids=${pid}`]));
 }
 
 /**
  * What START says: who is restored, and the request for CRIU. `isLazy`: memory is missing from the images.
  */
 export function startPayload(
-  { pid, description, directory, room, isFromHost = false, handed = [] }: ShimPlan,
+  { pid, description, directory, sandbox, isFromUntrusted = false, handedFiles = [] }: ShimPlan,
   isLazy: boolean,
 ): Buffer {
-  const place = room === undefined && description.user === null ? directory : '.'; // it was started there
+  const imageDirectory = sandbox === undefined && description.user === null ? directory : '.'; // it was started there
   // CRIU opens files by their names
   const inherited = description.channels.filter((channel) => channel.fd >= 0 && channel.kind !== 'file');
   const inherit = [
-    ...inherited.map(({ id, kind, key }) => ({ fd: FIRST_DESCRIPTOR + id, kind, key })),
-    ...inheritedFiles(handed),
+    ...inherited.map(({ id, kind, key }) => ({ fd: FIRST_CHANNEL_FD + id, kind, key })),
+    ...inheritFdEntries(handedFiles),
   ];
   const sizes =
-    (description.terminals?.own.length ?? 0) > 0
+    (description.terminals?.internal.length ?? 0) > 0
       ? [...terminalSizes(directory)].map(([index, size]) => `size=${index}:${size}`)
       : [];
   const sockets = inherited.filter((channel) => channel.kind === 'sock');
   const settings = sockets.length === 0 ? new Map<string, string>() : socketSettings(directory);
-  return strings([
+  return encodeStrings([
     `root=${pid}`,
-    `pids=${description.members.map((member) => member.pid).join(',')}`,
+    `pids=${description.processes.map((process) => process.pid).join(',')}`,
     ...sizes,
-    ...(description.user === null || isFromHost ? [] : rankLines(directory)),
+    ...(description.user === null || isFromUntrusted ? [] : schedulingAttributeLines(directory)),
     ...sockets.map(({ id, key }) => `socket=${id}:${settings.get(key) ?? '0'}`),
-    `request=${restoreRequest({ directory: place, inherit, isLazy, isUsers: description.user !== null }).toString('hex')}`,
+    `request=${restoreRequest({ directory: imageDirectory, inherit, isLazy, isUnprivileged: description.user !== null }).toString('hex')}`,
   ]);
 }
 
-function strings(texts: readonly string[]): Buffer {
+function encodeStrings(texts: readonly string[]): Buffer {
   return bytesOf(texts.map((text) => `${text}\0`).join(''));
 }

@@ -1,60 +1,60 @@
 // Makes it as if a unit had never arrived: shim, CRIU, cgroup and images go.
-import { removeOwnDirectory } from '../../daemon/own-directory';
+import { removePrivateDirectory } from '../../daemon/own-directory';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Machine } from '../../units/machine';
+import type { AgentContext } from '../../units/machine';
 import { FRAME } from '../../native/frames';
-import { untilEnded, type NativeLink } from '../../native/native-link';
-import type { Expected, Held, IncomingUnit, Restoring } from './incoming-unit';
+import { waitForClose, type NativeLink } from '../../native/native-link';
+import type { ExpectedPhase, PausedPhase, IncomingTree, RestoringPhase } from './incoming-unit';
 
-const RESTORE_END_MS = 2000; // a restore whose shim was told to end
+const RESTORE_EXIT_TIMEOUT_MS = 2000; // a restore whose shim was told to end
 
 /**
  * Resolves when nothing of it is left, or only a restore that hangs, which is cleaned up after when it ends.
  * `from`: the phase in which it was given up. `isReplaced`: the next attempt has cgroup and directory by now, which have
  * the same names.
  */
-export async function undoArrival(
-  agent: Pick<Machine, 'bodies' | 'files' | 'log'>,
-  unit: IncomingUnit,
-  from: Expected | Restoring | Held,
+export async function rollBackArrival(
+  agent: Pick<AgentContext, 'guests' | 'files' | 'log'>,
+  tree: IncomingTree,
+  phase: ExpectedPhase | RestoringPhase | PausedPhase,
   isReplaced: () => boolean,
 ): Promise<void> {
-  unit.pages?.end();
-  const shim = await shimOf(from);
-  await agent.files.forgetLocks(agent.bodies.members(unit));
+  tree.pages?.end();
+  const shim = await shimOf(phase);
+  await agent.files.clearRobustLists(agent.guests.outerPidsOf(tree));
   shim?.send(FRAME.abort);
-  await eraseBody(agent, unit);
-  if (shim !== undefined) await untilEnded(shim);
-  const restored = from.name === 'restoring' ? from.outcome : Promise.resolve(undefined);
+  await eraseGuest(agent, tree);
+  if (shim !== undefined) await waitForClose(shim);
+  const restored = phase.name === 'restoring' ? phase.outcome : Promise.resolve(undefined);
   const removeAll = async (): Promise<void> => {
     shim?.close();
-    if (from.name === 'restoring') from.shim?.close(); // it may have begun to start another one
+    if (phase.name === 'restoring') phase.shim?.close(); // it may have begun to start another one
     if (isReplaced()) return;
-    await eraseBody(agent, unit);
-    removeOwnDirectory(unit.directory);
+    await eraseGuest(agent, tree);
+    removePrivateDirectory(tree.directory);
   };
-  const isLate = await Promise.race([
+  const isTimedOut = await Promise.race([
     restored.then(() => false),
-    delay(RESTORE_END_MS, true, { ref: false }),
+    delay(RESTORE_EXIT_TIMEOUT_MS, true, { ref: false }),
   ]);
   await removeAll(); // a CRIU that was just being started may have come into the cgroup since
-  if (isLate)
+  if (isTimedOut)
     restored
       .then(removeAll)
-      .catch((error: unknown) => agent.log.error({ pid: unit.pid, error: String(error) }, 'cannot clean up'));
+      .catch((error: unknown) => agent.log.error({ pid: tree.pid, error: String(error) }, 'cannot clean up'));
 }
 
-async function shimOf(phase: Expected | Restoring | Held): Promise<NativeLink | undefined> {
+async function shimOf(phase: ExpectedPhase | RestoringPhase | PausedPhase): Promise<NativeLink | undefined> {
   if (phase.name !== 'expected' && phase.shim !== undefined) return phase.shim;
-  const early = phase.name === 'held' ? undefined : await phase.early;
-  return early?.ok === true ? early.value.link : undefined;
+  const earlyShim = phase.name === 'held' ? undefined : await phase.earlyShim;
+  return earlyShim?.ok === true ? earlyShim.value.link : undefined;
 }
 
-async function eraseBody(
-  { bodies, log }: Pick<Machine, 'bodies' | 'log'>,
-  { pid, incarnation }: IncomingUnit,
+async function eraseGuest(
+  { guests, log }: Pick<AgentContext, 'guests' | 'log'>,
+  { pid, generation }: IncomingTree,
 ): Promise<void> {
-  await bodies
-    .erase(pid, incarnation)
+  await guests
+    .erase(pid, generation)
     .catch((error: unknown) => log.warn({ pid, error: String(error) }, 'abort'));
 }

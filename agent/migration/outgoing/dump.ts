@@ -1,45 +1,45 @@
 // Writes the images of a frozen unit: runs CRIU and puts right in them what CRIU cannot carry.
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
-import { dumpRequest, explainFailure, missingFromDump, type DumpOptions } from '../../criu/criu';
+import { dumpRequest, explainFailure, incompleteDumpRefusal, type DumpOptions } from '../../criu/criu';
 import { renamePipes } from '../../criu/image-pipes';
 import { changeFileLocks, type ImageLock } from '../../criu/image-locks';
-import { disconnectServices, forgetAcceptedNames } from '../../criu/image-sockets';
-import { forgetForeignSessions, forgetSizes, nameExternalFiles } from '../../criu/images';
-import { makeEager } from '../../criu/image-pagemaps';
+import { disconnectServices, clearAcceptedSocketNames } from '../../criu/image-sockets';
+import { clearForeignSessions, clearFileSizes, nameExternalFiles } from '../../criu/images';
+import { clearLazyFlags } from '../../criu/image-pagemaps';
 import { coreOf, isStopped, pendingSignals } from '../../criu/image-signals';
 import { hasPosixTimers, makeTimersRelative, rearmTimers } from '../../criu/image-timers';
-import { takeImages } from '../../criu/user-images';
-import { FREEZER_INSIDE, type CriuWorker } from '../../criu/worker';
-import { withFreezer } from './freezer-link';
-import type { FrozenUnit, FrozenUnits } from './frozen-units';
+import { collectImages } from '../../criu/user-images';
+import { SANDBOX_FREEZER_PATH, type CriuWorker } from '../../criu/worker';
+import { withFreezerLink } from './freezer-link';
+import type { FrozenTree, FrozenTrees } from './frozen-units';
 import { Cgroups } from '../../linux/cgroups';
 import { listTasks } from '../../linux/proc/proc';
 import { readSignals } from '../../linux/proc/threads';
 import type { NodeProcess } from '../../linux/process-table';
-import type { HeldFd } from '../../native/channel';
+import type { ProcessFd } from '../../native/channel';
 import type { StepTimer } from '../../daemon/step-timer';
-import { resumeWaits, type SeenThread } from './thread-waits';
+import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 
-const DUMP_LIMIT_MS = 120_000; // a dump that takes longer than this is stuck; the unit is thawed
+const DUMP_TIMEOUT_MS = 120_000; // a dump that takes longer than this is stuck; the unit is thawed
 // their numbers are handed to the deputy through the memory of the program it replaces
-const MOST_SEEN = 1000;
+const MAX_PENDING_SIGNALS = 1000;
 
 /** What is known of a frozen unit besides its record. */
-export interface Found {
+export interface DumpInputs {
   /** What its threads waited for when they were frozen. */
-  readonly waits: ReadonlyMap<number, SeenThread>;
+  readonly waits: ReadonlyMap<number, ThreadWait>;
   /** Some of its memory stays out of the images. */
   readonly isLazy: boolean;
   /** Whoever restores it finds the very files that it has here, not copies. */
   readonly areSameFiles: boolean;
   /** As UnitFacts has it. */
-  readonly elsewhere: ReadonlyMap<string, string>;
+  readonly foreignMountFiles: ReadonlyMap<string, string>;
   /** Descriptors with locks on files that go along, and locks that are its home's to know: those count. */
-  readonly going: readonly HeldFd[];
+  readonly transferredLocks: readonly ProcessFd[];
   readonly locks: readonly ImageLock[];
   /** Inodes of its connections to services of its home. */
-  readonly services: ReadonlySet<number>;
+  readonly serviceSocketInodes: ReadonlySet<number>;
 }
 
 interface ThreadSignals {
@@ -50,115 +50,130 @@ interface ThreadSignals {
 
 /** Dumps into the unit's directory by way of this worker. */
 export async function runDump(
-  frozen: FrozenUnits,
-  unit: FrozenUnit,
+  frozen: FrozenTrees,
+  tree: FrozenTree,
   root: NodeProcess,
   criu: CriuWorker,
-  { waits, isLazy, areSameFiles, elsewhere, going, locks, services }: Found,
+  {
+    waits,
+    isLazy,
+    areSameFiles,
+    foreignMountFiles,
+    transferredLocks,
+    locks,
+    serviceSocketInodes,
+  }: DumpInputs,
   stepTimer: StepTimer,
 ): Promise<Refusal | undefined> {
-  const { native, channels, members, pid } = unit.record;
-  const guest = root.place === 'guest';
-  const asked = askToDump(frozen, criu, unit, {
-    pid: guest ? root.pid : root.hostPid,
+  const { isOriginal, channels, processes, pid } = tree.record;
+  const isGuest = root.kind === 'guest';
+  const dumping = requestDump(frozen, criu, tree, {
+    pid: isGuest ? root.pid : root.outerPid,
     channels,
-    elsewhere: [...elsewhere.keys(), ...[...services].map((inode) => `unix[${inode}]`)],
-    locked: going.length > 0 || members.some((member) => member.kept.length > 0),
-    parent: unit.ahead > 0 && unit.memory === undefined ? String(unit.ahead) : undefined,
+    externalKeys: [...foreignMountFiles.keys(), ...[...serviceSocketInodes].map((inode) => `unix[${inode}]`)],
+    hasFileLocks: transferredLocks.length > 0 || processes.some((process) => process.keptFds.length > 0),
+    parent:
+      tree.precopyRounds > 0 && tree.precopyTracker === undefined ? String(tree.precopyRounds) : undefined,
   });
-  unit.dumped = asked.catch(() => undefined);
-  const status = await asked;
+  tree.dumped = dumping.catch(() => undefined);
+  const status = await dumping;
   stepTimer.end('dump');
   if (status !== 0)
     return refusal('criu-dump-failed', {
       pid,
       comm: root.stat.comm,
-      error: explainFailure(unit.directory, 'dump', status),
+      error: explainFailure(tree.directory, 'dump', status),
     });
-  if (isLazy) makeEager(unit.directory);
-  forgetForeignSessions(
-    unit.directory,
-    members.map((member) => member.pid),
+  if (isLazy) clearLazyFlags(tree.directory);
+  clearForeignSessions(
+    tree.directory,
+    processes.map((process) => process.pid),
   );
   // Those that stay are held by processes there; taken at the target they would wait for those for ever.
-  const isGoing = (holder: number, fd: number): boolean =>
-    going.some((held) => held.pid === holder && held.fd.fd === fd) &&
-    !locks.some((lock) => lock.pid === holder && lock.fd === fd);
-  changeFileLocks(unit.directory, isGoing, locks);
-  nameExternalFiles(unit.directory, elsewhere);
-  forgetAcceptedNames(unit.directory);
-  disconnectServices(unit.directory, services);
-  forgetSizes(unit.directory, areSameFiles);
-  renamePipes(unit.directory, channels);
-  const rejection = native ? noteSignals(frozen, unit, guest) : undefined;
-  resumeWaits(unit.directory, waits);
-  makeTimersRelative(unit.directory);
-  for (const { hostPid } of members)
-    rearmDueTimers(unit.directory, hostPid, ({ tid, innerTid }) => (guest ? innerTid : tid));
-  return rejection ?? missingFromDump(pid, unit.directory);
+  const isTransferable = (holderPid: number, fd: number): boolean =>
+    transferredLocks.some((descriptor) => descriptor.pid === holderPid && descriptor.fd.fd === fd) &&
+    !locks.some((lock) => lock.pid === holderPid && lock.fd === fd);
+  changeFileLocks(tree.directory, isTransferable, locks);
+  nameExternalFiles(tree.directory, foreignMountFiles);
+  clearAcceptedSocketNames(tree.directory);
+  disconnectServices(tree.directory, serviceSocketInodes);
+  clearFileSizes(tree.directory, areSameFiles);
+  renamePipes(tree.directory, channels);
+  const rejection = isOriginal ? recordPendingSignals(frozen, tree, isGuest) : undefined;
+  patchWaitsInImages(tree.directory, waits);
+  makeTimersRelative(tree.directory);
+  for (const { outerPid } of processes)
+    rearmDueTimers(tree.directory, outerPid, ({ tid, innerTid }) => (isGuest ? innerTid : tid));
+  return rejection ?? incompleteDumpRefusal(pid, tree.directory);
 }
 
 // Resolves with CRIU's status when the images are in the unit's directory. In a room it has the rights of the user
 // whose room it is, writes where he may, and insists on being able to freeze the unit.
-async function askToDump(
-  frozen: FrozenUnits,
+async function requestDump(
+  frozen: FrozenTrees,
   criu: CriuWorker,
-  unit: FrozenUnit,
-  options: Omit<DumpOptions, 'directory' | 'freezeCgroup' | 'isUsers'>,
+  tree: FrozenTree,
+  options: Omit<DumpOptions, 'directory' | 'freezeCgroup' | 'isUnprivileged'>,
 ): Promise<number | null> {
-  const { directory, freezeCgroup } = unit;
-  const { inside } = criu;
-  if (inside === undefined)
-    return withFreezer(frozen, unit, (freezer) =>
-      criu.ask(dumpRequest({ ...options, directory, freezeCgroup: freezer }), DUMP_LIMIT_MS),
+  const { directory, freezeCgroup } = tree;
+  const { sandbox } = criu;
+  if (sandbox === undefined)
+    return withFreezerLink(frozen, tree, (freezer) =>
+      criu.request(dumpRequest({ ...options, directory, freezeCgroup: freezer }), DUMP_TIMEOUT_MS),
     );
-  const isUsers = inside.user !== null;
-  const request = dumpRequest({ ...options, directory: '.', freezeCgroup: FREEZER_INSIDE, isUsers });
-  if (isUsers) Cgroups.letFreeze(freezeCgroup, inside.user.uid);
+  const runsAsUser = sandbox.user !== null;
+  const request = dumpRequest({
+    ...options,
+    directory: '.',
+    freezeCgroup: SANDBOX_FREEZER_PATH,
+    isUnprivileged: runsAsUser,
+  });
+  if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, sandbox.user.uid);
   try {
-    return await criu.ask(request, DUMP_LIMIT_MS);
+    return await criu.request(request, DUMP_TIMEOUT_MS);
   } finally {
-    if (isUsers) Cgroups.letFreeze(freezeCgroup, 0);
-    await takeImages(inside.place, directory);
+    if (runsAsUser) Cgroups.chownFreezer(freezeCgroup, 0);
+    await collectImages(sandbox.place, directory);
   }
 }
 
 // The process is still frozen. `numberOf`: by which number the images know a thread.
 function rearmDueTimers(
   directory: string,
-  hostPid: number,
-  numberOf: (thread: ThreadSignals) => number,
+  outerPid: number,
+  imageTidOf: (thread: ThreadSignals) => number,
 ): void {
   const read = (tid: number): ThreadSignals[] => {
-    const signals = readSignals(hostPid, tid);
+    const signals = readSignals(outerPid, tid);
     return signals === undefined ? [] : [{ ...signals, tid }];
   };
-  const [first] = read(hostPid);
+  const [first] = read(outerPid);
   if (first === undefined) return;
-  const threads = hasPosixTimers(coreOf(directory, numberOf(first)))
-    ? listTasks(hostPid).flatMap(read)
+  const threads = hasPosixTimers(coreOf(directory, imageTidOf(first)))
+    ? listTasks(outerPid).flatMap(read)
     : [first];
-  const waiting = threads.reduce((all, { pending }) => all | pending, 0n);
-  if (waiting === 0n) return;
-  const known = threads.flatMap((thread) => pendingSignals(coreOf(directory, numberOf(thread))));
-  const late = known.reduce((left, signal) => left & ~(1n << BigInt(signal - 1)), waiting);
-  if (late !== 0n) rearmTimers(directory, numberOf(first), late);
+  const pendingMask = threads.reduce((all, { pending }) => all | pending, 0n);
+  if (pendingMask === 0n) return;
+  const dumpedSignals = threads.flatMap((thread) => pendingSignals(coreOf(directory, imageTidOf(thread))));
+  const lateMask = dumpedSignals.reduce((mask, signal) => mask & ~(1n << BigInt(signal - 1)), pendingMask);
+  if (lateMask !== 0n) rearmTimers(directory, imageTidOf(first), lateMask);
 }
 
 // By what criu found, not by what /proc says now: a signal that came after it waits for the deputy.
-function noteSignals(frozen: FrozenUnits, unit: FrozenUnit, guest: boolean): Refusal | undefined {
-  const members = unit.record.members.map((member) => {
-    const core = coreOf(unit.directory, guest ? member.pid : member.hostPid);
-    return { ...member, seen: pendingSignals(core), wasStopped: isStopped(core) };
+function recordPendingSignals(frozen: FrozenTrees, tree: FrozenTree, isGuest: boolean): Refusal | undefined {
+  const processes = tree.record.processes.map((process) => {
+    const core = coreOf(tree.directory, isGuest ? process.pid : process.outerPid);
+    return { ...process, dumpedSignals: pendingSignals(core), wasStopped: isStopped(core) };
   });
-  if (members.some((member) => member.seen.length > 0 || member.wasStopped)) frozen.write(unit, { members });
-  const many = members.find((member) => member.seen.length > MOST_SEEN);
-  return many === undefined
+  if (processes.some((process) => process.dumpedSignals.length > 0 || process.wasStopped))
+    frozen.update(tree, { processes });
+  const overLimit = processes.find((process) => process.dumpedSignals.length > MAX_PENDING_SIGNALS);
+  return overLimit === undefined
     ? undefined
     : refusal('too-many-pending-signals', {
-        count: many.seen.length,
-        pid: many.pid,
-        comm: many.comm,
-        limit: MOST_SEEN,
+        count: overLimit.dumpedSignals.length,
+        pid: overLimit.pid,
+        comm: overLimit.comm,
+        limit: MAX_PENDING_SIGNALS,
       });
 }

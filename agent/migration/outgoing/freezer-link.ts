@@ -2,29 +2,29 @@
 // freeze does: so the unit is taken out then, and CRIU finds its freezer by a link.
 import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { bytesOf } from '../../../proto/byte-text';
-import type { FrozenUnit, FrozenUnits } from './frozen-units';
+import type { FrozenTree, FrozenTrees } from './frozen-units';
 
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
 /** Has CRIU do something with the unit: `use` gets the name of the cgroup that freezes it. */
-export async function withFreezer<T>(
-  frozen: FrozenUnits,
-  unit: FrozenUnit,
-  use: (freezer: string) => Promise<T>,
+export async function withFreezerLink<T>(
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+  action: (freezer: string) => Promise<T>,
 ): Promise<T> {
-  if (unit.record.inside === undefined) return use(unit.freezeCgroup);
-  const link = `${frozen.ownDirectory(unit)}.freezer`;
-  const point = (): void => {
+  if (tree.record.parentCgroup === undefined) return action(tree.freezeCgroup);
+  const link = `${frozen.imageDirectory(tree)}.freezer`;
+  const updateLink = (): void => {
     rmSync(`${link}.new`, { force: true });
-    symlinkSync(bytesOf(unit.freezeCgroup), `${link}.new`);
+    symlinkSync(bytesOf(tree.freezeCgroup), `${link}.new`);
     renameSync(`${link}.new`, link);
   };
-  point();
+  updateLink();
   const timer = setInterval(() => {
-    if (frozen.isHeld(unit)) frozen.takeOut(unit, point);
-  }, LOOK_MS);
+    if (frozen.isFrozenExternally(tree)) frozen.relocateFreezer(tree, updateLink);
+  }, POLL_INTERVAL_MS);
   try {
-    return await use(link);
+    return await action(link);
   } finally {
     clearInterval(timer);
     rmSync(link, { force: true });

@@ -1,33 +1,33 @@
 // Turns the frozen originals of a unit into its deputies: runs krg-inject for each member.
 import { join } from 'node:path';
-import type { Machine } from '../../units/machine';
+import type { AgentContext } from '../../units/machine';
 import { Cgroups } from '../../linux/cgroups';
 import { execFile } from '../../linux/child-process';
 import type { ChannelPlan } from '../../native/channel';
 import { deputyId } from '../../native/native-sockets';
 import {
-  isOriginal,
-  type FrozenMember,
+  isStillOriginal,
+  type FrozenProcess,
   type FrozenRecord,
-  type FrozenUnit,
-  type FrozenUnits,
+  type FrozenTree,
+  type FrozenTrees,
 } from './frozen-units';
 import { readStat } from '../../linux/proc/proc';
-import { PROGRAMS_IN_ROOM } from '../../linux/process-table';
+import { SANDBOX_PROGRAM_DIRECTORY } from '../../linux/process-table';
 
-const INJECT_LIMIT_MS = 10_000;
-const NO_HOLDER = 3; // exit status
+const INJECT_TIMEOUT_MS = 10_000;
+const EXIT_NO_MEMORY_HOLDER = 3; // exit status
 // an injector that was killed leaves a process that can be injected again, and that cannot run by itself
-const TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 /** What krg-inject is started with. */
-type InjectorHost = Pick<
-  Machine,
-  'bodies' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks'
+type InjectorContext = Pick<
+  AgentContext,
+  'guests' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks'
 >;
 
 /** KRG_CHANNELS of one member: the channels whose home descriptor it keeps. */
-export function channelsVariable(channels: readonly ChannelPlan[], pid: number): string {
+export function formatChannelsVariable(channels: readonly ChannelPlan[], pid: number): string {
   return channels
     .filter((channel) => channel.pid === pid)
     .map(
@@ -38,46 +38,54 @@ export function channelsVariable(channels: readonly ChannelPlan[], pid: number):
 }
 
 /** The cgroup.procs of the cgroup where a deputy begins, and of the one where it stays if that is another. */
-interface Places {
+interface DeputyCgroups {
   readonly procs: string;
-  readonly stay: string | undefined;
+  readonly finalProcs: string | undefined;
 }
 
 /** Arguments of krg-inject for one member; its command line stays what ps shows. */
 export function injectArguments(
-  member: Pick<
-    FrozenMember,
-    'pid' | 'hostPid' | 'comm' | 'args' | 'seen' | 'wasStopped' | 'kept' | 'ownLocked' | 'own'
+  process: Pick<
+    FrozenProcess,
+    | 'pid'
+    | 'outerPid'
+    | 'comm'
+    | 'args'
+    | 'dumpedSignals'
+    | 'wasStopped'
+    | 'keptFds'
+    | 'ownLocked'
+    | 'privateResources'
   >,
-  { procs, stay }: Places,
+  { procs, finalProcs }: DeputyCgroups,
   deputy: { readonly program: string; readonly address: string; readonly locks?: string },
   channels: readonly ChannelPlan[],
-  holder?: string,
+  holderProcs?: string,
 ): string[] {
-  const { ownLocked = [] } = member;
+  const { ownLocked = [] } = process;
   const environment = [
-    `KRG_DEPUTY=${member.pid}`,
+    `KRG_DEPUTY=${process.pid}`,
     `KRG_ADDRESS=${deputy.address}`,
-    `KRG_CHANNELS=${channelsVariable(channels, member.pid)}`,
-    `KRG_COMM=${member.comm}`,
-    `KRG_SEEN=${member.seen.join(',')}`,
-    `KRG_KEPT=${member.kept.join(',')}`,
+    `KRG_CHANNELS=${formatChannelsVariable(channels, process.pid)}`,
+    `KRG_COMM=${process.comm}`,
+    `KRG_SEEN=${process.dumpedSignals.join(',')}`,
+    `KRG_KEPT=${process.keptFds.join(',')}`,
     ...(ownLocked.length > 0 ? [`KRG_LOCKED=${ownLocked.join(',')}`, `KRG_LOCKS=${deputy.locks ?? ''}`] : []),
-    ...member.own.map((name) => `KRG_OWN_${name}=1`),
+    ...process.privateResources.map((name) => `KRG_OWN_${name}=1`),
   ];
   return [
     '--pid',
-    String(member.hostPid),
+    String(process.outerPid),
     '--procs',
     procs,
-    ...(stay === undefined ? [] : ['--stay', stay]),
-    ...(holder === undefined ? [] : ['--holder', holder]),
-    ...(member.wasStopped === true ? ['--stopped'] : []),
+    ...(finalProcs === undefined ? [] : ['--stay', finalProcs]),
+    ...(holderProcs === undefined ? [] : ['--holder', holderProcs]),
+    ...(process.wasStopped === true ? ['--stopped'] : []),
     '--exec',
     deputy.program,
     ...environment.flatMap((entry) => ['--env', entry]),
     '--',
-    ...(member.args.length > 0 ? member.args : [member.comm]),
+    ...(process.args.length > 0 ? process.args : [process.comm]),
   ];
 }
 
@@ -86,97 +94,112 @@ export function injectArguments(
  * behind, which is noted in its record. Resolves with why some did not; they stay frozen and never run again.
  */
 export async function injectDeputies(
-  agent: InjectorHost,
-  frozen: FrozenUnits,
-  unit: FrozenUnit,
-  isNeeded: boolean,
-): Promise<Trouble | undefined> {
-  let trouble: Trouble | undefined;
-  if (frozen.isHeld(unit)) frozen.takeOut(unit);
-  for (const member of [...unit.record.members].reverse())
-    trouble = (await injectDeputy(agent, frozen, unit, member, isNeeded && member.isLazy)) ?? trouble;
-  return trouble;
+  agent: InjectorContext,
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+  needsMemoryHolder: boolean,
+): Promise<InjectFailure | undefined> {
+  let failure: InjectFailure | undefined;
+  if (frozen.isFrozenExternally(tree)) frozen.relocateFreezer(tree);
+  for (const process of [...tree.record.processes].reverse())
+    failure =
+      (await injectDeputy(agent, frozen, tree, process, needsMemoryHolder && process.isLazy)) ?? failure;
+  return failure;
 }
 
 /** Why a member is no deputy yet. */
-export interface Trouble {
-  readonly sentence: string;
+export interface InjectFailure {
+  readonly message: string;
   /** Nobody could be made to hold its memory: it becomes one when that is across. */
-  readonly isWaiting: boolean;
+  readonly waitsForMemory: boolean;
 }
 
 async function injectDeputy(
-  agent: InjectorHost,
-  frozen: FrozenUnits,
-  unit: FrozenUnit,
-  member: FrozenMember,
-  isNeeded: boolean,
-): Promise<Trouble | undefined> {
-  let failed: Trouble | undefined;
-  for (let tries = 0; tries < TRIES && failed?.isWaiting !== true && isOriginal(member); tries++)
-    failed = await runInjector(agent, frozen, unit, member, isNeeded);
-  return failed === undefined || !isOriginal(member)
+  agent: InjectorContext,
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+  process: FrozenProcess,
+  needsMemoryHolder: boolean,
+): Promise<InjectFailure | undefined> {
+  let failure: InjectFailure | undefined;
+  for (
+    let attempts = 0;
+    attempts < MAX_ATTEMPTS && failure?.waitsForMemory !== true && isStillOriginal(process);
+    attempts++
+  )
+    failure = await runInjector(agent, frozen, tree, process, needsMemoryHolder);
+  return failure === undefined || !isStillOriginal(process)
     ? undefined
     : {
-        ...failed,
-        sentence: `${member.pid} (${member.comm}) could not become a deputy: ${failed.sentence}`,
+        ...failure,
+        message: `${process.pid} (${process.comm}) could not become a deputy: ${failure.message}`,
       };
 }
 
 async function runInjector(
-  agent: InjectorHost,
-  frozen: FrozenUnits,
-  unit: FrozenUnit,
-  member: FrozenMember,
-  isNeeded: boolean,
-): Promise<Trouble | undefined> {
+  agent: InjectorContext,
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+  process: FrozenProcess,
+  needsMemoryHolder: boolean,
+): Promise<InjectFailure | undefined> {
   const { cgroups, nativeDirectory, failpoints } = agent;
-  const { record, freezeCgroup } = unit;
-  const origin = record.origins[member.hostPid] ?? cgroups.path('');
+  const { record, freezeCgroup } = tree;
+  const origin = record.origins[process.outerPid] ?? cgroups.path('');
   // In what somebody has frozen it would never begin.
-  const between = cgroups.isUsers(origin) || cgroups.isHeld(origin) ? [`${freezeCgroup}-out`] : [];
-  const args = argumentsFor(agent, unit, member, [...between, origin], isNeeded);
+  const transitCgroups =
+    cgroups.isUserControlled(origin) || cgroups.isFrozenOrUnderFrozen(origin) ? [`${freezeCgroup}-out`] : [];
+  const args = argumentsFor(agent, tree, process, [...transitCgroups, origin], needsMemoryHolder);
   const [program = '', ...rest] = failpoints.command('krg-inject', join(nativeDirectory, 'krg-inject'));
   try {
-    for (const path of [origin, ...between]) Cgroups.ensure(path);
-    const { stdout } = await execFile(program, [...rest, ...args], { timeout: INJECT_LIMIT_MS });
-    const host = Number(stdout); // of the holder, if there is one
-    const keeper = { pid: member.pid, host, startTicks: readStat(host)?.startTicks ?? 0 };
-    if (host > 0) frozen.write(unit, { keepers: [...(record.keepers ?? []), keeper] });
+    for (const path of [origin, ...transitCgroups]) Cgroups.ensure(path);
+    const { stdout } = await execFile(program, [...rest, ...args], { timeout: INJECT_TIMEOUT_MS });
+    const holderOuterPid = Number(stdout); // of the holder, if there is one
+    const memoryHolder = {
+      pid: process.pid,
+      outerPid: holderOuterPid,
+      startTicks: readStat(holderOuterPid)?.startTicks ?? 0,
+    };
+    if (holderOuterPid > 0)
+      frozen.update(tree, { memoryHolders: [...(record.memoryHolders ?? []), memoryHolder] });
     return undefined;
   } catch (error) {
-    return troubleOf(error);
+    return toInjectFailure(error);
   } finally {
-    for (const path of between) Cgroups.remove(path);
+    for (const path of transitCgroups) Cgroups.remove(path);
   }
 }
 
 function argumentsFor(
-  agent: InjectorHost,
-  { record, freezeCgroup }: FrozenUnit,
-  member: FrozenMember,
-  places: readonly string[],
-  isNeeded: boolean,
+  agent: InjectorContext,
+  { record, freezeCgroup }: FrozenTree,
+  process: FrozenProcess,
+  cgroupPaths: readonly string[],
+  needsMemoryHolder: boolean,
 ): string[] {
-  const [procs = '', stay] = places.map((path) => join(path, 'cgroup.procs'));
+  const [procs = '', finalProcs] = cgroupPaths.map((path) => join(path, 'cgroup.procs'));
   const deputy = {
-    program: join(programsFor(agent, record), 'krg-deputy'),
-    address: agent.nativeSockets.address('deputy', deputyId(member.pid, record.move)),
-    locks: (member.ownLocked ?? []).length > 0 ? agent.homeLocks.addressFor(record.pid) : '',
+    program: join(programDirectoryFor(agent, record), 'krg-deputy'),
+    address: agent.nativeSockets.address('deputy', deputyId(process.pid, record.migrationId)),
+    locks: (process.ownLocked ?? []).length > 0 ? agent.homeLocks.addressFor(record.pid) : '',
   };
-  const holder = isNeeded ? join(freezeCgroup, 'cgroup.procs') : undefined;
+  const holderProcs = needsMemoryHolder ? join(freezeCgroup, 'cgroup.procs') : undefined;
   // stopped or continued: for members that is between them and their parents, where those are
-  const wake = member.pid === record.pid ? [] : ['--wake'];
-  return [...wake, ...injectArguments(member, { procs, stay }, deputy, record.channels, holder)];
+  const wake = process.pid === record.pid ? [] : ['--wake'];
+  return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
 }
 
-function troubleOf(error: unknown): Trouble {
-  const sentence = error instanceof Error ? (error.message.trim().split('\n').at(-1) ?? '') : String(error);
-  return { sentence, isWaiting: (error as { code?: unknown }).code === NO_HOLDER };
+function toInjectFailure(error: unknown): InjectFailure {
+  const message = error instanceof Error ? (error.message.trim().split('\n').at(-1) ?? '') : String(error);
+  return { message, waitsForMemory: (error as { code?: unknown }).code === EXIT_NO_MEMORY_HOLDER };
 }
 
 // Where it finds krg's programs: in a room all others are its home's files.
-function programsFor({ bodies, nativeDirectory }: InjectorHost, { inside }: FrozenRecord): string {
-  const isInRoom = inside !== undefined && bodies.ofCgroup(inside)?.record.room !== undefined;
-  return isInRoom ? PROGRAMS_IN_ROOM : nativeDirectory;
+function programDirectoryFor(
+  { guests, nativeDirectory }: InjectorContext,
+  { parentCgroup }: FrozenRecord,
+): string {
+  const isInSandbox =
+    parentCgroup !== undefined && guests.ofCgroup(parentCgroup)?.record.sandbox !== undefined;
+  return isInSandbox ? SANDBOX_PROGRAM_DIRECTORY : nativeDirectory;
 }

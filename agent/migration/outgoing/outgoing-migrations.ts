@@ -2,61 +2,67 @@
 // What becomes of the frozen unit is in source-outcome.ts.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  parseWantedMode,
+  parseRequestedMode,
   ok,
   type DataEndpoint__Output,
-  type EndRequest__Output,
+  type TerminateRequest__Output,
   type Outcome,
   type TargetFiles__Output,
   type Result,
   type Step,
-  type MoveMode,
-  type UnitDescription,
-  type UnitRef,
-  type UnitRef__Output,
-  type UserRights__Output,
+  type MigrationMode,
+  type TreeDescription,
+  type TreeRef,
+  type TreeRef__Output,
+  type UserCredentials__Output,
 } from '../../../proto';
 import { cannotMigrate, failure, refuse, refused } from '../../../proto/errors';
 import type { ModeChoice } from '../../../scheduler/transfer/move-mode';
 import type { CriuWorker } from '../../criu/worker';
 import type { NodeProcess } from '../../linux/process-table';
-import { isToService } from '../../linux/sockets';
-import type { Machine } from '../../units/machine';
+import { isServiceConnection } from '../../linux/sockets';
+import type { AgentContext } from '../../units/machine';
 import { connectSender } from '../data-link';
 import { runDump } from './dump';
-import { takeEnvironments } from './environments';
+import { lockLmdbExclusively } from './environments';
 import type { SourceOutcome } from './source-outcome';
-import { leaveUndecided, type FrozenUnit, type FrozenUnits } from './frozen-units';
-import { beginFreezing, freezeUnit, frozenMembers, whyNotFrozen } from './freeze-unit';
-import { modeOf, otherMode, type Mover } from '../choose-mode';
+import { markInDoubt, type FrozenTree, type FrozenTrees } from './frozen-units';
+import { beginFreezing, freezeTree, describeFrozenProcesses, checkCanFreeze } from './freeze-unit';
+import { chooseModeFor, chooseFallbackMode, type MigrationCandidate } from '../choose-mode';
 import { pagesId } from '../../native/native-link';
-import { endMember } from '../../units/end-member';
-import { headsUnit } from '../../units/nested-units';
-import { roomOf } from '../../units/unit-room';
-import { hasClosedFiles } from '../../preflight/closed-files';
-import { endRounds, lookAhead, referToRounds, sendAhead, spareCopied } from './precopy';
-import { expectLocks, goingLocks, handLocks, HomeAnswer, keepingLocks } from './file-locks';
-import { handSockets, leaveLog } from './hand-sockets';
-import { heldSentence, type UnitInspector } from './unit-inspector';
-import { beginSending, finishSending, lazyMembers } from './send-images';
-import { setSocketsAside } from './socket-files';
+import { endGuestProcess } from '../../units/end-member';
+import { isTreeRoot } from '../../units/nested-units';
+import { sandboxOf } from '../../units/unit-room';
+import { anyFileDeniedToRoot } from '../../preflight/closed-files';
+import { stopPrecopy, prescanMappings, linkImagesToRounds, runPrecopy, skipCopiedPages } from './precopy';
+import {
+  warmUpLockTable,
+  transferableLockFilter,
+  handOverLocks,
+  HomeLockQuery,
+  createBlockingLockFinder,
+} from './file-locks';
+import { handOverSockets, disconnectSyslog } from './hand-sockets';
+import { frozenExternallyMessage, type TreeInspector } from './unit-inspector';
+import { beginSending, finishSending, selectLazyProcesses } from './send-images';
+import { moveSocketFilesAside } from './socket-files';
 import { readSocketOptions } from '../socket-options';
 import { StepTimer } from '../../daemon/step-timer';
-import { writeUnitFiles } from '../unit-manifest';
+import { writeManifest } from '../unit-manifest';
 import { WarmWorkers } from '../../criu/warm-workers';
 import { readWaits } from './thread-waits';
 
-const DETACH_LIMIT_MS = 10_000;
-const MOST_PATIENCE_MS = 3000; // its home waits for 5 s
+const DETACH_TIMEOUT_MS = 10_000;
+const DUMP_WAIT_TIMEOUT_MS = 3000; // its home waits for 5 s
 
 /**
  * A unit that was dumped and sent: as it was found when it was frozen, what that took, and which way its
  * memory goes.
  */
-export interface Dumped {
-  readonly description: UnitDescription;
+export interface DumpResult {
+  readonly description: TreeDescription;
   readonly steps: Required<Step>[];
-  readonly mode: MoveMode;
+  readonly mode: MigrationMode;
   readonly modeReason: string;
 }
 
@@ -64,44 +70,45 @@ export interface Dumped {
 export interface OutgoingMigration {
   readonly target: number;
   /** The one it will have there. */
-  readonly incarnation: number;
+  readonly generation: number;
   readonly mode: string;
   readonly data: DataEndpoint__Output;
   /** How the target has its home's files; null: as this node has them, or it is the home. */
   readonly files: TargetFiles__Output | null;
   /** It will have its home's network there. */
-  readonly network: boolean;
+  readonly homeNetwork: boolean;
 }
 
 export class OutgoingMigrations {
-  private readonly warm: WarmWorkers;
+  private readonly warmWorkers: WarmWorkers;
 
   constructor(
-    private readonly agent: Machine,
-    private readonly frozen: FrozenUnits,
-    private readonly unitInspector: UnitInspector,
+    private readonly agent: AgentContext,
+    private readonly frozen: FrozenTrees,
+    private readonly treeInspector: TreeInspector,
     private readonly sourceOutcome: SourceOutcome,
   ) {
-    this.warm = new WarmWorkers(agent, (pid) => roomOf(agent, agent.table.byPid(pid)));
+    this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 
   /** A move of this unit is being prepared: makes ready what can be before it is frozen. */
-  expect(pid: number): void {
+  expectDump(pid: number): void {
     const root = this.agent.table.byPid(pid);
     // one CRIU for a unit, not one for each of its processes: the home may be anybody's machine
-    if (root !== undefined && headsUnit(this.agent, root)) this.warm.expect(pid, root.place === 'guest');
+    if (root !== undefined && isTreeRoot(this.agent, root))
+      this.warmWorkers.prewarm(pid, root.kind === 'guest');
   }
 
   /** The move was not made. */
-  forget(pid: number): void {
-    this.warm.drop(pid);
+  cancelExpectedDump(pid: number): void {
+    this.warmWorkers.drop(pid);
   }
 
   /** As `endMember`, but not while CRIU works on its unit: it would give up and take others along (SIGTRAP). */
-  async end(request: EndRequest__Output): Promise<Outcome> {
-    const { dumped } = this.frozen.get(request.unit?.pid ?? 0) ?? {};
-    await Promise.race([dumped, pause(MOST_PATIENCE_MS, undefined, { ref: false })]);
-    return endMember(this.agent, request);
+  async endProcess(request: TerminateRequest__Output): Promise<Outcome> {
+    const { dumped } = this.frozen.get(request.tree?.pid ?? 0) ?? {};
+    await Promise.race([dumped, pause(DUMP_WAIT_TIMEOUT_MS, undefined, { ref: false })]);
+    return endGuestProcess(this.agent, request);
   }
 
   /**
@@ -109,177 +116,226 @@ export class OutgoingMigrations {
    * somebody decides.
    */
   async dump(
-    ref: UnitRef__Output,
-    { target, incarnation, mode, data, files, network }: OutgoingMigration,
-  ): Promise<Result<Dumped>> {
-    const isClosed = await this.isClosed(ref.pid);
+    ref: TreeRef__Output,
+    { target, generation, mode, data, files, homeNetwork }: OutgoingMigration,
+  ): Promise<Result<DumpResult>> {
+    const hasRestrictedFiles = await this.checkRestrictedFiles(ref.pid);
     const stepTimer = new StepTimer(this.agent.peers.self.id);
-    this.agent.table.refreshRan();
+    this.agent.table.refreshChanged();
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined) return refuse('process-exited', { pid: ref.pid });
-    const obstacle = whyNotFrozen(this.agent, this.frozen, ref, root);
-    if (obstacle !== undefined) return { ok: false, error: obstacle };
-    const wanted = parseWantedMode(mode);
+    const blocker = checkCanFreeze(this.agent, this.frozen, ref, root);
+    if (blocker !== undefined) return { ok: false, error: blocker };
+    const wanted = parseRequestedMode(mode);
     if (!wanted.ok) return wanted;
-    const members = this.agent.table.unitOf(root);
-    const mover: Mover = { root, members, target, wanted: wanted.value, noLazy: data.noLazy, isClosed };
-    const chosen = modeOf(this.agent, mover);
+    const processes = this.agent.table.treeOf(root);
+    const candidate: MigrationCandidate = {
+      root,
+      processes,
+      target,
+      wanted: wanted.value,
+      noPostcopyReason: data.noPostcopyReason,
+      hasRestrictedFiles,
+    };
+    const chosen = chooseModeFor(this.agent, candidate);
     if (!chosen.ok) return chosen;
-    let unit: FrozenUnit | undefined;
+    let tree: FrozenTree | undefined;
     try {
-      unit = beginFreezing(this.agent, this.frozen, ref, root, {
-        id: pagesId({ ...ref, incarnation }),
+      tree = beginFreezing(this.agent, this.frozen, ref, root, {
+        id: pagesId({ ...ref, generation }),
         target,
         ...data,
       });
-      expectLocks(this.agent, root);
-      unit.pages = await connectSender(this.agent, unit.record.data);
+      warmUpLockTable(this.agent, root);
+      tree.pages = await connectSender(this.agent, tree.record.data);
       stepTimer.end('connect');
-      const way = await this.prepareMemory(unit, mover, { ...ref, incarnation }, chosen.value, stepTimer);
-      const dumped = await this.dumpFrozen(unit, mover, ref, { files, network }, way.mode, stepTimer);
-      if (dumped.ok) leaveUndecided(unit);
-      else this.sourceOutcome.release(unit);
+      const choice = await this.prepareMemory(
+        tree,
+        candidate,
+        { ...ref, generation },
+        chosen.value,
+        stepTimer,
+      );
+      const dumped = await this.dumpFrozen(
+        tree,
+        candidate,
+        ref,
+        { files, homeNetwork },
+        choice.mode,
+        stepTimer,
+      );
+      if (dumped.ok) markInDoubt(tree);
+      else this.sourceOutcome.rollBack(tree);
       return dumped.ok
-        ? ok({ description: dumped.value, steps: stepTimer.list, mode: way.mode, modeReason: way.reason })
+        ? ok({
+            description: dumped.value,
+            steps: stepTimer.steps,
+            mode: choice.mode,
+            modeReason: choice.reason,
+          })
         : dumped;
     } catch (error) {
-      if (unit !== undefined) this.sourceOutcome.release(unit);
+      if (tree !== undefined) this.sourceOutcome.rollBack(tree);
       return { ok: false, error: failure(`freezing or dumping ${ref.pid} failed`, error) };
     } finally {
       // What is handed over later than the home decides where its sockets are would stay so.
-      await unit?.handing?.catch(() => undefined);
-      endRounds(unit);
+      await tree?.socketHandover?.catch(() => undefined);
+      stopPrecopy(tree);
     }
   }
 
   // In a room CRIU has the rights of its user anyway.
-  private isClosed(pid: number): Promise<boolean> {
+  private checkRestrictedFiles(pid: number): Promise<boolean> {
     const { files, table } = this.agent;
-    table.refreshRan();
+    table.refreshChanged();
     const root = table.byPid(pid);
-    return root === undefined || roomOf(this.agent, root) !== undefined
+    return root === undefined || sandboxOf(this.agent, root) !== undefined
       ? Promise.resolve(false)
-      : hasClosedFiles(files, table.unitOf(root));
+      : anyFileDeniedToRoot(files, table.treeOf(root));
   }
 
   // What cannot be sent ahead goes another way: the unit has lost nothing by the attempt.
   private async prepareMemory(
-    unit: FrozenUnit,
-    mover: Mover,
-    arriving: UnitRef,
+    tree: FrozenTree,
+    candidate: MigrationCandidate,
+    targetRef: TreeRef,
     chosen: ModeChoice,
     stepTimer: StepTimer,
   ): Promise<ModeChoice> {
-    const { root } = mover;
-    const leaver = { frozen: this.frozen, unit, root, arriving, skipFile: this.warm.skipFile(root.pid) };
-    let way = chosen;
+    const { root } = candidate;
+    const context = {
+      frozen: this.frozen,
+      tree,
+      root,
+      targetRef,
+      skipFile: this.warmWorkers.skipFilePath(root.pid),
+    };
+    let choice = chosen;
     if (chosen.mode === 'precopy') {
-      const ahead = await sendAhead(this.agent, leaver, stepTimer);
-      if (ahead.isWorthIt) return { ...chosen, reason: `${chosen.reason}; ${ahead.reason}` };
-      way = otherMode(this.agent, mover, ahead.reason);
+      const precopy = await runPrecopy(this.agent, context, stepTimer);
+      if (precopy.isWorthwhile) return { ...chosen, reason: `${chosen.reason}; ${precopy.reason}` };
+      choice = chooseFallbackMode(this.agent, candidate, precopy.reason);
     }
-    await lookAhead(this.agent, leaver, stepTimer);
-    return way;
+    await prescanMappings(this.agent, context, stepTimer);
+    return choice;
   }
 
   private async dumpFrozen(
-    unit: FrozenUnit,
-    { root, noLazy, target, isClosed }: Mover,
-    ref: UnitRef__Output,
-    { files, network }: Pick<OutgoingMigration, 'files' | 'network'>,
-    mode: MoveMode,
+    tree: FrozenTree,
+    { root, noPostcopyReason, target, hasRestrictedFiles }: MigrationCandidate,
+    ref: TreeRef__Output,
+    { files, homeNetwork }: Pick<OutgoingMigration, 'files' | 'homeNetwork'>,
+    mode: MigrationMode,
     stepTimer: StepTimer,
-  ): Promise<Result<UnitDescription>> {
-    const environments = await takeEnvironments(this.agent, this.frozen, unit, root, goingLocks(files));
-    const home = new HomeAnswer(this.agent, root);
-    const findLock = await keepingLocks(this.agent, root, files, home);
-    await freezeUnit(this.agent, this.frozen, unit, root, stepTimer, findLock);
-    home.prepare(); // while the unit is looked over
-    const spared = spareCopied(unit);
-    const held = this.whyHeld(unit, root);
-    if (held !== undefined) return held;
-    const draining = this.drain(unit);
-    const facts = await this.unitInspector.facts(root, {
-      ignoresLock: goingLocks(files),
+  ): Promise<Result<TreeDescription>> {
+    const lmdbLocks = await lockLmdbExclusively(
+      this.agent,
+      this.frozen,
+      tree,
+      root,
+      transferableLockFilter(files),
+    );
+    const homeLockQuery = new HomeLockQuery(this.agent, root);
+    const findLock = await createBlockingLockFinder(this.agent, root, files, homeLockQuery);
+    await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
+    homeLockQuery.prefetch(); // while the unit is looked over
+    const skippingCopiedPages = skipCopiedPages(tree);
+    const frozenRefusal = this.refuseIfFrozenExternally(tree, root);
+    if (frozenRefusal !== undefined) return frozenRefusal;
+    const draining = this.drainStreams(tree);
+    const facts = await this.treeInspector.facts(root, {
+      ignoresLock: transferableLockFilter(files),
       isServed: files !== null,
-      keepsNetwork: network,
+      keepsNetwork: homeNetwork,
     });
     if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
-    await leaveLog(this.agent, facts);
-    const locks = await handLocks(this.agent, root, facts, ref, target, environments, home);
-    const handing = handSockets(this.agent, root, facts, ref);
-    handing.catch(() => undefined); // awaited when CRIU is done
-    unit.handing = handing;
+    await disconnectSyslog(this.agent, facts);
+    const locks = await handOverLocks(this.agent, root, facts, ref, target, lmdbLocks, homeLockQuery);
+    const socketHandover = handOverSockets(this.agent, root, facts, ref);
+    socketHandover.catch(() => undefined); // awaited when CRIU is done
+    tree.socketHandover = socketHandover;
     const waits = await readWaits(
       this.agent,
-      facts.members.map((member) => member.hostPid),
+      facts.processes.map((process) => process.outerPid),
     );
-    const lazy = noLazy === '' ? lazyMembers(facts, mode) : [];
-    this.frozen.write(unit, {
-      members: frozenMembers(facts, lazy),
+    const lazy = noPostcopyReason === '' ? selectLazyProcesses(facts, mode) : [];
+    this.frozen.update(tree, {
+      processes: describeFrozenProcesses(facts, lazy),
       channels: facts.channels,
-      follows: mode === 'postcopy' && lazy.length > 0,
+      isPostcopy: mode === 'postcopy' && lazy.length > 0,
     });
-    const { awayUnits, nativeDirectory } = this.agent;
-    if (unit.record.native) await awayUnits.appended.hold(nativeDirectory, unit.record, unit.appends);
+    const { remoteTrees, nativeDirectory } = this.agent;
+    if (tree.record.isOriginal)
+      await remoteTrees.appended.acquire(nativeDirectory, tree.record, tree.appendReleases);
     stepTimer.end('examine');
     const streams = await draining;
     if (streams !== undefined) stepTimer.end('drain');
-    await this.agent.failpoints.pass('source-frozen');
-    const criu = this.criuFor(unit, root, isClosed ? facts.user : null);
-    await beginSending(unit);
-    unit.waits = { threads: waits, atMs: performance.now() };
-    const areSameFiles = files !== null || roomOf(this.agent, root) !== undefined;
-    const { elsewhere, going } = facts;
-    const services = new Set(facts.sockets.filter(isToService).map(({ inode }) => inode));
-    const { taken } = locks;
-    const found = { waits, isLazy: lazy.length > 0, areSameFiles, elsewhere, going, locks: taken, services };
-    await spared;
-    const dumping = this.warm.withSkipped(ref.pid, lazy, () =>
-      runDump(this.frozen, unit, root, criu, found, stepTimer),
+    await this.agent.failpoints.trigger('source-frozen');
+    const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : null);
+    await beginSending(tree);
+    tree.waits = { threads: waits, atMs: performance.now() };
+    const areSameFiles = files !== null || sandboxOf(this.agent, root) !== undefined;
+    const { foreignMountFiles, transferredLocks } = facts;
+    const serviceSocketInodes = new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode));
+    const { toAcquire } = locks;
+    const dumpInputs = {
+      waits,
+      isLazy: lazy.length > 0,
+      areSameFiles,
+      foreignMountFiles,
+      transferredLocks,
+      locks: toAcquire,
+      serviceSocketInodes,
+    };
+    await skippingCopiedPages;
+    const dumping = this.warmWorkers.withSkippedRanges(ref.pid, lazy, () =>
+      runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer),
     );
     dumping.catch(() => undefined); // awaited below, unless describing fails first
     const description = {
-      ...(await this.unitInspector.description(ref, root, facts)), // while CRIU works
-      locks: [...locks.given],
-      options: await readSocketOptions(this.agent, facts),
+      ...(await this.treeInspector.description(ref, root, facts)), // while CRIU works
+      locks: [...locks.toInherit],
+      socketOptions: await readSocketOptions(this.agent, facts),
     };
     const refusal = await dumping;
     if (refusal !== undefined) return { ok: false, error: refusal };
-    await referToRounds(unit);
-    const heldSince = this.whyHeld(unit, root);
-    if (heldSince !== undefined) return heldSince;
-    await handing;
-    await setSocketsAside(this.agent, this.frozen, unit, facts.listening);
-    writeUnitFiles(unit.directory, description, { mode, lazy, ahead: unit.ahead }, streams);
+    await linkImagesToRounds(tree);
+    const lateFrozenRefusal = this.refuseIfFrozenExternally(tree, root);
+    if (lateFrozenRefusal !== undefined) return lateFrozenRefusal;
+    await socketHandover;
+    await moveSocketFilesAside(this.agent, this.frozen, tree, facts.listening);
+    writeManifest(tree.directory, description, { mode, lazy, precopyRounds: tree.precopyRounds }, streams);
     stepTimer.end('images');
-    const unsent = await finishSending(this.agent, unit);
+    const sendRefusal = await finishSending(this.agent, tree);
     stepTimer.end('send');
-    return unsent === undefined ? ok(description) : { ok: false, error: unsent };
+    return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }
 
   // What somebody has frozen meanwhile shall not run elsewhere.
-  private whyHeld(unit: FrozenUnit, { pid, stat: { comm } }: NodeProcess): Result<never> | undefined {
-    return this.frozen.isHeld(unit) ? refused(heldSentence(pid, comm)) : undefined;
+  private refuseIfFrozenExternally(
+    tree: FrozenTree,
+    { pid, stat: { comm } }: NodeProcess,
+  ): Result<never> | undefined {
+    return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyMessage(pid, comm)) : undefined;
   }
 
   // `user`: whose rights it takes, if root may not look at the unit's files.
-  private criuFor(
-    { record, freezeCgroup: freezer }: FrozenUnit,
+  private takeCriuWorker(
+    { record, freezeCgroup: freezer }: FrozenTree,
     root: NodeProcess,
-    user: UserRights__Output | null,
+    user: UserCredentials__Output | null,
   ): CriuWorker {
-    const isGuest = root.place === 'guest';
-    const room = record.native ? roomOf(this.agent, root) : undefined; // it is frozen in a cgroup of its own
-    if (user === null && room === undefined) return this.warm.take(record.pid, isGuest);
-    return this.warm.takeUsers(record.pid, isGuest, { user, ...room, freezer });
+    const isGuest = root.kind === 'guest';
+    const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined; // it is frozen in a cgroup of its own
+    if (user === null && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
+    return this.warmWorkers.takeUnprivileged(record.pid, isGuest, { user, ...sandbox, freezer });
   }
 
   // Begun at once, so that it goes on while the unit is looked over. Whoever gives up lets the streams go on.
-  private drain(unit: FrozenUnit): Promise<Buffer | undefined> {
-    if (unit.record.native) return Promise.resolve(undefined);
+  private drainStreams(tree: FrozenTree): Promise<Buffer | undefined> {
+    if (tree.record.isOriginal) return Promise.resolve(undefined);
     const draining =
-      this.agent.bodies.get(unit.record.pid)?.detach(DETACH_LIMIT_MS) ?? Promise.resolve(undefined);
+      this.agent.guests.get(tree.record.pid)?.detachStreams(DETACH_TIMEOUT_MS) ?? Promise.resolve(undefined);
     draining.catch(() => undefined); // awaited when the unit has been looked over
     return draining;
   }

@@ -1,60 +1,60 @@
 // The source after the commit of a post-copy move: keeps memory that the target still needs, until it has all
 // of it or nobody wants it any more. The memory is held by processes that never run; records outlive the agent.
 import { join } from 'node:path';
-import { isMemoryForgotten } from '../../../scheduler/handoff/doubt';
-import type { Machine } from '../../units/machine';
+import { isRetainedMemoryObsolete } from '../../../scheduler/handoff/doubt';
+import type { AgentContext } from '../../units/machine';
 import { awakeMs } from '../../daemon/awake-clock';
-import { askWhere } from '../ask-where';
+import { queryLocation } from '../ask-where';
 import { openMemory, openSender, type DataLink } from '../data-link';
-import { Pages } from '../../native/pages-link';
+import { PagesLink } from '../../native/pages-link';
 import { readStat } from '../../linux/proc/proc';
 import { RecordStore } from '../../daemon/record-store';
 import {
-  freezeName,
+  freezeCgroupName,
   isMemoryNeeded,
   takePages,
-  type FrozenUnit,
-  type FrozenUnits,
+  type FrozenTree,
+  type FrozenTrees,
   type MemoryHolder,
 } from './frozen-units';
 
-export interface KeptRecord {
+export interface RetainedMemoryRecord {
   readonly pid: number;
   readonly comm: string;
   /** Incarnation of the copy whose memory this was. */
-  readonly incarnation: number;
+  readonly generation: number;
   /** Name of the frozen cgroup with all that is left of it. */
   readonly cgroup: string;
-  readonly native: boolean;
+  readonly isOriginal: boolean;
   /** Number of the attempt that had brought it here, by which its shim is found; 0: it was born here. */
-  readonly broughtBy: number;
+  readonly arrivalMigrationId: number;
   readonly data: DataLink;
-  readonly keepers: readonly MemoryHolder[];
+  readonly memoryHolders: readonly MemoryHolder[];
 }
 
-interface KeptMemory {
-  readonly record: KeptRecord;
+interface RetainedMemory {
+  readonly record: RetainedMemoryRecord;
   /** The sending side of the data connection; undefined while krg-pages is gone. */
-  pages: Pages | undefined;
-  isReviving: boolean;
+  pages: PagesLink | undefined;
+  isRestarting: boolean;
   /** How often krg-pages was started anew. */
-  revivals: number;
+  restarts: number;
   /** Since when its home could not be asked; in awake time (agent/daemon/awake-clock.ts). */
   silentSinceMs?: number | undefined;
   /** It is being let go; resolves when nothing of it is left. */
   ending?: Promise<void>;
 }
 
-const ASK_LIMIT_MS = 1000;
-const MOST_REVIVALS = 3;
+const RPC_TIMEOUT_MS = 1000;
+const MAX_SENDER_RESTARTS = 3;
 
 export class PostcopyServer {
-  private readonly recordStore: RecordStore<KeptRecord>;
-  private readonly kept = new Map<number, KeptMemory>();
+  private readonly recordStore: RecordStore<RetainedMemoryRecord>;
+  private readonly retained = new Map<number, RetainedMemory>();
 
   constructor(
-    private readonly agent: Machine,
-    private readonly frozen: FrozenUnits,
+    private readonly agent: AgentContext,
+    private readonly frozen: FrozenTrees,
   ) {
     this.recordStore = new RecordStore(join(agent.config.paths.state, 'following'), 'agent');
   }
@@ -62,110 +62,112 @@ export class PostcopyServer {
   /** Finds the memory again that an earlier agent kept. */
   async adopt(): Promise<void> {
     for (const record of this.recordStore.readAll())
-      this.add(record, await Pages.find(this.agent, 'serve', record.data.id));
+      this.add(record, await PagesLink.find(this.agent, 'serve', record.data.id));
   }
 
   /**
    * Takes over what is left of a unit when none of its originals is: its data connection, its cgroup and
    * `keepers` in that, which are holders or the frozen body itself. They end when nobody needs the memory.
    */
-  async takeOver(unit: FrozenUnit, keepers: readonly MemoryHolder[]): Promise<void> {
-    const { pid, comm, incarnation, native, data } = unit.record;
+  async takeOver(tree: FrozenTree, memoryHolders: readonly MemoryHolder[]): Promise<void> {
+    const { pid, comm, generation, isOriginal, data } = tree.record;
     // an earlier agent may have died in the middle of this
-    if (this.get(pid)?.incarnation !== incarnation) {
-      await this.end(pid);
-      const broughtBy = this.agent.bodies.get(pid)?.record.move ?? 0;
-      const cgroup = freezeName(unit.record);
-      const record = { pid, comm, incarnation, cgroup, native, broughtBy, data, keepers };
+    if (this.get(pid)?.generation !== generation) {
+      await this.release(pid);
+      const arrivalMigrationId = this.agent.guests.get(pid)?.record.migrationId ?? 0;
+      const cgroup = freezeCgroupName(tree.record);
+      const record = { pid, comm, generation, cgroup, isOriginal, arrivalMigrationId, data, memoryHolders };
       this.recordStore.write(pid, record);
-      this.add(record, takePages(unit));
+      this.add(record, takePages(tree));
     }
-    if (!native) this.agent.bodies.forget(pid, incarnation, true);
-    this.frozen.forget(unit);
-    const memory = this.kept.get(pid);
-    if (memory !== undefined) await this.look(memory);
+    if (!isOriginal) this.agent.guests.forget(pid, generation, true);
+    this.frozen.forget(tree);
+    const memory = this.retained.get(pid);
+    if (memory !== undefined) await this.checkSender(memory);
   }
 
-  private add(record: KeptRecord, pages: Pages | undefined): void {
-    const memory: KeptMemory = { record, pages, isReviving: false, revivals: 0 };
-    this.kept.set(record.pid, memory);
-    this.listen(memory);
-    this.hide();
+  private add(record: RetainedMemoryRecord, pages: PagesLink | undefined): void {
+    const memory: RetainedMemory = { record, pages, isRestarting: false, restarts: 0 };
+    this.retained.set(record.pid, memory);
+    this.watchSender(memory);
+    this.hideHolders();
   }
 
-  get(pid: number): KeptRecord | undefined {
-    return this.kept.get(pid)?.record;
+  get(pid: number): RetainedMemoryRecord | undefined {
+    return this.retained.get(pid)?.record;
   }
 
-  all(): KeptRecord[] {
-    return [...this.kept.values()].map(({ record }) => record);
+  all(): RetainedMemoryRecord[] {
+    return [...this.retained.values()].map(({ record }) => record);
   }
 
   /**
    * Whether memory of this incarnation is here that its target still needs, as far as is known here: kept, or
    * of a unit that is frozen yet.
    */
-  isNeeded(pid: number, incarnation: number): boolean {
-    const unit = this.frozen.get(pid);
-    if (unit?.record.incarnation === incarnation) return isMemoryNeeded(unit);
-    const memory = this.kept.get(pid);
-    return memory?.record.incarnation === incarnation && memory.pages?.completion === undefined;
+  isNeeded(pid: number, generation: number): boolean {
+    const tree = this.frozen.get(pid);
+    if (tree?.record.generation === generation) return isMemoryNeeded(tree);
+    const memory = this.retained.get(pid);
+    return memory?.record.generation === generation && memory.pages?.completion === undefined;
   }
 
   /** Whether memory is here that others still need. */
   get isServing(): boolean {
-    return this.kept.size > 0 || this.frozen.all().some(isMemoryNeeded);
+    return this.retained.size > 0 || this.frozen.all().some(isMemoryNeeded);
   }
 
   /** Which node fetches the memory of a unit that has left. */
   targetOf(pid: number): number | undefined {
-    const unit = this.frozen.get(pid);
-    return unit?.record.follows === true ? unit.record.target : this.get(pid)?.data.target;
+    const tree = this.frozen.get(pid);
+    return tree?.record.isPostcopy === true ? tree.record.target : this.get(pid)?.data.target;
   }
 
-  private listen(memory: KeptMemory): void {
-    memory.pages?.on('changed', () => void this.look(memory));
+  private watchSender(memory: RetainedMemory): void {
+    memory.pages?.on('changed', () => void this.checkSender(memory));
   }
 
-  private async look(memory: KeptMemory): Promise<void> {
+  private async checkSender(memory: RetainedMemory): Promise<void> {
     const { pages, record } = memory;
-    if (this.kept.get(record.pid) !== memory || this.isFrozen(memory)) return;
+    if (this.retained.get(record.pid) !== memory || this.isStillFrozenTree(memory)) return;
     try {
-      if (pages?.completion !== undefined) await this.end(record.pid);
-      else if (pages === undefined || pages.closed || pages.failure !== undefined) await this.revive(memory);
+      if (pages?.completion !== undefined) await this.release(record.pid);
+      else if (pages === undefined || pages.closed || pages.failure !== undefined)
+        await this.restartSender(memory);
     } catch (error) {
       this.agent.log.error({ pid: record.pid, error: String(error) }, 'cannot end what kept memory');
     }
   }
 
   // An earlier agent died before it had taken over: there may be originals in the cgroup.
-  private isFrozen({ record: { pid, incarnation } }: KeptMemory): boolean {
-    return this.frozen.get(pid)?.record.incarnation === incarnation;
+  private isStillFrozenTree({ record: { pid, generation } }: RetainedMemory): boolean {
+    return this.frozen.get(pid)?.record.generation === generation;
   }
 
   // krg-pages was killed: the memory is still here.
-  private async revive(memory: KeptMemory): Promise<void> {
-    if (memory.ending !== undefined || memory.isReviving) return;
-    if (memory.revivals++ >= MOST_REVIVALS) return this.giveUp(memory, 'krg-pages does not start');
-    memory.isReviving = true;
-    await this.startAgain(memory).finally(() => (memory.isReviving = false));
+  private async restartSender(memory: RetainedMemory): Promise<void> {
+    if (memory.ending !== undefined || memory.isRestarting) return;
+    if (memory.restarts++ >= MAX_SENDER_RESTARTS) return this.abandon(memory, 'krg-pages does not start');
+    memory.isRestarting = true;
+    await this.startSender(memory).finally(() => (memory.isRestarting = false));
   }
 
-  private async startAgain(memory: KeptMemory): Promise<void> {
+  private async startSender(memory: RetainedMemory): Promise<void> {
     const { record } = memory;
     const { agent } = this;
-    const present = record.keepers.filter(
-      (keeper) => readStat(keeper.host)?.startTicks === keeper.startTicks,
+    const liveHolders = record.memoryHolders.filter(
+      (memoryHolder) => readStat(memoryHolder.outerPid)?.startTicks === memoryHolder.startTicks,
     );
-    memory.pages?.leave();
+    memory.pages?.detach();
     memory.pages = undefined;
-    if (present.length < record.keepers.length || present.length === 0) return this.giveUp(memory);
+    if (liveHolders.length < record.memoryHolders.length || liveHolders.length === 0)
+      return this.abandon(memory);
     agent.journal.add('error', `krg-pages of ${record.pid} (${record.comm}) had ended and was started again`);
     try {
       const pages = await openSender(agent, record.data);
       memory.pages = pages;
-      await openMemory(pages, present);
-      this.listen(memory);
+      await openMemory(pages, liveHolders);
+      this.watchSender(memory);
     } catch (error) {
       agent.log.error({ pid: record.pid, error: String(error) }, 'cannot start krg-pages again');
       memory.pages?.end();
@@ -173,66 +175,68 @@ export class PostcopyServer {
     }
   }
 
-  private async giveUp(memory: KeptMemory, why = 'what kept it is gone'): Promise<void> {
+  private async abandon(memory: RetainedMemory, reason = 'what kept it is gone'): Promise<void> {
     const { pid, comm, data } = memory.record;
     this.agent.journal.add(
       'error',
-      `the memory of ${pid} (${comm}) that ${this.agent.peers.name(data.target)} still needs is lost here: ${memory.pages?.failure ?? why}`,
+      `the memory of ${pid} (${comm}) that ${this.agent.peers.name(data.target)} still needs is lost here: ${memory.pages?.failure ?? reason}`,
     );
-    await this.end(pid);
+    await this.release(pid);
   }
 
   /** Nobody needs the memory any more: what kept it ends. */
-  private async end(pid: number): Promise<void> {
-    const memory = this.kept.get(pid);
+  private async release(pid: number): Promise<void> {
+    const memory = this.retained.get(pid);
     if (memory === undefined) return;
-    memory.ending ??= Promise.resolve().then(() => this.letGo(memory)); // `changed` comes while it ends
+    memory.ending ??= Promise.resolve().then(() => this.releaseResources(memory)); // `changed` comes while it ends
     await memory.ending;
   }
 
-  private async letGo({ record, pages }: KeptMemory): Promise<void> {
-    const { pid, incarnation, cgroup, native, broughtBy, data, keepers } = record;
+  private async releaseResources({ record, pages }: RetainedMemory): Promise<void> {
+    const { pid, generation, cgroup, isOriginal, arrivalMigrationId, data, memoryHolders } = record;
     const { completion } = pages ?? {};
-    if (completion !== undefined) this.agent.bandwidth.note(data.target, completion.bytes, completion.ms);
+    if (completion !== undefined) this.agent.bandwidth.record(data.target, completion.bytes, completion.ms);
     pages?.end();
     try {
-      await this.agent.files.forgetLocks(keepers.map(({ host }) => host));
-      await this.agent.cgroups.clear(cgroup);
-      if (!native) await this.agent.bodies.leaveShim({ pid, incarnation, move: broughtBy });
+      await this.agent.files.clearRobustLists(memoryHolders.map(({ outerPid }) => outerPid));
+      await this.agent.cgroups.killAndRemove(cgroup);
+      if (!isOriginal)
+        await this.agent.guests.dismissShim({ pid, generation, migrationId: arrivalMigrationId });
     } finally {
-      this.kept.delete(pid);
+      this.retained.delete(pid);
       this.recordStore.remove(pid);
-      this.hide();
+      this.hideHolders();
     }
   }
 
   /** Resolves when nothing of a unit that has left is here any more, or after the time. */
-  async gone(pid: number, limitMs: number): Promise<void> {
-    const isHere = (): boolean => this.kept.has(pid) || this.frozen.get(pid)?.record.follows === true;
-    for (const untilMs = performance.now() + limitMs; isHere() && performance.now() < untilMs;)
+  async waitUntilReleased(pid: number, timeoutMs: number): Promise<void> {
+    const isHere = (): boolean => this.retained.has(pid) || this.frozen.get(pid)?.record.isPostcopy === true;
+    for (const deadlineMs = performance.now() + timeoutMs; isHere() && performance.now() < deadlineMs;)
       await new Promise((resolve) => setTimeout(resolve, 5));
   }
 
   /** Whose processes these are matters to nobody else on this node. */
-  private hide(): void {
-    const hostPids = this.all().flatMap(({ cgroup }) => this.agent.cgroups.membersBelow(cgroup));
-    this.agent.table.setKept(new Set(hostPids));
+  private hideHolders(): void {
+    const outerPids = this.all().flatMap(({ cgroup }) => this.agent.cgroups.pidsBelow(cgroup));
+    this.agent.table.setMemoryHolders(new Set(outerPids));
   }
 
   /** Ends what nobody needs any more: the program has ended, or runs elsewhere by now. Periodic. */
   async check(): Promise<void> {
-    for (const memory of [...this.kept.values()]) {
-      await this.look(memory); // an earlier agent's krg-pages may have ended before this one began
-      if (!this.isFrozen(memory) && (await this.isForgotten(memory))) await this.end(memory.record.pid);
+    for (const memory of [...this.retained.values()]) {
+      await this.checkSender(memory); // an earlier agent's krg-pages may have ended before this one began
+      if (!this.isStillFrozenTree(memory) && (await this.isObsolete(memory)))
+        await this.release(memory.record.pid);
     }
   }
 
   // A home that is silent for long has ended the program as well, if it is there at all.
-  private async isForgotten(memory: KeptMemory): Promise<boolean> {
-    const { incarnation, data } = memory.record;
-    const answer = await askWhere(this.agent, memory.record, ASK_LIMIT_MS);
+  private async isObsolete(memory: RetainedMemory): Promise<boolean> {
+    const { generation, data } = memory.record;
+    const answer = await queryLocation(this.agent, memory.record, RPC_TIMEOUT_MS);
     memory.silentSinceMs = answer === undefined ? (memory.silentSinceMs ?? awakeMs()) : undefined;
-    if (answer !== undefined) return isMemoryForgotten({ target: data.target, incarnation }, answer);
+    if (answer !== undefined) return isRetainedMemoryObsolete({ target: data.target, generation }, answer);
     return (
       memory.pages?.isLinked !== true &&
       awakeMs() - (memory.silentSinceMs ?? 0) > 1000 * this.agent.config.limits.home_lost_s
@@ -240,6 +244,6 @@ export class PostcopyServer {
   }
 
   close(): void {
-    for (const { pages } of this.kept.values()) pages?.leave();
+    for (const { pages } of this.retained.values()) pages?.detach();
   }
 }

@@ -1,93 +1,102 @@
 // What the source sends of a frozen unit: opens its memory, says where its images grow, and knows when the
 // target has them all.
-import type { MoveMode, Refusal } from '../../../proto';
+import type { MigrationMode, Refusal } from '../../../proto';
 import { refusal, withContext } from '../../../proto/errors';
-import type { Machine } from '../../units/machine';
+import type { AgentContext } from '../../units/machine';
 import { openMemory, openSender } from '../data-link';
 import { FRAME } from '../../native/frames';
-import type { FrozenRecord, FrozenUnit, FrozenUnits } from './frozen-units';
-import { readLazyMembers, type LazyMember } from '../../criu/lazy-pages';
+import type { FrozenRecord, FrozenTree, FrozenTrees } from './frozen-units';
+import { readLazyProcesses, type LazyProcess } from '../../criu/lazy-pages';
 import { estimateMemory } from '../choose-mode';
-import type { Pages } from '../../native/pages-link';
+import type { PagesLink } from '../../native/pages-link';
 import { readStatus } from '../../linux/proc/proc';
 import { refusalIn } from '../../cluster/peer-client';
-import type { UnitFacts } from '../../preflight/unit-facts';
+import type { TreeFacts } from '../../preflight/unit-facts';
 
-const IMAGES_LIMIT_MS = 300_000;
+const IMAGES_TIMEOUT_MS = 300_000;
 // of a unit that is held anyway: less is across in the images before CRIU could be told
-const LEAST_LAZY_BYTES = 4 << 20;
+const MIN_LAZY_BYTES = 4 << 20;
 
 /**
  * Memory that stays out of the images. Pre-copy has sent most of it already, and little is best sent with the
  * rest.
  */
-export function lazyMembers({ members }: Pick<UnitFacts, 'members'>, mode: MoveMode): LazyMember[] {
-  const isWorthIt =
-    mode === 'postcopy' || (mode === 'copy' && estimateMemory(members).lazyBytes >= LEAST_LAZY_BYTES);
-  return isWorthIt ? readLazyMembers(members, (hostPid) => (readStatus(hostPid)?.lockedBytes ?? 0) > 0) : [];
+export function selectLazyProcesses(
+  { processes }: Pick<TreeFacts, 'processes'>,
+  mode: MigrationMode,
+): LazyProcess[] {
+  const isWorthwhile =
+    mode === 'postcopy' || (mode === 'copy' && estimateMemory(processes).lazyBytes >= MIN_LAZY_BYTES);
+  return isWorthwhile
+    ? readLazyProcesses(processes, (outerPid) => (readStatus(outerPid)?.lockedBytes ?? 0) > 0)
+    : [];
 }
 
 /** Before the dump. The memory is opened now: later another program may have taken the place of this one. */
-export async function beginSending({ record, pages, directory }: FrozenUnit): Promise<void> {
-  const members = lazyOf(record);
+export async function beginSending({ record, pages, directory }: FrozenTree): Promise<void> {
+  const processes = lazyProcessesOf(record);
   if (pages === undefined) throw new Error('there is no connection for its images');
-  if (members.length > 0) await openMemory(pages, members);
+  if (processes.length > 0) await openMemory(pages, processes);
   pages.send(FRAME.images, [`directory=${directory}`, 'phase=begin']);
 }
 
-function lazyOf({ members }: FrozenRecord): { pid: number; host: number }[] {
-  return members.filter(({ isLazy }) => isLazy).map(({ pid, hostPid }) => ({ pid, host: hostPid }));
+function lazyProcessesOf({ processes }: FrozenRecord): { pid: number; outerPid: number }[] {
+  return processes.filter(({ isLazy }) => isLazy).map(({ pid, outerPid }) => ({ pid, outerPid }));
 }
 
 /**
  * Whether the target waits for memory of a unit that is sent and frozen, and nothing sends it: krg-pages has
  * ended. What follows after the commit is postcopy-server.ts's.
  */
-export function isUnsent({ record, pages }: FrozenUnit): boolean {
+export function needsSenderRestart({ record, pages }: FrozenTree): boolean {
   return (
-    !record.follows &&
-    lazyOf(record).length > 0 &&
+    !record.isPostcopy &&
+    lazyProcessesOf(record).length > 0 &&
     pages?.completion === undefined &&
     (pages === undefined || pages.failure !== undefined)
   );
 }
 
 /** Starts another krg-pages for such a unit; the memory is still there. */
-export async function sendAgain(agent: Machine, frozen: FrozenUnits, unit: FrozenUnit): Promise<void> {
-  const { pid, comm, data } = unit.record;
+export async function restartSender(
+  agent: AgentContext,
+  frozen: FrozenTrees,
+  tree: FrozenTree,
+): Promise<void> {
+  const { pid, comm, data } = tree.record;
   agent.journal.add('error', `krg-pages of ${pid} (${comm}) had ended and was started again`);
   const pages = await openSender(agent, data);
-  unit.pages?.leave();
-  unit.pages = pages;
-  if (frozen.get(pid) !== unit) return pages.end(); // it was decided about meanwhile
-  await openMemory(pages, lazyOf(unit.record));
+  tree.pages?.detach();
+  tree.pages = pages;
+  if (frozen.get(pid) !== tree) return pages.end(); // it was decided about meanwhile
+  await openMemory(pages, lazyProcessesOf(tree.record));
 }
 
 /** After the dump: resolves when the target has all images, or with why it never will. */
 export async function finishSending(
-  agent: Machine,
-  { record, pages, directory }: FrozenUnit,
+  agent: AgentContext,
+  { record, pages, directory }: FrozenTree,
 ): Promise<Refusal | undefined> {
-  await agent.failpoints.pass('source-dumped');
+  await agent.failpoints.trigger('source-dumped');
   pages?.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
-  const refusal = await Promise.race([askArrived(agent, record), givenUp(pages)]);
-  if (refusal === undefined) await agent.failpoints.pass('source-sent');
+  const refusal = await Promise.race([callFinishTransfer(agent, record), refusalOnTransferFailure(pages)]);
+  if (refusal === undefined) await agent.failpoints.trigger('source-sent');
   return refusal === undefined ? undefined : withContext('the images could not be sent', refusal);
 }
 
-async function askArrived(
-  agent: Machine,
-  { pid, incarnation, move, target }: FrozenRecord,
+async function callFinishTransfer(
+  agent: AgentContext,
+  { pid, generation, migrationId, target }: FrozenRecord,
 ): Promise<Refusal | undefined> {
-  const arriving = { pid, incarnation: incarnation + 1, move };
-  const answer = await agent.peers.ask(target, 'Arrived', arriving, IMAGES_LIMIT_MS);
+  const targetRef = { pid, generation: generation + 1, migrationId };
+  const answer = await agent.peers.call(target, 'FinishTransfer', targetRef, IMAGES_TIMEOUT_MS);
   return answer.ok ? refusalIn(answer.value) : answer.error;
 }
 
 // The target cannot tell a sender that is gone from one that is slow, and the unit is frozen for as long as
 // it waits.
-function givenUp(pages: Pages | undefined): Promise<Refusal> {
+function refusalOnTransferFailure(pages: PagesLink | undefined): Promise<Refusal> {
   return new Promise((resolve) =>
-    pages?.onFailure((sentence) => resolve(refusal('page-transfer-failed', { error: sentence }))),
+    pages?.onFailure((message) => resolve(refusal('page-transfer-failed', { error: message }))),
   );
 }

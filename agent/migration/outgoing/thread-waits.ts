@@ -4,22 +4,27 @@ import { join } from 'node:path';
 import { execFileSync } from '../../linux/child-process';
 import { rewriteRegisters } from '../../criu/image-registers';
 import { coreOf, interruptionOf, type ThreadImage } from '../../criu/image-signals';
-import { resumeCall, waitAgain, type FrozenThread } from '../../criu/syscall-restart';
+import { registersToResumeSyscall, syscallToReissue, type FrozenThread } from '../../criu/syscall-restart';
 import { listTasks } from '../../linux/proc/proc';
-import { readCallArguments, readSignals, readThreadTimes, type ThreadCall } from '../../linux/proc/threads';
+import {
+  readThreadSyscall,
+  readSignals,
+  readThreadTimes,
+  type ThreadSyscall,
+} from '../../linux/proc/threads';
 import type { SleepTimes } from '../../linux/sleep-times';
 import type { UserFiles } from '../../native/user-files';
 
 const NANOSLEEP = 35;
 const CLOCK_NANOSLEEP = 230;
-const REWAIT_LIMIT_MS = 3000;
-const MOST_LOOKED_AT = 64;
+const RESUME_WAITS_TIMEOUT_MS = 3000;
+const MAX_THREADS_CHECKED = 64;
 
 /** A thread of a frozen process `hostPid`, and the call it was in. */
-export interface SeenThread extends FrozenThread {
-  readonly hostPid: number;
+export interface ThreadWait extends FrozenThread {
+  readonly outerPid: number;
   readonly tid: number;
-  readonly call: ThreadCall | undefined;
+  readonly call: ThreadSyscall | undefined;
   /** The signals it blocks, signal 1 lowest. */
   readonly blocked: bigint;
 }
@@ -28,14 +33,14 @@ export interface SeenThread extends FrozenThread {
  * Before frozen processes go on for a moment: remembers which calls their threads go on with, which the kernel does
  * not tell afterwards.
  */
-export function noteWaits(sleepTimes: SleepTimes, hostPids: readonly number[]): void {
+export function recordInterruptedWaits(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
   const nowMs = performance.now();
-  for (const hostPid of hostPids)
-    for (const tid of listTasks(hostPid)) {
-      const { call, restarts, asleepMs } = readWait(sleepTimes, hostPid, tid, nowMs);
+  for (const outerPid of outerPids)
+    for (const tid of listTasks(outerPid)) {
+      const { call, restartedSyscall, asleepMs } = readWait(sleepTimes, outerPid, tid, nowMs);
       if (call === undefined) continue;
-      const number = restarts ?? call.number;
-      sleepTimes.noteInterrupted(tid, { call: { ...call, number }, sinceMs: nowMs - asleepMs });
+      const number = restartedSyscall ?? call.number;
+      sleepTimes.recordInterrupted(tid, { call: { ...call, number }, startMs: nowMs - asleepMs });
     }
 }
 
@@ -43,36 +48,36 @@ export function noteWaits(sleepTimes: SleepTimes, hostPids: readonly number[]): 
  * A thread of a running process that can be interrupted for a moment: one that is in no call, or else the first, whose
  * wait is remembered as above. `asleepMs`: how long it has waited.
  */
-export function threadToBorrow(
+export function pickThreadToInterrupt(
   sleepTimes: SleepTimes,
-  hostPid: number,
+  outerPid: number,
 ): { readonly tid: number; readonly asleepMs: number } {
-  const tids = listTasks(hostPid).slice(0, MOST_LOOKED_AT);
-  const running = tids.find((tid) => readCallArguments(hostPid, tid, 1) === undefined);
+  const tids = listTasks(outerPid).slice(0, MAX_THREADS_CHECKED);
+  const running = tids.find((tid) => readThreadSyscall(outerPid, tid, 1) === undefined);
   if (running !== undefined) return { tid: running, asleepMs: 0 };
-  const [tid = hostPid] = tids;
+  const [tid = outerPid] = tids;
   const nowMs = performance.now();
-  const call = readCallArguments(hostPid, tid, 1);
+  const call = readThreadSyscall(outerPid, tid, 1);
   if (call === undefined) return { tid, asleepMs: 0 };
   const earlier = sleepTimes.interruptedCall(tid, call);
-  const runs = (readThreadTimes(hostPid, tid)?.runs ?? 0) + 1; // as if it had been frozen
-  const sinceMs = earlier?.sinceMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
-  sleepTimes.noteInterrupted(tid, { call: earlier?.call ?? call, sinceMs });
-  return { tid, asleepMs: nowMs - sinceMs };
+  const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1; // as if it had been frozen
+  const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
+  sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });
+  return { tid, asleepMs: nowMs - startMs };
 }
 
 function readWait(
   sleepTimes: SleepTimes,
-  hostPid: number,
+  outerPid: number,
   tid: number,
   nowMs: number,
-): Pick<SeenThread, 'call' | 'restarts' | 'asleepMs'> {
-  const call = readCallArguments(hostPid, tid);
+): Pick<ThreadWait, 'call' | 'restartedSyscall' | 'asleepMs'> {
+  const call = readThreadSyscall(outerPid, tid);
   const earlier = call === undefined ? undefined : sleepTimes.interruptedCall(tid, call);
   if (earlier !== undefined)
-    return { call, restarts: earlier.call.number, asleepMs: nowMs - earlier.sinceMs };
-  const runs = readThreadTimes(hostPid, tid)?.runs ?? 0;
-  return { call, restarts: undefined, asleepMs: sleepTimes.asleepMs(tid, runs, nowMs) };
+    return { call, restartedSyscall: earlier.call.number, asleepMs: nowMs - earlier.startMs };
+  const runs = readThreadTimes(outerPid, tid)?.runs ?? 0;
+  return { call, restartedSyscall: undefined, asleepMs: sleepTimes.asleepMs(tid, runs, nowMs) };
 }
 
 /**
@@ -80,19 +85,22 @@ function readWait(
  * Rejects when their memory is that of a file system that does not answer.
  */
 export async function readWaits(
-  { files, sleepTimes }: { readonly files: Pick<UserFiles, 'times'>; readonly sleepTimes: SleepTimes },
-  hostPids: readonly number[],
-): Promise<Map<number, SeenThread>> {
+  {
+    files,
+    sleepTimes,
+  }: { readonly files: Pick<UserFiles, 'readTimespecs'>; readonly sleepTimes: SleepTimes },
+  outerPids: readonly number[],
+): Promise<Map<number, ThreadWait>> {
   const nowMs = performance.now();
-  const waits = new Map<number, SeenThread>();
-  for (const hostPid of hostPids) {
-    for (const tid of listTasks(hostPid)) {
-      const signals = readSignals(hostPid, tid);
+  const waits = new Map<number, ThreadWait>();
+  for (const outerPid of outerPids) {
+    for (const tid of listTasks(outerPid)) {
+      const signals = readSignals(outerPid, tid);
       if (signals === undefined) continue;
-      const wait = readWait(sleepTimes, hostPid, tid, nowMs);
+      const wait = readWait(sleepTimes, outerPid, tid, nowMs);
       waits.set(signals.innerTid, {
         ...wait,
-        hostPid,
+        outerPid,
         tid,
         ip: wait.call?.args.at(-1),
         blocked: signals.blocked,
@@ -101,44 +109,46 @@ export async function readWaits(
     }
   }
   const sleeping = [...waits].flatMap(([innerTid, thread]) => {
-    const address = timeAddress(thread);
-    return address === undefined ? [] : [{ innerTid, thread, hostPid: thread.hostPid, address }];
+    const address = timespecAddress(thread);
+    return address === undefined ? [] : [{ innerTid, thread, outerPid: thread.outerPid, address }];
   });
-  const times = await files.times(sleeping);
-  for (const [at, { innerTid, thread }] of sleeping.entries())
-    waits.set(innerTid, { ...thread, sleepMs: times[at] });
+  const times = await files.readTimespecs(sleeping);
+  for (const [index, { innerTid, thread }] of sleeping.entries())
+    waits.set(innerTid, { ...thread, sleepMs: times[index] });
   return waits;
 }
 
-function timeAddress({ call, restarts = call?.number }: SeenThread): bigint | undefined {
-  if (restarts === NANOSLEEP) return call?.args[0];
-  return restarts === CLOCK_NANOSLEEP ? call?.args[2] : undefined;
+function timespecAddress({ call, restartedSyscall = call?.number }: ThreadWait): bigint | undefined {
+  if (restartedSyscall === NANOSLEEP) return call?.args[0];
+  return restartedSyscall === CLOCK_NANOSLEEP ? call?.args[2] : undefined;
 }
 
 /**
  * Makes the threads go on waiting after the restore for what is left of their time, unless a signal that
  * waits in the images ends that: it may have come when they were frozen already.
  */
-export function resumeWaits(directory: string, waits: ReadonlyMap<number, SeenThread>): void {
-  const imageOf = (tid: number, { blocked }: SeenThread): ThreadImage => ({
+export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number, ThreadWait>): void {
+  const imageOf = (tid: number, { blocked }: ThreadWait): ThreadImage => ({
     core: coreOf(directory, tid),
     blocked,
   });
   const leaders = new Map<number, ThreadImage>();
   for (const [tid, thread] of waits)
-    if (thread.tid === thread.hostPid) leaders.set(thread.hostPid, imageOf(tid, thread));
+    if (thread.tid === thread.outerPid) leaders.set(thread.outerPid, imageOf(tid, thread));
   for (const [tid, thread] of waits) {
-    const leader = leaders.get(thread.hostPid);
-    const image = thread.tid === thread.hostPid ? leader : imageOf(tid, thread);
+    const leader = leaders.get(thread.outerPid);
+    const image = thread.tid === thread.outerPid ? leader : imageOf(tid, thread);
     if (leader === undefined || image === undefined) continue;
     const interruption = interruptionOf(image, leader);
-    rewriteRegisters(directory, tid, (registers) => resumeCall(registers, thread, interruption));
+    rewriteRegisters(directory, tid, (registers) =>
+      registersToResumeSyscall(registers, thread, interruption),
+    );
   }
 }
 
 /** What the threads of a unit waited for when CRIU began with it; `atMs` on performance.now()'s clock. */
 export interface DumpedWaits {
-  readonly threads: ReadonlyMap<number, SeenThread>;
+  readonly threads: ReadonlyMap<number, ThreadWait>;
   readonly atMs: number;
 }
 
@@ -146,23 +156,25 @@ export interface DumpedWaits {
  * Before a frozen unit that CRIU has been in goes on here: has its threads wait on, for what is left of their
  * time. Throws when that cannot be done.
  */
-export function waitOnHere(nativeDirectory: string, { threads, atMs }: DumpedWaits): void {
-  const passedMs = performance.now() - atMs;
+export function resumeWaitsLocally(nativeDirectory: string, { threads, atMs }: DumpedWaits): void {
+  const elapsedMs = performance.now() - atMs;
   const lines = new Map<number, string>();
   for (const thread of threads.values()) {
-    const { hostPid, tid, call } = thread;
-    const again =
-      call === undefined ? undefined : waitAgain(call, { ...thread, asleepMs: thread.asleepMs + passedMs });
-    if (again !== undefined)
+    const { outerPid, tid, call } = thread;
+    const restartedCall =
+      call === undefined
+        ? undefined
+        : syscallToReissue(call, { ...thread, asleepMs: thread.asleepMs + elapsedMs });
+    if (restartedCall !== undefined)
       lines.set(
-        hostPid,
-        `${lines.get(hostPid) ?? ''}${[tid, call?.number, again.number, ...again.args].join(' ')}\n`,
+        outerPid,
+        `${lines.get(outerPid) ?? ''}${[tid, call?.number, restartedCall.number, ...restartedCall.args].join(' ')}\n`,
       );
   }
-  for (const [hostPid, input] of lines)
-    execFileSync(join(nativeDirectory, 'krg-rewait'), [String(hostPid)], {
+  for (const [outerPid, input] of lines)
+    execFileSync(join(nativeDirectory, 'krg-rewait'), [String(outerPid)], {
       input,
-      timeout: REWAIT_LIMIT_MS,
+      timeout: RESUME_WAITS_TIMEOUT_MS,
       stdio: ['pipe', 'ignore', 'pipe'],
     });
 }

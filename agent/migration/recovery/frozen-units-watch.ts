@@ -1,26 +1,26 @@
 // Frozen units about which the home has said nothing: asks it, and does what it says. Those of an earlier agent
 // are among them.
-import { isDumped } from '../../criu/warm-workers';
-import { judgeFrozen } from '../../../scheduler/handoff/doubt';
+import { isBeingDumped } from '../../criu/warm-workers';
+import { decideFrozen } from '../../../scheduler/handoff/doubt';
 import type { HomeAnswer } from '../../../scheduler/handoff/unit';
 import { homeNode } from '../../../proto';
-import type { Machine } from '../../units/machine';
+import type { AgentContext } from '../../units/machine';
 import type { SourceOutcome } from '../outgoing/source-outcome';
 import type { PostcopyServer } from '../outgoing/postcopy-server';
-import { askWhere } from '../ask-where';
-import { leaveUndecided, type FrozenUnit, type FrozenUnits } from '../outgoing/frozen-units';
-import { endUnheardPages } from './leftovers';
-import { Pages } from '../../native/pages-link';
-import { isUnsent, sendAgain } from '../outgoing/send-images';
+import { queryLocation } from '../ask-where';
+import { markInDoubt, type FrozenTree, type FrozenTrees } from '../outgoing/frozen-units';
+import { killUnreachablePages } from './leftovers';
+import { PagesLink } from '../../native/pages-link';
+import { needsSenderRestart, restartSender } from '../outgoing/send-images';
 
-const ASK_LIMIT_MS = 2000;
-const DUMPED = 'frozen until the CRIU that dumps it has ended';
-const SEND_AGAIN_MS = 10_000; // longer than it takes to start krg-pages
+const RPC_TIMEOUT_MS = 2000;
+const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU that dumps it has ended';
+const SENDER_RESTART_DELAY_MS = 10_000; // longer than it takes to start krg-pages
 
-export class FrozenUnitsWatch {
+export class InDoubtResolver {
   constructor(
-    private readonly agent: Machine,
-    private readonly frozen: FrozenUnits,
+    private readonly agent: AgentContext,
+    private readonly frozen: FrozenTrees,
     private readonly sourceOutcome: SourceOutcome,
     private readonly postcopyServer: PostcopyServer,
   ) {}
@@ -30,57 +30,57 @@ export class FrozenUnitsWatch {
    * settled from the first `check` on.
    */
   async adopt(): Promise<void> {
-    for (const unit of this.frozen.all()) {
-      const { pid, incarnation, data } = unit.record;
-      if (this.postcopyServer.get(pid)?.incarnation === incarnation) continue; // it has the connection
-      unit.pages = await Pages.find(this.agent, 'serve', data.id);
-      if (unit.pages === undefined) endUnheardPages(this.agent, data.id);
+    for (const tree of this.frozen.all()) {
+      const { pid, generation, data } = tree.record;
+      if (this.postcopyServer.get(pid)?.generation === generation) continue; // it has the connection
+      tree.pages = await PagesLink.find(this.agent, 'serve', data.id);
+      if (tree.pages === undefined) killUnreachablePages(this.agent, data.id);
     }
   }
 
   /** One look at everything undecided; called periodically. A unit that takes long holds up no other. */
   check(nowMs: number): void {
-    for (const unit of this.frozen.all()) {
-      if (unit.phase !== 'undecided' || unit.nextLookMs > nowMs) continue;
-      this.settle(unit).catch((error: unknown) =>
-        this.agent.log.error({ pid: unit.record.pid, error: String(error) }, 'cannot settle a frozen unit'),
+    for (const tree of this.frozen.all()) {
+      if (tree.phase !== 'undecided' || tree.nextQueryMs > nowMs) continue;
+      this.resolve(tree).catch((error: unknown) =>
+        this.agent.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot settle a frozen unit'),
       );
     }
   }
 
-  private async settle(unit: FrozenUnit): Promise<void> {
-    leaveUndecided(unit);
-    const { pid, incarnation, native } = unit.record;
+  private async resolve(tree: FrozenTree): Promise<void> {
+    markInDoubt(tree);
+    const { pid, generation, isOriginal } = tree.record;
     // A CRIU that outlived its agent freezes the unit once more when it is done.
-    if (isDumped(this.agent.config.paths.run, pid)) return void (unit.trouble = DUMPED);
-    if (unit.trouble === DUMPED) unit.trouble = undefined;
-    if (!native && this.agent.bodies.get(pid)?.record.incarnation !== incarnation)
-      return this.frozen.forget(unit); // it was ended as a body
-    const answer = await askWhere(this.agent, unit.record, ASK_LIMIT_MS);
-    if (this.frozen.get(pid) !== unit || unit.phase !== 'undecided') return; // told meanwhile
-    await this.obey(unit, answer);
+    if (isBeingDumped(this.agent.config.paths.run, pid)) return void (tree.problem = DUMP_RUNNING_MESSAGE);
+    if (tree.problem === DUMP_RUNNING_MESSAGE) tree.problem = undefined;
+    if (!isOriginal && this.agent.guests.get(pid)?.record.generation !== generation)
+      return this.frozen.forget(tree); // it was ended as a body
+    const answer = await queryLocation(this.agent, tree.record, RPC_TIMEOUT_MS);
+    if (this.frozen.get(pid) !== tree || tree.phase !== 'undecided') return; // told meanwhile
+    await this.applyAnswer(tree, answer);
   }
 
-  private async obey(unit: FrozenUnit, answer: HomeAnswer | undefined): Promise<void> {
+  private async applyAnswer(tree: FrozenTree, answer: HomeAnswer | undefined): Promise<void> {
     const { peers, journal } = this.agent;
-    const { pid, incarnation, native, comm, target } = unit.record;
-    const verdict = judgeFrozen({ node: peers.self.id, incarnation }, answer);
+    const { pid, generation, isOriginal, comm, target } = tree.record;
+    const verdict = decideFrozen({ node: peers.self.id, generation }, answer);
     if (answer === undefined)
-      unit.trouble = `frozen until its home ${peers.name(homeNode(pid) ?? peers.self.id)} says whether its move to ${peers.name(target)} was made`;
+      tree.problem = `frozen until its home ${peers.name(homeNode(pid) ?? peers.self.id)} says whether its move to ${peers.name(target)} was made`;
     if (verdict === 'thaw') {
       journal.add(
         'note',
         `${pid} (${comm}) goes on on ${peers.self.name}: its move to ${peers.name(target)} was not made`,
-        unit.record,
+        tree.record,
       );
-      this.sourceOutcome.release(unit);
-    } else if (verdict === 'end' && native) {
-      await this.sourceOutcome.becomeLateDeputies(pid);
+      this.sourceOutcome.rollBack(tree);
+    } else if (verdict === 'end' && isOriginal) {
+      await this.sourceOutcome.becomeDeputiesAndConnect(pid);
     } else if (verdict === 'end') {
-      await this.sourceOutcome.discard(pid, incarnation);
-    } else if (verdict === 'wait' && isUnsent(unit)) {
-      leaveUndecided(unit, SEND_AGAIN_MS);
-      await sendAgain(this.agent, this.frozen, unit);
+      await this.sourceOutcome.discard(pid, generation);
+    } else if (verdict === 'wait' && needsSenderRestart(tree)) {
+      markInDoubt(tree, SENDER_RESTART_DELAY_MS);
+      await restartSender(this.agent, this.frozen, tree);
     }
   }
 }

@@ -1,49 +1,49 @@
 // Bodies that nobody has joined to their home for a while: the home is asked. By its answer they go on or end, in
 // its silence they stand still.
-import { judgeBody } from '../../../scheduler/handoff/doubt';
-import type { Machine } from '../../units/machine';
-import type { Body } from '../../units/body';
-import { askWhere } from '../ask-where';
-import type { FrozenUnits } from '../outgoing/frozen-units';
+import { decideGuest } from '../../../scheduler/handoff/doubt';
+import type { AgentContext } from '../../units/machine';
+import type { Guest } from '../../units/body';
+import { queryLocation } from '../ask-where';
+import type { FrozenTrees } from '../outgoing/frozen-units';
 
-const ASK_AFTER_MS = 2000; // a home that restarts its agent joins again within this
-const ASK_LIMIT_MS = 1000;
+const QUERY_HOME_AFTER_MS = 2000; // a home that restarts its agent joins again within this
+const RPC_TIMEOUT_MS = 1000;
 
-export class Orphans {
+export class OrphanedGuests {
   constructor(
-    private readonly agent: Pick<Machine, 'bodies' | 'peers' | 'awayUnits' | 'config'>,
-    private readonly frozen: Pick<FrozenUnits, 'get'>,
+    private readonly agent: Pick<AgentContext, 'guests' | 'peers' | 'remoteTrees' | 'config'>,
+    private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}
 
   /** One look at all bodies; called periodically, never twice at once by its caller. */
   async check(nowMs: number): Promise<void> {
-    await Promise.all(this.agent.bodies.all().map((body) => this.checkBody(body, nowMs)));
+    await Promise.all(this.agent.guests.all().map((guest) => this.checkGuest(guest, nowMs)));
   }
 
-  private async checkBody(body: Body, nowMs: number): Promise<void> {
-    const aloneMs = body.detachedSinceMs === undefined ? 0 : nowMs - body.detachedSinceMs;
-    if (body.record.rootEnded === true || (aloneMs < ASK_AFTER_MS && !body.standsStill)) return;
-    const { pid, home } = body.record;
-    const { peers, bodies, config } = this.agent;
-    const limitS = config.limits.home_lost_s;
-    const answer = await askWhere(this.agent, body.record, ASK_LIMIT_MS);
+  private async checkGuest(guest: Guest, nowMs: number): Promise<void> {
+    const detachedMs = guest.detachedSinceMs === undefined ? 0 : nowMs - guest.detachedSinceMs;
+    if (guest.record.rootEnded === true || (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended)) return;
+    const { pid, home } = guest.record;
+    const { peers, guests, config } = this.agent;
+    const timeoutS = config.limits.home_lost_s;
+    const answer = await queryLocation(this.agent, guest.record, RPC_TIMEOUT_MS);
     // it was joined or has gone meanwhile
-    if (bodies.get(pid) !== body || (body.detachedSinceMs === undefined && !body.standsStill)) return;
-    const verdict = judgeBody(this.copyOf(body), answer, aloneMs, 1000 * limitS);
-    if (verdict === 'run') bodies.goOn(body);
+    if (guests.get(pid) !== guest || (guest.detachedSinceMs === undefined && !guest.isSuspended)) return;
+    const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
+    if (verdict === 'run') guests.resume(guest);
     else if (verdict === 'stand-still')
-      await bodies.standStill(body, `its home ${peers.name(home)} has been unreachable for ${limitS} s`);
+      await guests.suspend(guest, `its home ${peers.name(home)} has been unreachable for ${timeoutS} s`);
     else if (verdict === 'end-silent')
-      await bodies.end(body, `its home ${peers.name(home)} has been unreachable for a day`);
+      await guests.kill(guest, `its home ${peers.name(home)} has been unreachable for a day`);
     else if (verdict === 'end-unknown')
-      await bodies.end(body, `its home ${peers.name(home)} does not know it any more`);
+      await guests.kill(guest, `its home ${peers.name(home)} does not know it any more`);
   }
 
   // What is saved stays here.
-  private copyOf({ record: { pid, incarnation } }: Body): Parameters<typeof judgeBody>[0] {
+  private describeCopy({ record: { pid, generation } }: Guest): Parameters<typeof decideGuest>[0] {
     const node = this.agent.peers.self.id;
     const frozen = this.frozen.get(pid)?.record;
-    const isFrozen = frozen?.incarnation === incarnation;
-    return { node, incarnation, isFrozen, isSaved: frozen?.target === node };
+    const isFrozen = frozen?.generation === generation;
+    return { node, generation, isFrozen, isCheckpointing: frozen?.target === node };
   }
 }

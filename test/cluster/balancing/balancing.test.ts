@@ -5,43 +5,43 @@ import { eventually } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
 
 const LOOPS = 9;
-const LEAST_AWAY = 2; // of nine on three equal nodes; three would be even
-const SPREAD_LIMIT_MS = 120_000;
-const crash = new CrashLab();
+const MIN_LOOPS_PER_NODE = 2; // of nine on three equal nodes; three would be even
+const SPREAD_TIMEOUT_MS = 120_000;
+const crashLab = new CrashLab();
 let loops: readonly number[] = [];
 
 beforeAll(async () => {
-  await crash.ready();
+  await crashLab.ensureReady();
   // what was refused is tried again sooner, and a promise that nobody keeps is forgotten sooner
-  await crash.shell('n1').run('krgadm scheduler set reservation-ms=1000 first-backoff-ms=500');
+  await crashLab.shell('n1').run('krgadm scheduler set reservation-ms=1000 initial-backoff-ms=500');
 }, 120_000);
-beforeEach(() => switchOn(), 60_000);
+beforeEach(() => startBalancing(), 60_000);
 afterEach(async () => {
-  crash.releaseAll();
-  await crash
+  crashLab.releaseAll();
+  await crashLab
     .shell('n1')
     .run(
       `krgadm cluster stop --stay; krgadm scheduler automatic default; kill -9 ${loops.join(' ')}; wait ${loops.join(' ')}`,
     );
   await eventually(
-    () => places(loops),
+    () => locations(loops),
     (found) => found.length === 0,
     60_000,
   );
 }, 120_000);
-afterAll(() => crash.stop(), 60_000);
+afterAll(() => crashLab.stop(), 60_000);
 
 /** On all nodes; an agent that was started anew is as its configuration says, and may not listen yet. */
-async function switchOn(): Promise<void> {
+async function startBalancing(): Promise<void> {
   await eventually(
-    () => crash.shell('n1').run('krgadm cluster start 2>&1'),
+    () => crashLab.shell('n1').run('krgadm cluster start 2>&1'),
     (text) => text === 'Starting cluster... done',
   );
 }
 
 /** PIDs of as many loops, begun on n1 and allowed to move. */
 async function startLoops(count: number): Promise<readonly number[]> {
-  const printed = await crash
+  const printed = await crashLab
     .shell('n1')
     .run(`for i in $(seq ${count}); do setsid krgrun --home awk 'BEGIN { while (1) n++ }' & echo $!; done`);
   loops = printed.trim().split('\n').map(Number);
@@ -49,8 +49,8 @@ async function startLoops(count: number): Promise<readonly number[]> {
 }
 
 /** The ids of the nodes they run on; one on its way may be seen at both ends. */
-async function places(pids: readonly number[]): Promise<number[]> {
-  const agent = connectTo(crash.lab, 'n1');
+async function locations(pids: readonly number[]): Promise<number[]> {
+  const agent = connectTo(crashLab.lab, 'n1');
   try {
     const list = await agent.listProcesses({ pids: [...pids], withReasons: false, node: 0 });
     return list.ok ? list.value.processes.map(({ node }) => node) : [-1];
@@ -60,23 +60,23 @@ async function places(pids: readonly number[]): Promise<number[]> {
 }
 
 const isSpread = (nodes: readonly number[]): boolean =>
-  [1, 2, 3].every((id) => nodes.filter((node) => node === id).length >= LEAST_AWAY);
+  [1, 2, 3].every((id) => nodes.filter((node) => node === id).length >= MIN_LOOPS_PER_NODE);
 
 test('loops of one node spread over all, each asked for', async () => {
   const pids = await startLoops(LOOPS);
-  await eventually(() => places(pids), isSpread, SPREAD_LIMIT_MS);
-  expect(await crash.shell('n1').run('krgadm log')).toMatch(
+  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
+  expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
     /decision n1 has .*: moving \d+ \(awk\), which would save/,
   );
 }, 300_000);
 
 test('loops that a user typed move by themselves where sessions do, and end as ever', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   await shell.run('krgadm scheduler automatic sessions');
   const login = 'echo 1234 > /proc/self/loginuid; exec setpriv --reuid 1234 --regid 1234 --clear-groups';
-  const typed = `sh -c 'echo $$ >> pids; ${login} awk "BEGIN { while (1) n++ }"'; echo $? >> statuses`;
+  const userCommand = `sh -c 'echo $$ >> pids; ${login} awk "BEGIN { while (1) n++ }"'; echo $? >> statuses`;
   await shell.run(
-    `mkdir /tmp/typed; cd /tmp/typed; for i in 1 2 3 4; do { ${typed}; } > /dev/null 2>&1 & done`,
+    `mkdir /tmp/typed; cd /tmp/typed; for i in 1 2 3 4; do { ${userCommand}; } > /dev/null 2>&1 & done`,
   );
   const read = (file: string): Promise<string[]> =>
     eventually(
@@ -85,65 +85,65 @@ test('loops that a user typed move by themselves where sessions do, and end as e
     );
   loops = (await read('pids')).map(Number);
   await eventually(
-    () => places(loops),
+    () => locations(loops),
     (nodes) => nodes.some((node) => node > 1),
-    SPREAD_LIMIT_MS,
+    SPREAD_TIMEOUT_MS,
   );
   await shell.run(`kill ${loops.join(' ')}`);
   expect(await read('statuses')).toEqual(['143', '143', '143', '143']);
 }, 300_000);
 
 test('an agent killed between the promise of room and the move leaves nothing that stops others', async () => {
-  const before = await crash.shell('n1').run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
-  crash.arm('n1', 'asker-reserved', 'exit');
+  const before = await crashLab.shell('n1').run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
+  crashLab.arm('n1', 'asker-reserved', 'exit');
   const pids = await startLoops(LOOPS);
   await eventually(
-    () => crash.shell('n1').run(`kill -0 ${before} && echo lives`),
+    () => crashLab.shell('n1').run(`kill -0 ${before} && echo lives`),
     (text) => text === '',
-    SPREAD_LIMIT_MS,
+    SPREAD_TIMEOUT_MS,
   );
-  crash.disarm('n1', 'asker-reserved');
-  await crash.agentIsBack('n1', before);
-  await switchOn();
-  await eventually(() => places(pids), isSpread, SPREAD_LIMIT_MS);
+  crashLab.disarm('n1', 'asker-reserved');
+  await crashLab.waitForAgentRestart('n1', before);
+  await startBalancing();
+  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
 }, 300_000);
 
 test('an idle node sends for work where the busy one cannot offer it', async () => {
-  crash.arm('n1', 'asker-reserved', 'fail'); // room is held for n1, and it never comes
+  crashLab.arm('n1', 'asker-reserved', 'fail'); // room is held for n1, and it never comes
   const pids = await startLoops(LOOPS);
   await eventually(
-    () => places(pids),
+    () => locations(pids),
     (nodes) => nodes.some((node) => node > 1),
-    SPREAD_LIMIT_MS,
+    SPREAD_TIMEOUT_MS,
   );
   // who had its answer late does not say so, though the process comes
   await eventually(
-    () => crash.shell('n1').run('krgadm log'),
+    () => crashLab.shell('n1').run('krgadm log'),
     (log) => /n[23] asked n1 for work and gets \d+/.test(log),
     40_000,
   );
-  crash.releaseAll();
-  await eventually(() => places(pids), isSpread, SPREAD_LIMIT_MS); // what was held in vain has been let go
+  crashLab.releaseAll();
+  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS); // what was held in vain has been let go
 }, 300_000);
 
 test('a node that is emptied is given nothing, and its share when it takes processes again', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   const guest = Number(await shell.run('setsid sleep 1000 & echo $!'));
   await shell.run(`migrate ${guest} n2`);
-  crash.arm('n2', 'source-frozen'); // the guest is on its way for as long as this holds
+  crashLab.arm('n2', 'source-frozen'); // the guest is on its way for as long as this holds
   await shell.run('krgadm nodes expel n2 > /dev/null & echo');
   await eventually(
-    () => Promise.resolve(crash.isReached('n2', 'source-frozen')),
+    () => Promise.resolve(crashLab.isReached('n2', 'source-frozen')),
     (reached) => reached,
   );
   const pids = await startLoops(LOOPS);
   loops = [...pids, guest];
   await eventually(
-    () => places(pids),
-    (nodes) => nodes.filter((node) => node === 3).length >= LEAST_AWAY,
-    SPREAD_LIMIT_MS,
+    () => locations(pids),
+    (nodes) => nodes.filter((node) => node === 3).length >= MIN_LOOPS_PER_NODE,
+    SPREAD_TIMEOUT_MS,
   );
-  expect(await places(pids)).not.toContain(2);
-  crash.disarm('n2', 'source-frozen');
-  await eventually(() => places(pids), isSpread, SPREAD_LIMIT_MS);
+  expect(await locations(pids)).not.toContain(2);
+  crashLab.disarm('n2', 'source-frozen');
+  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
 }, 300_000);

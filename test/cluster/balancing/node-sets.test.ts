@@ -2,68 +2,70 @@
 // restarts; and that nothing breaks it.
 import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
-import { eventually, PLACE } from '../../helpers/migration';
+import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
 
-const crash = new CrashLab();
+const crashLab = new CrashLab();
 let started: number[] = [];
 
 beforeAll(async () => {
-  await crash.ready();
-  await switchOn();
+  await crashLab.ensureReady();
+  await startBalancing();
 }, 120_000);
 afterEach(async () => {
-  crash.releaseAll();
-  await crash.shell('n1').run(`krgadm scheduler set policy=default; kill -9 ${started.join(' ')}`);
+  crashLab.releaseAll();
+  await crashLab.shell('n1').run(`krgadm scheduler set policy=default; kill -9 ${started.join(' ')}`);
   started = [];
-  await switchOn();
+  await startBalancing();
 });
-afterAll(() => crash.stop(), 60_000);
+afterAll(() => crashLab.stop(), 60_000);
 
 /** On all nodes; one that a busy machine holds up may not hear of it at once. */
-async function switchOn(): Promise<void> {
+async function startBalancing(): Promise<void> {
   await eventually(
-    () => crash.shell('n1').run('krgadm cluster start 2>&1'),
+    () => crashLab.shell('n1').run('krgadm cluster start 2>&1'),
     (text) => text === 'Starting cluster... done',
   );
 }
 
 const run = (node: string, command: string): Promise<string> =>
-  crash.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
+  crashLab.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
 /** The same on n1 for what may begin elsewhere only: a node that is suspected takes nothing for a moment. */
-const runAway = (command: string): Promise<string> =>
+const runRemotely = (command: string): Promise<string> =>
   eventually(
     () => run('n1', command),
     (text) => !text.includes('no node that it may run on takes it now'),
   );
-const shown = async (pid: number): Promise<string> =>
-  (await crash.shell('n1').run(`krgps --no-headers -o node,allow,deny -p ${pid}`)).replaceAll(/ +/g, ' ');
-const onNode = (pid: number, node: string): Promise<string> =>
+const listPlacement = async (pid: number): Promise<string> =>
+  (await crashLab.shell('n1').run(`krgps --no-headers -o node,allow,deny -p ${pid}`)).replaceAll(/ +/g, ' ');
+const waitUntilOnNode = (pid: number, node: string): Promise<string> =>
   eventually(
-    () => shown(pid),
+    () => listPlacement(pid),
     (text) => text.startsWith(`${node} `),
   );
 
 /** The PID of a process that krgrun starts on n1 with these options; the program replaces krgrun. */
 async function start(options: string, command = 'sleep 1000'): Promise<number> {
   const pid = Number(
-    await crash.shell('n1').run(`setsid krgrun ${options} ${command} < /dev/null > /dev/null 2>&1 & echo $!`),
+    await crashLab
+      .shell('n1')
+      .run(`setsid krgrun ${options} ${command} < /dev/null > /dev/null 2>&1 & echo $!`),
   );
   started.push(pid);
   await eventually(
-    () => crash.shell('n1').run(`krgps --no-headers -o comm -p ${pid}`),
+    () => crashLab.shell('n1').run(`krgps --no-headers -o comm -p ${pid}`),
     (comm) => comm === command.split(' ')[0],
   );
   return pid;
 }
 
 test('a program begins only where it may, also when nothing is born away by itself', async () => {
-  expect(await runAway(`krgrun --deny n1,3 ${PLACE}`)).toBe('n2\n[0]');
-  await crash.shell('n1').run('krgadm scheduler set policy=none; krgadm cluster stop --stay');
-  expect(await runAway(`krgrun --allow n3 ${PLACE}`)).toBe('n3\n[0]');
-  expect(await run('n1', `krgrun --allow n1,n2 ${PLACE}`)).toBe('n1\n[0]');
+  expect(await runRemotely(`krgrun --deny n1,3 ${PRINT_NODE}`)).toBe('n2\n[0]');
+  await crashLab.shell('n1').run('krgadm scheduler set policy=none; krgadm cluster stop --stay');
+  expect(await runRemotely(`krgrun --allow n3 ${PRINT_NODE}`)).toBe('n3\n[0]');
+  expect(await run('n1', `krgrun --allow n1,n2 ${PRINT_NODE}`)).toBe('n1\n[0]');
   // moved before it begins, for nobody could make that namespace anew
-  expect(await runAway(`krgrun --ipc --allow n2 ${PLACE}`)).toBe('n2\n[0]');
+  expect(await runRemotely(`krgrun --ipc --allow n2 ${PRINT_NODE}`)).toBe('n2\n[0]');
 });
 
 test.each([
@@ -81,35 +83,35 @@ test.each([
     1,
     '--node n2: it may not run on n2, its user allows only n1 (inherited; --allow or --deny would change that)',
   ],
-])('krgrun %s', async (options, code, sentence) => {
-  expect(await runAway(`krgrun ${options}`)).toBe(
-    `${sentence === '' ? '' : `krgrun: ${sentence}\n`}[${code}]`,
+])('krgrun %s', async (options, code, message) => {
+  expect(await runRemotely(`krgrun ${options}`)).toBe(
+    `${message === '' ? '' : `krgrun: ${message}\n`}[${code}]`,
   );
 });
 
 test('where no node that it may run on is there, it does not begin at all', async () => {
-  await crash.lab.kill('n3');
+  await crashLab.lab.kill('n3');
   await eventually(
-    () => crash.shell('n1').run('krgadm nodes'),
+    () => crashLab.shell('n1').run('krgadm nodes'),
     (text) => text.includes('3:unreachable'),
   );
   expect(await run('n1', 'krgrun --allow n3 echo began')).toMatch(
     /^krgrun: (no node that it may run on takes it now: its user allows only n3|.*n3.*)\n\[1\]$/,
   );
-  await crash.lab.boot('n3');
-  await crash.seesAll('n1');
+  await crashLab.lab.boot('n3');
+  await crashLab.waitUntilSeesAllNodes('n1');
 });
 
 test('it moves along, is inherited by children, survives agents, and no hand breaks it', async () => {
   const pid = await start('--home --allow n1,n2 --deny 3', "bash -c 'sleep 1001 & wait'");
   const child = Number(
     await eventually(
-      () => crash.shell('n1').run(`pgrep -P ${pid} sleep`),
+      () => crashLab.shell('n1').run(`pgrep -P ${pid} sleep`),
       (found) => found !== '',
     ),
   );
-  expect(await crash.shell('n1').run(`migrate ${pid} n2`)).toBe('');
-  expect([await shown(pid), await shown(child)]).toEqual(['n2 n1,n2 n3', 'n2 n1,n2 n3']);
+  expect(await crashLab.shell('n1').run(`migrate ${pid} n2`)).toBe('');
+  expect([await listPlacement(pid), await listPlacement(child)]).toEqual(['n2 n1,n2 n3', 'n2 n1,n2 n3']);
   expect(await run('n1', `migrate ${pid} n3`)).toMatch(
     refusalTranscript(
       'migrate',
@@ -120,12 +122,12 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
       `krgadm deny ${pid} none`,
     ),
   );
-  const old = await crash.killAgent('n2');
-  await crash.agentIsBack('n2', old);
+  const oldAgentPid = await crashLab.killAgent('n2');
+  await crashLab.waitForAgentRestart('n2', oldAgentPid);
   expect(await run('n3', `migrate ${pid} n3`)).toMatch(
     refusalTranscript('migrate', 'node-not-allowed', pid, 'n3'),
   );
-  expect(await crash.shell('n3').run(`krgadm why ${pid}`)).toContain(
+  expect(await crashLab.shell('n3').run(`krgadm why ${pid}`)).toContain(
     'Its user allows only n1, n2 and denies n3.',
   );
   // of one member only, and it holds for what moves with it
@@ -146,32 +148,32 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
       `krgadm allow ${child} all; krgadm deny ${child} none; krgadm allow ${pid} all; krgadm deny ${pid} none; migrate ${pid} n3`,
     ),
   ).toBe('[0]');
-  expect(await shown(pid)).toBe('n3 all none');
+  expect(await listPlacement(pid)).toBe('n3 all none');
 });
 
 test('a process on a node that it may no longer run on leaves, from home and from its host, asleep or busy, under any policy', async () => {
-  await crash.shell('n1').run('krgadm scheduler set policy=none');
+  await crashLab.shell('n1').run('krgadm scheduler set policy=none');
   const asleep = await start('--home');
   const busy = await start('--home', "awk 'BEGIN { while (1) n++ }'");
   for (const pid of [asleep, busy]) {
     expect(await run('n3', `krgadm deny ${pid} n1,n3`)).toMatch(
       /\) is on n1, where it may not run now, and leaves as soon as it can and another node takes it\n\[0\]$/,
     );
-    await onNode(pid, 'n2');
+    await waitUntilOnNode(pid, 'n2');
     expect(await run('n3', `krgadm allow ${pid} n3; krgadm deny ${pid} none`)).toMatch(
       /no node would be left/,
     ); // in one step it would be nowhere
     await run('n3', `krgadm deny ${pid} none; krgadm allow ${pid} 3`);
-    await onNode(pid, 'n3');
+    await waitUntilOnNode(pid, 'n3');
   }
-  expect(await crash.shell('n1').run('krgadm log')).toMatch(
+  expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
     /n1 decision \d+ \(sleep\) may not run on n1 by its node sets, n2 takes it/,
   );
 });
 
 test('what nothing moves by itself stays, and it is said how it goes', async () => {
   const plain = Number(
-    await crash
+    await crashLab
       .shell('n1')
       .run(
         'setsid sleep 1000 < /dev/null > /dev/null 2>&1 & echo $!; until [ "$(cat /proc/$!/comm)" = sleep ]; do :; done',
@@ -192,7 +194,7 @@ test('what nothing moves by itself stays, and it is said how it goes', async () 
     () => run('n1', `migrate ${plain} balance`),
     (text) => text.endsWith('[0]'),
   ); // a node that is suspected is not chosen
-  expect(await shown(plain)).toBe('n2 n2 n1');
+  expect(await listPlacement(plain)).toBe('n2 n2 n1');
 });
 
 test('a node is emptied with regard to them, and what may run nowhere else stays like what cannot move', async () => {
@@ -207,27 +209,27 @@ test('a node is emptied with regard to them, and what may run nowhere else stays
 
 test('a process that is being moved is not touched', async () => {
   const pid = await start('--home');
-  crash.arm('n1', 'home-restored');
-  const moving = run('n3', `migrate ${pid} n2`);
+  crashLab.arm('n1', 'home-restored');
+  const migration = run('n3', `migrate ${pid} n2`);
   await eventually(
-    () => Promise.resolve(crash.isReached('n1', 'home-restored')),
-    (is) => is,
+    () => Promise.resolve(crashLab.isReached('n1', 'home-restored')),
+    (isTrue) => isTrue,
   );
   expect(await run('n1', `krgadm deny ${pid} n2`)).toMatch(
     refusalTranscript('krgadm', 'migration-in-progress', pid),
   );
-  crash.disarm('n1', 'home-restored');
-  expect(await moving).toBe('[0]');
-  expect(await shown(pid)).toBe('n2 all none');
+  crashLab.disarm('n1', 'home-restored');
+  expect(await migration).toBe('[0]');
+  expect(await listPlacement(pid)).toBe('n2 all none');
 });
 
 test('an agent older than a set is asked nothing it does not know: ids travel, not names', async () => {
   const pid = await start('--home');
-  const agent = connectTo(crash.lab, 'n2');
+  const agent = connectTo(crashLab.lab, 'n2');
   try {
     expect(await agent.capabilities({ pid, changes: [{ set: 'deny', spec: '9' }] })).toMatchObject({
       ok: false,
-      error: { kind: 'bad-input', sentence: 'there is no node 9' },
+      error: { kind: 'bad-input', message: 'there is no node 9' },
     });
     expect(
       await agent.capabilities({
@@ -241,6 +243,6 @@ test('an agent older than a set is asked nothing it does not know: ids travel, n
   } finally {
     agent.close();
   }
-  expect(await shown(pid)).toBe('n1 all n2');
+  expect(await listPlacement(pid)).toBe('n1 all n2');
   expect(await run('n1', `migrate ${pid} n3`)).toMatch(refusalText('locked-by-user'));
 });

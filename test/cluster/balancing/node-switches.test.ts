@@ -1,5 +1,5 @@
 // mosctl and krgadm node: who leaves a node and comes to it by itself, and that this lasts.
-import { eventually, where } from '../../helpers/migration';
+import { eventually, locateProcess } from '../../helpers/migration';
 import { startLab, type Lab } from '../../helpers/lab';
 import { refusalTranscript } from '../../helpers/refusal-matchers';
 
@@ -12,7 +12,7 @@ afterEach(() =>
 );
 afterAll(() => lab.stop(), 60_000);
 
-const say = async (node: string, script: string): Promise<string> => {
+const run = async (node: string, script: string): Promise<string> => {
   const { stdout, stderr, code } = await lab.exec(node, ['bash', '-c', script]);
   return `${stdout}${stderr}[${code}]`;
 };
@@ -21,47 +21,47 @@ const start = async (node: string, command: string): Promise<number> =>
     (await lab.exec(node, ['bash', '-c', `setsid ${command} </dev/null >/dev/null 2>&1 & echo $!`])).stdout,
   );
 const stateOf = async (node: string): Promise<string | undefined> =>
-  (await say('n1', 'krgadm nodes -l'))
+  (await run('n1', 'krgadm nodes -l'))
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
     .find(([, name]) => name === node)?.[3];
 
 test('with stay nothing leaves by itself, which krgadm why says; with nostay it does', async () => {
-  expect(await say('n2', 'mosctl stay n1')).toBe('[0]');
+  expect(await run('n2', 'mosctl stay n1')).toBe('[0]');
   // on a busy machine a node is suspected for a moment
   await eventually(
-    () => say('n2', 'krgadm node status 1'),
+    () => run('n2', 'krgadm node status 1'),
     (text) => text === 'n1 is online\nstay is on: no process leaves the node by itself\n[0]',
   );
   const loops = [
     await start('n1', "krgrun awk 'BEGIN { while (1) n++ }'"),
     await start('n1', "krgrun awk 'BEGIN { while (1) n++ }'"),
   ];
-  const nodes = (): Promise<string[]> => Promise.all(loops.map((pid) => where(lab, pid)));
-  const why = await eventually(
-    () => say('n2', `krgadm why ${loops[0]}`),
+  const nodes = (): Promise<string[]> => Promise.all(loops.map((pid) => locateProcess(lab, pid)));
+  const explanation = await eventually(
+    () => run('n2', `krgadm why ${loops[0]}`),
     (text) => text.includes('keeps'),
   );
-  expect(why).toContain(
+  expect(explanation).toContain(
     'n1 keeps its processes (stay): it stays until `krgadm node nostay n1` or a migrate by hand.',
   );
   expect(await nodes()).toEqual(['n1', 'n1']);
-  expect(await say('n1', 'mosctl nostay')).toBe('[0]');
+  expect(await run('n1', 'mosctl nostay')).toBe('[0]');
   await eventually(nodes, (found) => found.includes('n2'), 60_000); // when it has computed enough
-  await say('n1', `kill -9 ${loops.join(' ')}`);
+  await run('n1', `kill -9 ${loops.join(' ')}`);
 });
 
 test('bring fetches what is away and keeps it; expel sends guests away and lets none in, which outlasts the power of the node', async () => {
   const pid = await start('n1', 'sleep 1000');
   // it is told of by the name that it has when it moves
   await eventually(
-    () => say('n1', `cat /proc/${pid}/comm`),
+    () => run('n1', `cat /proc/${pid}/comm`),
     (name) => name === 'sleep\n[0]',
   );
-  expect(await say('n1', `migrate ${pid} n2 && mosctl bring; krgadm node status`)).toBe(
+  expect(await run('n1', `migrate ${pid} n2 && mosctl bring; krgadm node status`)).toBe(
     `1/1 ${pid} (sleep) runs on n1\nn1 has its processes home: 1 process came\nn1 is online\nlstay is on: no process that was born on the node leaves it by itself; guests may\n[0]`,
   );
-  expect(await say('n1', `migrate ${pid} n2 && mosctl expel n2`)).toBe(
+  expect(await run('n1', `migrate ${pid} n2 && mosctl expel n2`)).toBe(
     `1/1 ${pid} (sleep) runs on n1\nn2 has no guests: 1 process left\n[0]`,
   );
   await lab.kill('n2');
@@ -71,27 +71,27 @@ test('bring fetches what is away and keeps it; expel sends guests away and lets 
     (state) => state === 'blocked',
   );
   const remedy = 'krgadm node noblock n2';
-  expect(await say('n1', `migrate ${pid} n2`)).toMatch(
+  expect(await run('n1', `migrate ${pid} n2`)).toMatch(
     refusalTranscript('migrate', 'target-blocked', 'n2', remedy),
   );
-  expect(await say('n1', 'krgrun --node n2 true')).toMatch(
+  expect(await run('n1', 'krgrun --node n2 true')).toMatch(
     refusalTranscript('krgrun', 'target-blocked', 'n2', remedy),
   );
-  expect(await say('n1', `mosctl noblock n2 && migrate ${pid} n2; kill -9 ${pid}`)).toBe('[0]');
+  expect(await run('n1', `mosctl noblock n2 && migrate ${pid} n2; kill -9 ${pid}`)).toBe('[0]');
 });
 
 test('a quiet node is online, and what it tells others of its load is nothing', async () => {
-  expect(await say('n2', 'mosctl quiet')).toBe('[0]');
+  expect(await run('n2', 'mosctl quiet')).toBe('[0]');
   await eventually(
     () => stateOf('n2'),
     (state) => state === 'quiet',
   );
   await eventually(
-    () => say('n1', 'mosctl isup n2; mosctl getload n2'),
+    () => run('n1', 'mosctl isup n2; mosctl getload n2'),
     (text) => text === 'yes\nmosctl: n2 is quiet: ask there\n[1]',
   );
-  expect(await say('n2', 'mosctl getload')).toMatch(/^\d+\.\d\d\n\[0\]$/);
-  expect(await say('n1', 'mosctl noquiet n2')).toBe('[0]');
+  expect(await run('n2', 'mosctl getload')).toMatch(/^\d+\.\d\d\n\[0\]$/);
+  expect(await run('n1', 'mosctl noquiet n2')).toBe('[0]');
   await eventually(
     () => stateOf('n2'),
     (state) => state === 'online',

@@ -1,41 +1,41 @@
 // What people are told of the scheduler, and what lasts of what they told it: declines, draining nodes,
 // settings, processes from before krg, ends, what stays at home.
 import { CrashLab } from '../../helpers/crash-lab';
-import { eventually, PLACE } from '../../helpers/migration';
+import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
 
-const crash = new CrashLab();
+const crashLab = new CrashLab();
 let started: string[] = [];
 
-beforeAll(() => crash.ready(), 120_000);
+beforeAll(() => crashLab.ensureReady(), 120_000);
 afterEach(async () => {
-  crash.releaseAll();
-  await crash
+  crashLab.releaseAll();
+  await crashLab
     .shell('n1')
     .run(`krgadm cluster stop --stay; krgadm scheduler automatic default; kill -9 ${started.join(' ')}`);
   started = [];
 });
-afterAll(() => crash.stop(), 60_000);
+afterAll(() => crashLab.stop(), 60_000);
 
 const run = (node: string, command: string): Promise<string> =>
-  crash.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
+  crashLab.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
 /** Before that it is still the shell, or krgrun, which does not move. */
-const becomes = (pid: string, name: string): Promise<string> =>
+const waitForComm = (pid: string, name: string): Promise<string> =>
   eventually(
-    () => crash.shell('n1').run(`cat /proc/${pid}/comm`),
+    () => crashLab.shell('n1').run(`cat /proc/${pid}/comm`),
     (comm) => comm === name,
   );
 const stateOf = async (node: string): Promise<string> =>
-  (await crash.shell('n1').run('krgadm nodes -l'))
+  (await crashLab.shell('n1').run('krgadm nodes -l'))
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
     .find(([, name]) => name === node)?.[3] ?? '';
 
 test('a node that is emptied is shown as draining everywhere, and what it declines is told with its reason', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   started.push(await shell.run('setsid sleep 1000 < /dev/null > /dev/null 2>&1 & echo $!'));
   await shell.run(`migrate ${started[0] ?? ''} n2`);
-  crash.arm('n2', 'source-frozen');
+  crashLab.arm('n2', 'source-frozen');
   await shell.run('krgadm nodes expel n2 > /dev/null & echo');
   await eventually(
     () => stateOf('n2'),
@@ -46,7 +46,7 @@ test('a node that is emptied is shown as draining everywhere, and what it declin
     () => shell.run('krgadm nodes'),
     (text) => text === '1:online\n2:online\n3:online',
   );
-  crash.disarm('n2', 'source-frozen');
+  crashLab.disarm('n2', 'source-frozen');
   await eventually(
     () => stateOf('n2'),
     (state) => state === 'online',
@@ -54,33 +54,33 @@ test('a node that is emptied is shown as draining everywhere, and what it declin
 });
 
 test('why a process stays tells who declined it, when and why, and so does the log', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   for (const node of ['n2', 'n3'])
     // short of memory, by their own word
-    await shell.run(`krgadm scheduler set --node ${node} least-free-share=0.99`);
+    await shell.run(`krgadm scheduler set --node ${node} min-free-share=0.99`);
   const loops = await shell.run(
     "for i in 1 2 3; do setsid krgrun --home awk 'BEGIN { while (1) n++ }' < /dev/null > /dev/null 2>&1 & echo $!; done",
   );
   started = loops.split('\n');
   await shell.run('krgadm cluster start');
-  const told = /(n[23]) did not take (\d+): \1 .*\[target-memory-pressure\]/;
+  const rejectionPattern = /(n[23]) did not take (\d+): \1 .*\[target-memory-pressure\]/;
   const log = await eventually(
     () => shell.run('krgadm log'),
-    (text) => told.test(text),
+    (text) => rejectionPattern.test(text),
     60_000,
   );
-  const [, node = '', pid = ''] = told.exec(log) ?? [];
-  expect(await crash.shell('n3').run(`krgadm why ${pid}`)).toMatch(
+  const [, node = '', pid = ''] = rejectionPattern.exec(log) ?? [];
+  expect(await crashLab.shell('n3').run(`krgadm why ${pid}`)).toMatch(
     new RegExp(
       `${node} was asked [\\d.]+ (ms|s|min) ago and did not take it: ${node} .*\\[target-memory-pressure\\]\\.`,
     ),
   );
   for (const name of ['n2', 'n3'])
-    await shell.run(`krgadm scheduler set --node ${name} least-free-share=default`);
+    await shell.run(`krgadm scheduler set --node ${name} min-free-share=default`);
 });
 
 test('what could not come home, since it has a file locked, does not leave by itself', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   const program = "import fcntl; f = open('/root/locked', 'w'); fcntl.lockf(f, 2)\nwhile True: pass";
   await shell.run('krgadm cluster start; krgrun --node n2 true');
   started.push(
@@ -95,52 +95,52 @@ test('what could not come home, since it has a file locked, does not leave by it
 });
 
 test('settings outlast the power of a node', async () => {
-  await crash.shell('n1').run('krgadm scheduler set --node n3 policy=none move-tries=2 speed=1.5');
-  await crash.lab.kill('n3');
-  await crash.lab.boot('n3');
-  await crash.seesAll('n1');
+  await crashLab.shell('n1').run('krgadm scheduler set --node n3 policy=none migration-attempts=2 speed=1.5');
+  await crashLab.lab.kill('n3');
+  await crashLab.lab.boot('n3');
+  await crashLab.waitUntilSeesAllNodes('n1');
   expect(await run('n1', 'krgadm scheduler show --node n3')).toMatch(
     /\npolicy +none +balance [^]*\nspeed of n3 +1.50 +set by hand\n[^]*\nmove-tries +2 +3 /,
   );
-  await crash
+  await crashLab
     .shell('n1')
-    .run('krgadm scheduler set --node n3 policy=default move-tries=default speed=default');
+    .run('krgadm scheduler set --node n3 policy=default migration-attempts=default speed=default');
 });
 
 test('programs that are started one after the other find the CPU that the one before has left, at once', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   // four that have ended would count, what a busy machine lets wait does not
   await shell.run('krgadm cluster start; krgadm scheduler set --node n1 noise-runnable=3.5');
-  const names = (): Promise<string> => shell.run(`for i in $(seq 15); do krgrun ${PLACE}; done`);
+  const names = (): Promise<string> => shell.run(`for i in $(seq 15); do krgrun ${PRINT_NODE}; done`);
   // when the node has come to rest
   await eventually(names, (text) => text === Array.from({ length: 15 }, () => 'n1').join('\n'), 60_000);
   await shell.run('krgadm scheduler set --node n1 noise-runnable=default');
 });
 
 test('--best finds the best node though the policy is none, which bears nothing away', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   await shell.run('krgadm scheduler set policy=none; krgadm scheduler set --node n1 speed=0.01');
   await eventually(
-    () => shell.run(`krgrun --best ${PLACE}`),
+    () => shell.run(`krgrun --best ${PRINT_NODE}`),
     (name) => /^n[23]$/.test(name),
   ); // as soon as they are heard of
-  expect(await shell.run(`krgrun ${PLACE}`)).toBe('n1');
+  expect(await shell.run(`krgrun ${PRINT_NODE}`)).toBe('n1');
   await shell.run('krgadm scheduler set policy=default speed=default');
 });
 
 test('a process from before krg is known by the PID that ps shows and by its alias; one that is not there is not', async () => {
-  const shell = crash.shell('n1');
-  const early = await eventually(
+  const shell = crashLab.shell('n1');
+  const preexistingPid = await eventually(
     () =>
       shell.run('echo 600 > /proc/sys/kernel/ns_last_pid; sleep 1000 < /dev/null > /dev/null 2>&1 & echo $!'),
     (pid) => Number(pid) < 1000,
   );
-  started.push(early);
-  await becomes(early, 'sleep');
-  const alias = String((1 << 22) | Number(early));
-  const sentence = `${alias} (sleep) is on n1, where its PID is ${early}: it was started before krg, so that is not unique in the cluster and it cannot move.\n[0]`;
-  expect(await run('n1', `krgadm why ${early}`)).toBe(sentence);
-  expect(await run('n2', `krgadm why ${alias}`)).toBe(sentence);
+  started.push(preexistingPid);
+  await waitForComm(preexistingPid, 'sleep');
+  const alias = String((1 << 22) | Number(preexistingPid));
+  const message = `${alias} (sleep) is on n1, where its PID is ${preexistingPid}: it was started before krg, so that is not unique in the cluster and it cannot move.\n[0]`;
+  expect(await run('n1', `krgadm why ${preexistingPid}`)).toBe(message);
+  expect(await run('n2', `krgadm why ${alias}`)).toBe(message);
   expect(await run('n1', 'krgadm why 1')).toBe('krgadm: 1 is part of krg on n1 and does not move\n[1]');
   expect(await run('n1', 'krgadm why 999')).toBe(
     'krgadm: there is no process 999: its home would be no node of this cluster\n[1]',
@@ -157,42 +157,44 @@ test('the way of deciding is shown, set on all nodes or one, refused in a senten
   );
   // nothing was changed by half
   expect(await run('n1', 'krgadm scheduler')).toMatch(/^n1, n2, n3:\n[^]*\npolicy +balance +balance +\S/);
-  expect(await run('n1', 'krgadm scheduler set policy=mosix move-tries=2')).toBe('[0]');
+  expect(await run('n1', 'krgadm scheduler set policy=mosix migration-attempts=2')).toBe('[0]');
   expect(await run('n1', 'krgadm scheduler set --node n2 policy=none speed=2.5')).toBe('[0]');
-  const old = await crash.killAgent('n2');
-  await crash.agentIsBack('n2', old);
-  await crash.seesAll('n1');
-  const shown = JSON.parse(await crash.shell('n1').run('krgadm scheduler show --json')) as {
+  const old = await crashLab.killAgent('n2');
+  await crashLab.waitForAgentRestart('n2', old);
+  await crashLab.waitUntilSeesAllNodes('n1');
+  const settings = JSON.parse(await crashLab.shell('n1').run('krgadm scheduler show --json')) as {
     nodes: { policy: string; speed: number; knobs: Record<string, { value: string; default: string }> }[];
   };
-  expect(shown.nodes.map(({ policy, speed }) => [policy, speed])).toEqual([
+  expect(settings.nodes.map(({ policy, speed }) => [policy, speed])).toEqual([
     ['mosix', 1],
     ['none', 2.5],
     ['mosix', 1],
   ]);
-  expect(shown.nodes.map(({ knobs }) => knobs['move-tries'])).toMatchObject(
+  expect(settings.nodes.map(({ knobs }) => knobs['migration-attempts'])).toMatchObject(
     Array.from({ length: 3 }, () => ({ value: '2', default: '3' })),
   );
-  expect(await run('n1', 'krgadm scheduler set policy=default speed=default move-tries=default')).toBe('[0]');
+  expect(
+    await run('n1', 'krgadm scheduler set policy=default speed=default migration-attempts=default'),
+  ).toBe('[0]');
   expect(await run('n1', 'krgadm scheduler')).toMatch(/^n1, n2, n3:\n[^]*\npolicy +balance +balance/);
 }, 120_000);
 
 test('why a process is where it is, wherever it runs', async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   const loop = "awk 'BEGIN { while (1) n++ }' < /dev/null > /dev/null 2>&1 & echo $!";
-  const movable = await shell.run(`setsid krgrun --home ${loop}`);
+  const migratable = await shell.run(`setsid krgrun --home ${loop}`);
   const plain = await shell.run(loop);
-  started.push(movable, plain);
-  await becomes(movable, 'awk');
-  await shell.run(`migrate ${movable} n2`);
+  started.push(migratable, plain);
+  await waitForComm(migratable, 'awk');
+  await shell.run(`migrate ${migratable} n2`);
   const answer = await eventually(
-    () => crash.shell('n3').run(`krgadm why ${movable}`),
+    () => crashLab.shell('n3').run(`krgadm why ${migratable}`),
     (text) => text.includes('came to n2'),
   );
   expect(answer).toMatch(
     /it has moved once in .*\.\nn2 has [\d.]+ runnable on \d+ CPUs?[^]*Balancing is off on n2: it stays until `krgadm cluster start`/,
   );
-  expect(await crash.shell('n3').run(`krgadm why ${plain}`)).toContain(
+  expect(await crashLab.shell('n3').run(`krgadm why ${plain}`)).toContain(
     'is on n1: it has not CAN_MIGRATE, so nothing moves it by itself',
   );
   expect(await shell.run('krgadm why 65000 2>&1; krgadm why x 2>&1; krgadm why 131071 2>&1')).toBe(
@@ -201,7 +203,7 @@ test('why a process is where it is, wherever it runs', async () => {
 }, 120_000);
 
 test("what is at somebody's screen stays, busy or not, and what has started a keeper of secrets", async () => {
-  const shell = crash.shell('n1');
+  const shell = crashLab.shell('n1');
   const login = 'echo 1234 > /proc/self/loginuid; exec setpriv --reuid 1234 --regid 1234 --clear-groups';
   await shell.run(
     `krgadm scheduler automatic sessions; mkdir /tmp/kept; cd /tmp/kept; cp /usr/bin/sleep keeper; chmod 711 keeper
@@ -222,18 +224,18 @@ sh -c 'echo $$ > secrets.pid; ${login} sh /tmp/kept/secrets' > /dev/null 2>&1 &`
     async () => (await shell.run('cd /tmp/kept; cat keys lines secrets.pid 2> /dev/null')).trim().split('\n'),
     (pids) => pids.length === 3,
   );
-  const agent = connectTo(crash.lab, 'n1');
+  const agent = connectTo(crashLab.lab, 'n1');
   const reasons = async (): Promise<string[]> => {
     const list = await agent.listProcesses({ pids: started.map(Number), withReasons: true, node: 0 });
     const rows = list.ok ? list.value.processes : [];
     return started.map((pid) => {
-      const { cantmove, unasked } = rows.find((row) => row.pid === Number(pid)) ?? {};
-      return cantmove === '' ? (unasked ?? '') : (cantmove ?? 'gone');
+      const { cantmove, noAutoReason } = rows.find((row) => row.pid === Number(pid)) ?? {};
+      return cantmove === '' ? (noAutoReason ?? '') : (cantmove ?? 'gone');
     });
   };
   // once they have computed for a second
-  const isJudged = ([keys = '', lines, secrets = '']: string[]): boolean =>
+  const isClassified = ([keys = '', lines, secrets = '']: string[]): boolean =>
     keys.endsWith('[interactive-terminal]') && lines === '' && /keeper\) guards/.test(secrets);
-  await eventually(reasons, isJudged, 60_000);
+  await eventually(reasons, isClassified, 60_000);
   agent.close();
 });

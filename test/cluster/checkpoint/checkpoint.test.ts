@@ -11,12 +11,18 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, readQuietly, scratchDirectory, where } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import {
+  compileFixture,
+  eventually,
+  readFileOrEmpty,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 
 const USER = 51_000;
-const savedFailpoints = process.env.KRG_FAILPOINTS;
+const previousFailpoints = process.env.KRG_FAILPOINTS;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };
 let counter: string;
@@ -26,22 +32,22 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, balance: false, cpus: '0,1', scratch: 'everywhere' });
   scratch = scratchDirectory();
   chmodSync(scratch.path, 0o755);
-  counter = compileVictim('counter', scratch.path);
+  counter = compileFixture('counter', scratch.path);
 });
 
 afterAll(async () => {
   await lab.stop();
   scratch.remove();
-  if (savedFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
-  else process.env.KRG_FAILPOINTS = savedFailpoints;
+  if (previousFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
 const countsIn = (journal: string): number[] =>
-  readQuietly(journal)
+  readFileOrEmpty(journal)
     .split('\n')
     .slice(0, -1)
     .map((line) => Number.parseInt(line, 10));
-const grows = async (journal: string): Promise<void> => {
+const waitForGrowth = async (journal: string): Promise<void> => {
   const before = countsIn(journal).length;
   await eventually(
     () => Promise.resolve(countsIn(journal).length),
@@ -50,10 +56,10 @@ const grows = async (journal: string): Promise<void> => {
 };
 
 /** Counts into a journal of its own, which has begun when this resolves. */
-async function start(name: string, uid = 0): Promise<{ run: Running; pid: number; journal: string }> {
-  const folder = mkdtempSync(join(scratch.path, name)); // the test may run again
-  chmodSync(folder, 0o777);
-  const journal = join(folder, 'journal');
+async function start(name: string, uid = 0): Promise<{ run: TestProcess; pid: number; journal: string }> {
+  const directory = mkdtempSync(join(scratch.path, name)); // the test may run again
+  chmodSync(directory, 0o777);
+  const journal = join(directory, 'journal');
   const run = lab.spawn(
     'n1',
     [
@@ -69,32 +75,39 @@ async function start(name: string, uid = 0): Promise<{ run: Running; pid: number
     ],
     { stdin: '' },
   );
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
-  await grows(journal);
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await waitForGrowth(journal);
   return { run, pid, journal };
 }
 
 /** Has the program print its count and end, by way of the restart that stands for it. */
-async function endThrough(run: Running, node: string, pid: number, journal: string): Promise<void> {
-  await grows(journal);
+async function terminateViaRestart(
+  run: TestProcess,
+  node: string,
+  pid: number,
+  journal: string,
+): Promise<void> {
+  await waitForGrowth(journal);
   await lab.output(node, ['sh', '-c', `kill -TERM $(ps -o ppid= -p ${pid})`]);
   expect(await run.result()).toMatchObject({ code: 5, stdout: expect.stringMatching(/^\d+\n$/) as string });
 }
 
 /** Once it goes back, to where it was saved, and from there on nothing is missing. */
-function expectOneReturn(counts: readonly number[]): void {
-  const odd = counts.filter((count, index) => index > 0 && count !== (counts[index - 1] ?? 0) + 1);
-  expect(odd).toHaveLength(1);
-  expect(odd[0]).toBeLessThanOrEqual(counts.indexOf(odd[0] ?? 0) + 1);
+function expectOneRewind(counts: readonly number[]): void {
+  const discontinuities = counts.filter(
+    (count, index) => index > 0 && count !== (counts[index - 1] ?? 0) + 1,
+  );
+  expect(discontinuities).toHaveLength(1);
+  expect(discontinuities[0]).toBeLessThanOrEqual(counts.indexOf(discontinuities[0] ?? 0) + 1);
 }
 
 test('what root had opened for a user it opens again, unless it is another file by now', async () => {
-  const closed = mkdtempSync(join(scratch.path, 'closed-'));
-  const log = join(closed, 'log');
-  const rights = `setpriv --reuid ${USER} --regid ${USER} --clear-groups`;
-  const program = `exec ${rights} bash -c 'echo $$; while read line; do echo $line >&5; done' 5>>log`;
-  const run = lab.spawn('n1', ['bash', '-c', program], { cwd: closed });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
+  const restricted = mkdtempSync(join(scratch.path, 'closed-'));
+  const log = join(restricted, 'log');
+  const credentials = `setpriv --reuid ${USER} --regid ${USER} --clear-groups`;
+  const program = `exec ${credentials} bash -c 'echo $$; while read line; do echo $line >&5; done' 5>>log`;
+  const run = lab.spawn('n1', ['bash', '-c', program], { cwd: restricted });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   await lab.output('n1', ['checkpoint', '--kill', String(pid)]);
   await run.result();
   renameSync(log, `${log}.old`);
@@ -103,42 +116,42 @@ test('what root had opened for a user it opens again, unless it is another file 
     `restart: ${log}, which its user may not open, is not the file any more that it had open\n`,
   );
   renameSync(`${log}.old`, log);
-  const again = lab.spawn('n1', ['restart', String(pid)]);
-  again.stdin.end('goes on\n');
-  expect((await again.result()).code).toBe(0);
+  const restarted = lab.spawn('n1', ['restart', String(pid)]);
+  restarted.stdin.end('goes on\n');
+  expect((await restarted.result()).code).toBe(0);
   expect(readFileSync(log, 'utf8')).toBe('goes on\n');
 });
 
 test('a program that was killed goes on from its checkpoint, with its PID and the streams of restart', async () => {
   const { run, pid, journal } = await start('killed');
-  const said = await lab.output('n2', ['checkpoint', String(pid)]);
-  expect(said).toMatch(
+  const output = await lab.output('n2', ['checkpoint', String(pid)]);
+  expect(output).toMatch(
     new RegExp(`^Identifier: ${pid}\nVersion: 1\nDate: .*\nDirectory: .*/${pid}/v1\nNode: n1$`),
   );
-  await grows(journal);
+  await waitForGrowth(journal);
   expect(await lab.exec('n1', ['restart', String(pid)])).toMatchObject({
     code: 1,
     stderr: `restart: ${pid} (counter) cannot have its PIDs back: ${pid} is counter now; end that first\n`,
   });
   await lab.output('n1', ['kill', '-9', String(pid)]);
   await run.result();
-  const again = lab.spawn('n1', ['restart', String(pid)], { stdin: '' });
-  await endThrough(again, 'n1', pid, journal);
-  expectOneReturn(countsIn(journal));
+  const restarted = lab.spawn('n1', ['restart', String(pid)], { stdin: '' });
+  await terminateViaRestart(restarted, 'n1', pid, journal);
+  expectOneRewind(countsIn(journal));
 });
 
 test('memory that is for one copy alone is empty after a restart, and kept in a move', async () => {
-  const program = compileVictim('wipe-on-fork', scratch.path);
+  const program = compileFixture('wipe-on-fork', scratch.path);
   const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${program}`]);
-  const pid = (await run.printed(/^(\d+)$/m))[1] ?? '';
+  const pid = (await run.waitForOutput(/^(\d+)$/m))[1] ?? '';
   for (const node of ['n2', 'home']) await lab.output('n1', ['migrate', pid, node]);
   run.stdin.write('\n');
-  await run.printed(/(\[key\] \[text\]\n){2}/);
+  await run.waitForOutput(/(\[key\] \[text\]\n){2}/);
   await lab.output('n1', ['checkpoint', '--kill', pid]);
   await run.result();
-  const again = lab.spawn('n1', ['restart', pid]);
-  again.stdin.end('\n');
-  expect(await again.result()).toMatchObject({ code: 0, stdout: '[] [text]\n' });
+  const restarted = lab.spawn('n1', ['restart', pid]);
+  restarted.stdin.end('\n');
+  expect(await restarted.result()).toMatchObject({ code: 0, stdout: '[] [text]\n' });
 });
 
 test('a dump that fails leaves the program as it is and nothing on disk', async () => {
@@ -155,7 +168,7 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
     ) as string,
   });
   expect(readdirSync(store)).toEqual([]);
-  await grows(journal);
+  await waitForGrowth(journal);
   await lab.output('n1', ['krgcapset', '-k', String(pid), '-p', '-CHECKPOINTABLE', '-i', '-CHECKPOINTABLE']);
   expect((await lab.exec('n1', ['checkpoint', String(pid)])).stderr).toBe(
     `checkpoint: ${pid} (counter) may not be saved: CHECKPOINTABLE was taken from the permitted set of ${pid}\n`,
@@ -168,13 +181,15 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
 
 test('a program that is just being born on another node is waited for', async () => {
   const store = mkdtempSync(join(scratch.path, 'store'));
-  const point = '/run/krg/failpoints/birth-done';
-  await lab.output('n1', ['sh', '-c', `echo pause > ${point}`]);
-  const born = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', 'echo $$; read -r _'], { cwd: '/' });
-  const [, pid = ''] = await born.printed(/^(\d+)$/m);
-  const script = `checkpoint -q -k -d ${store} ${pid} & sleep 1; rm ${point}; wait $!`;
+  const failpoint = '/run/krg/failpoints/birth-done';
+  await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
+  const launched = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', 'echo $$; read -r _'], {
+    cwd: '/',
+  });
+  const [, pid = ''] = await launched.waitForOutput(/^(\d+)$/m);
+  const script = `checkpoint -q -k -d ${store} ${pid} & sleep 1; rm ${failpoint}; wait $!`;
   expect(await lab.exec('n1', ['sh', '-c', script])).toMatchObject({ code: 0, stderr: '' });
-  await born.result();
+  await launched.result();
 });
 
 test('only who may signal it saves it and starts it again, with the files that it had', async () => {
@@ -221,20 +236,31 @@ test('only who may signal it saves it and starts it again, with the files that i
     ) as string,
   });
   renameSync(`${journal}.kept`, journal);
-  const more = ['setpriv', '--reuid', String(USER), '--regid', '4', '--clear-groups', 'restart', String(pid)];
-  expect((await lab.exec('n1', more, { cwd: '/' })).stderr).toBe(
+  const wrongGroupCommand = [
+    'setpriv',
+    '--reuid',
+    String(USER),
+    '--regid',
+    '4',
+    '--clear-groups',
+    'restart',
+    String(pid),
+  ];
+  expect((await lab.exec('n1', wrongGroupCommand, { cwd: '/' })).stderr).toBe(
     `restart: ${pid} (counter) had group ${USER}, which you have not: root can start it again\n`,
   );
   const first = lab.spawn('n1', as(USER, 'restart', String(pid)), { stdin: '', cwd: '/' });
-  await grows(journal);
+  await waitForGrowth(journal);
   await lab.output('n1', as(USER, 'checkpoint', '--kill', String(pid)), { cwd: '/' });
   await first.result(); // what was begun again is saved and begun again like any other
-  const again = lab.spawn('n1', as(USER, 'sh', '-c', `cd /; echo $$; exec restart ${pid}`), { stdin: '' });
-  const asked = (await again.printed(/^(\d+)$/m))[1] ?? '';
-  await grows(journal);
+  const restarted = lab.spawn('n1', as(USER, 'sh', '-c', `cd /; echo $$; exec restart ${pid}`), {
+    stdin: '',
+  });
+  const restartPid = (await restarted.waitForOutput(/^(\d+)$/m))[1] ?? '';
+  await waitForGrowth(journal);
   expect(await lab.output('n1', ['ps', '-o', 'uid=', '-p', String(pid)])).toMatch(new RegExp(`^ *${USER}$`));
-  await lab.output('n1', ['kill', '-TERM', asked]);
-  expect(await again.result()).toMatchObject({
+  await lab.output('n1', ['kill', '-TERM', restartPid]);
+  expect(await restarted.result()).toMatchObject({
     code: 5,
     stdout: expect.stringMatching(/^\d+\n\d+\n$/) as string,
   });
@@ -251,21 +277,21 @@ test('what ran elsewhere is saved, too; and when its home has lost power it goes
   const store = mkdtempSync(join(scratch.path, 'store'));
   await lab.output('n1', ['migrate', String(pid), 'n2']);
   await lab.output('n1', ['checkpoint', '-q', String(pid)]);
-  expect(await where(lab, pid)).toBe('n2'); // it came home for that
+  expect(await locateProcess(lab, pid)).toBe('n2'); // it came home for that
   await lab.output('n1', ['checkpoint', '-q', '-d', store, String(pid)]);
-  await grows(journal);
+  await waitForGrowth(journal);
   expect((await lab.exec('n2', ['restart', '-d', store, String(pid)])).code).toBe(1);
   await lab.output('n1', ['migrate', String(pid), 'home']);
   const job = '(setsid sleep 1077 & echo daemon $!); echo main $$; exec sleep 1078';
   const ended = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', job], { stdin: '' });
-  const [, daemon = ''] = await ended.printed(/^daemon (\d+)$/m);
+  const [, daemon = ''] = await ended.waitForOutput(/^daemon (\d+)$/m);
   await lab.output('n1', [
     'checkpoint',
     '-q',
     '-k',
     '-d',
     store,
-    (await ended.printed(/^main (\d+)$/m))[1] ?? '',
+    (await ended.waitForOutput(/^main (\d+)$/m))[1] ?? '',
   ]);
   await eventually(
     () => lab.output('n2', ['krgps', '-o', 'args']),
@@ -279,7 +305,7 @@ test('what ran elsewhere is saved, too; and when its home has lost power it goes
     () => lab.output('n2', ['krgadm', 'nodes', '-l']),
     (text) => / n1 .* dead /.test(text),
   );
-  const again = lab.spawn('n2', ['restart', '-d', store, String(pid)], { stdin: '' });
-  await endThrough(again, 'n2', pid, journal);
-  expectOneReturn(countsIn(journal));
+  const restarted = lab.spawn('n2', ['restart', '-d', store, String(pid)], { stdin: '' });
+  await terminateViaRestart(restarted, 'n2', pid, journal);
+  expectOneRewind(countsIn(journal));
 });

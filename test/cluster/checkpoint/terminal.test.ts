@@ -3,11 +3,11 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { scratchDirectory } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const USER = 51_000;
-const ANSWERS =
+const ECHO_SCRIPT =
   'echo me $$; while read line; do [ "$line" = end ] && exit 5; echo "got $line" >/dev/tty; done';
 const [STOP, INTERRUPT] = ['\x1a', '\x03'];
 let lab: Lab;
@@ -17,7 +17,7 @@ beforeAll(async () => {
   lab = await sharedLab();
   scratch = scratchDirectory();
   chmodSync(scratch.path, 0o755);
-  writeFileSync(join(scratch.path, 'answers'), ANSWERS);
+  writeFileSync(join(scratch.path, 'answers'), ECHO_SCRIPT);
 });
 
 afterAll(async () => {
@@ -26,22 +26,26 @@ afterAll(async () => {
 });
 
 /** A shell of the user's at a terminal, where `stdin` is typed. */
-function terminal(): Running {
+function terminal(): TestProcess {
   const user = ['--reuid', '--regid'].map((option) => `${option} ${USER}`).join(' ');
   const shell = `chown ${USER} $(tty); cd /; PS1='ready ' exec setpriv ${user} --clear-groups bash --norc -i`;
   return lab.spawn('n1', ['script', '-qc', shell, '/dev/null']);
 }
 
-async function answerTo(shell: Running, keys: string, answer: RegExp): Promise<RegExpExecArray> {
+async function typeAndExpect(shell: TestProcess, keys: string, answer: RegExp): Promise<RegExpExecArray> {
   shell.stdout = '';
   shell.stdin.write(keys);
-  return shell.printed(answer);
+  return shell.waitForOutput(answer);
 }
 
 /** Starts it at a terminal, saves and ends it. */
-async function save(start: string): Promise<string> {
+async function startAndCheckpoint(start: string): Promise<string> {
   const shell = terminal();
-  const [, pid = ''] = await answerTo(shell, `${start} ${join(scratch.path, 'answers')}\n`, /^me (\d+)/m);
+  const [, pid = ''] = await typeAndExpect(
+    shell,
+    `${start} ${join(scratch.path, 'answers')}\n`,
+    /^me (\d+)/m,
+  );
   await lab.output('n1', ['checkpoint', '--kill', pid]);
   shell.stdin.end('exit\n');
   await shell.result();
@@ -56,17 +60,17 @@ test.each([
 ])(
   '%s has the terminal where its user restarts it',
   async (_, start) => {
-    const pid = await save(start);
+    const pid = await startAndCheckpoint(start);
     const shell = terminal();
-    await answerTo(shell, `restart ${pid}\none\n`, /^got one/m);
+    await typeAndExpect(shell, `restart ${pid}\none\n`, /^got one/m);
     if (start === 'sh') {
-      await answerTo(shell, STOP, /Stopped[^]*ready $/);
-      await answerTo(shell, 'fg\ntwo\n', /^got two/m);
+      await typeAndExpect(shell, STOP, /Stopped[^]*ready $/);
+      await typeAndExpect(shell, 'fg\ntwo\n', /^got two/m);
     }
-    await answerTo(shell, INTERRUPT, AT_PROMPT);
-    await answerTo(shell, 'echo "ended: $?"\n', /^ended: 130[^]*ready $/m);
-    await answerTo(shell, `restart ${pid}\nend\n`, AT_PROMPT);
-    await answerTo(shell, 'echo "ended: $?"\n', /^ended: 5/m);
+    await typeAndExpect(shell, INTERRUPT, AT_PROMPT);
+    await typeAndExpect(shell, 'echo "ended: $?"\n', /^ended: 130[^]*ready $/m);
+    await typeAndExpect(shell, `restart ${pid}\nend\n`, AT_PROMPT);
+    await typeAndExpect(shell, 'echo "ended: $?"\n', /^ended: 5/m);
     shell.stdin.end('exit\n');
     await shell.result();
   },

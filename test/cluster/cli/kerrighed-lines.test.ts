@@ -1,7 +1,7 @@
 // The lines of the guides of Kerrighed's time, as typed into a shell: after them ordinary scripts spread,
 // started without any wrapper.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, where } from '../../helpers/migration';
+import { eventually, locateProcess } from '../../helpers/migration';
 
 let lab: Lab;
 
@@ -25,7 +25,7 @@ test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of tha
     'wait',
   ];
   const run = lab.spawn('n1', ['bash'], { stdin: lines.map((line) => `${line}\n`).join('') });
-  const shell = Number((await run.printed(/^shell (\d+)$/m, 30_000))[1]);
+  const shell = Number((await run.waitForOutput(/^shell (\d+)$/m, 30_000))[1]);
   const loops = [...run.stdout.matchAll(/^loop (\d+)$/gm)].map((match) => Number(match[1]));
   expect(run.stdout).toMatch(
     /^Starting cluster\.\.\. done\nPermitted Capabilities: 011067\n[^]*Inheritable Effective Capabilities: 043\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, USE_REMOTE_MEMORY\n/,
@@ -38,22 +38,22 @@ test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of tha
       'krgcapset: USE_REMOTE_MEMORY is kept, inherited and shown, but has no effect: krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows\n',
   );
   await eventually(
-    async () => (await Promise.all(loops.map((pid) => where(lab, pid)))).sort().join(),
+    async () => (await Promise.all(loops.map((pid) => locateProcess(lab, pid)))).sort().join(),
     (nodes) => nodes === 'n1,n2',
     60_000,
   );
-  expect(await where(lab, shell)).toBe('n1');
+  expect(await locateProcess(lab, shell)).toBe('n1');
   expect((await lab.exec('n2', ['krgkill', ...loops.map(String)])).code).toBe(0);
   expect((await run.result()).code).toBe(0);
 });
 
 test('sets change for whom they are: children inherit, a foreign user is refused, what is not supported is kept', async () => {
-  const shown = await lab.output('n1', [
+  const output = await lab.output('n1', [
     'bash',
     '-c',
     'krgcapset -d +FORK_DELAY -i +FORK_DELAY 2>/dev/null; bash -c "krgcapset -s" | tail -n 5; true',
   ]);
-  expect(shown).toContain('Inheritable Effective Capabilities: 011\n\tCHANGE_KERRIGHED_CAP, FORK_DELAY');
+  expect(output).toContain('Inheritable Effective Capabilities: 011\n\tCHANGE_KERRIGHED_CAP, FORK_DELAY');
   const foreign = await lab.exec('n1', [
     'bash',
     '-c',

@@ -1,6 +1,6 @@
 // krgsh as shell, as remote shell and on several nodes, and the old names, against real agents.
 import type { Lab } from '../../helpers/lab';
-import { eventually, PLACE, where } from '../../helpers/migration';
+import { eventually, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
@@ -52,14 +52,14 @@ test('it becomes the command: the PID it had, on the node it was told, with word
 });
 
 // As GNU parallel's wrapper does, which ends then.
-const LOOKS_AT_PARENT =
+const WATCH_PARENT_COMMAND =
   'exec perl -e "\\$| = 1; \\$p = getppid; print qq(\\$\\$\\n); select undef, undef, undef, 0.05 while getppid == \\$p and ! -e q(/tmp/krgsh-end); exit(getppid == \\$p ? 7 : 1)"';
 
 test('commands on the node of the caller have the same parent wherever they move', async () => {
-  const both = [1, 2].map((job) => `krgsh n1 '${LOOKS_AT_PARENT}' & job${job}=$!`).join('\n');
+  const both = [1, 2].map((job) => `krgsh n1 '${WATCH_PARENT_COMMAND}' & job${job}=$!`).join('\n');
   const script = `${both}\nwait $job1; echo "status $?"; wait $job2; echo "status $?"`;
   const run = lab.spawn('n1', ['bash', '-c', script]);
-  const [, ...pids] = await run.printed(/^(\d+)\n(\d+)$/m);
+  const [, ...pids] = await run.waitForOutput(/^(\d+)\n(\d+)$/m);
   for (const node of ['n2', 'n1'])
     for (const pid of pids)
       expect(await shell(`migrate ${pid} ${node}`)).toMatchObject({ code: 0, stderr: '' });
@@ -70,10 +70,10 @@ test('commands on the node of the caller have the same parent wherever they move
 test('what a shell of it starts may move, the shell itself stays', async () => {
   const run = lab.spawn('n1', ['env', 'SHELL=/bin/bash', 'krgsh']);
   run.stdin.write('sleep 1000 & echo "child $! of $$"\n');
-  const [, child, own] = (await run.printed(/^child (\d+) of (\d+)$/m)).map(Number);
-  const may = async (pid: number | undefined): Promise<string> =>
+  const [, child, shellPid] = (await run.waitForOutput(/^child (\d+) of (\d+)$/m)).map(Number);
+  const effectiveCapabilities = async (pid: number | undefined): Promise<string> =>
     (await shell(`krgcapset -k ${pid} | sed -n 's/^Effective Capabilities: //p'`)).stdout.trim();
-  expect([await may(child), await may(own)]).toEqual(['03', '01']);
+  expect([await effectiveCapabilities(child), await effectiveCapabilities(shellPid)]).toEqual(['03', '01']);
   run.stdin.end(`kill ${child}; exit 4\n`);
   expect((await run.result()).code).toBe(4);
 });
@@ -93,14 +93,14 @@ test('the old names put programs where they did, and keep them there', async () 
   expect(
     (
       await shell(
-        `mosrun -2 ${PLACE}; mosrun -j3 ${PLACE}; runon n2 hostname; nomig ${PLACE}; runhome ${PLACE}; mosrun -h ${PLACE}`,
+        `mosrun -2 ${PRINT_NODE}; mosrun -j3 ${PRINT_NODE}; runon n2 hostname; nomig ${PRINT_NODE}; runhome ${PRINT_NODE}; mosrun -h ${PRINT_NODE}`,
       )
     ).stdout,
   ).toBe('n2\nn3\nn2\nn1\nn1\nn1\n');
   const run = lab.spawn('n1', ['bash', '-c', 'runon 2 sleep 1000 & echo $!; wait $!'], { stdin: '' });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n2',
   );
   expect((await shell(`migrate ${pid} 3`)).stderr).toMatch(refusalText('locked-by-user'));

@@ -2,7 +2,7 @@
 // priorities and signals for other nodes, htop.
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, readQuietly, scratchDirectory } from '../../helpers/migration';
+import { eventually, migrateTo, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -24,26 +24,27 @@ afterAll(async () => {
 
 test('top’s keys work, it sees what begins later on another node, and leaves the terminal as it was', async () => {
   terminal.type('krgtop -d 0.5', 'Enter');
-  await terminal.shows(/^top - .*\n/);
+  await terminal.waitForScreen(/^top - .*\n/);
   const busy = lab.spawn('n2', ['awk', 'BEGIN{for(;;);}']);
   const pid =
-    /^ *(\d+) root .* m?awk *$/m.exec(await terminal.shows(/^ *\d+ root .* R +\d+\.\d .* m?awk *$/m))?.[1] ??
-    '';
+    /^ *(\d+) root .* m?awk *$/m.exec(
+      await terminal.waitForScreen(/^ *\d+ root .* R +\d+\.\d .* m?awk *$/m),
+    )?.[1] ?? '';
   expect(Number(pid) >> 16).toBe(2);
   terminal.type('c');
-  await terminal.shows(new RegExp(`^ *${pid} .* awk BEGIN\\{for\\(;;\\);\\} *$`, 'm'));
+  await terminal.waitForScreen(new RegExp(`^ *${pid} .* awk BEGIN\\{for\\(;;\\);\\} *$`, 'm'));
   terminal.type('1');
-  await terminal.shows(/%Cpu0 [^]*%Cpu3 /);
+  await terminal.waitForScreen(/%Cpu0 [^]*%Cpu3 /);
   busy.kill();
-  await terminal.shows((screen) => !screen.includes('awk BEGIN'));
+  await terminal.waitForScreen((screen) => !screen.includes('awk BEGIN'));
   terminal.type('q');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
   expect(terminal.modes()).toMatch(/^second screen 0, cursor 1/);
 });
 
 test('--htop is htop, with the processes and processors of both nodes', async () => {
   await terminal.run('krgtop --htop');
-  const screen = await terminal.shows(
+  const screen = await terminal.waitForScreen(
     (text) =>
       /F1Help/.test(text) &&
       /^ *6\d{4} root .*\/node /m.test(text) &&
@@ -52,11 +53,11 @@ test('--htop is htop, with the processes and processors of both nodes', async ()
   const bars = [...screen.matchAll(/(\d+)\[[|# ]*\d+\.\d%\]/g)].map(([, number]) => Number(number));
   expect(bars.length).toBe(Number(await lab.output('n1', ['grep', '-c', '^cpu[0-9]', '/run/krg/proc/stat'])));
   terminal.type('q');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
 });
 
 /** A child of a shell at n2 that runs at n1: the shell tells how it ends. */
-async function startMoved(): Promise<{
+async function startMigrated(): Promise<{
   pid: number;
   ended: () => Promise<string>;
   nice: () => Promise<string>;
@@ -64,8 +65,8 @@ async function startMoved(): Promise<{
   const run = lab.spawn('n2', ['bash', '-c', 'sleep 1000 & echo $!; wait $!; echo "ended $?"'], {
     stdin: '',
   });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
-  await move(lab, pid, 'n1');
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await migrateTo(lab, pid, 'n1');
   return {
     pid,
     ended: async () => /^ended .*$/m.exec((await run.result()).stdout)?.[0] ?? '',
@@ -78,63 +79,63 @@ async function startMoved(): Promise<{
  * A key of top's, its two questions, and what is typed then; one at a time, for top drops what comes too
  * early.
  */
-async function answers(
+async function answerPrompts(
   key: string,
-  first: string,
-  one: string,
-  second: string,
-  ...other: string[]
+  firstPrompt: string,
+  firstAnswer: string,
+  secondPrompt: string,
+  ...secondAnswer: string[]
 ): Promise<void> {
   terminal.type(key);
-  await terminal.shows(new RegExp(first));
-  terminal.type(one, 'Enter');
-  await terminal.shows(new RegExp(second));
-  terminal.type(...other, 'Enter');
+  await terminal.waitForScreen(new RegExp(firstPrompt));
+  terminal.type(firstAnswer, 'Enter');
+  await terminal.waitForScreen(new RegExp(secondPrompt));
+  terminal.type(...secondAnswer, 'Enter');
 }
 
-const nobodyAsks = (): Promise<string> =>
+const waitForHelperExit = (): Promise<string> =>
   eventually(
     async () => (await lab.exec('n1', ['pgrep', '-f', 'steer-main'])).stdout,
     (pids) => pids === '',
   );
 
 test('top’s r and k reach a process that left its node, and say of one that has ended that it is not there', async () => {
-  const { pid, ended, nice } = await startMoved();
+  const { pid, ended, nice } = await startMigrated();
   terminal.type('krgtop -d 0.5', 'Enter');
-  await terminal.shows(/^top - .*\n/);
-  await answers('r', 'PID to renice', String(pid), `Renice PID ${pid} to value`, '7');
+  await terminal.waitForScreen(/^top - .*\n/);
+  await answerPrompts('r', 'PID to renice', String(pid), `Renice PID ${pid} to value`, '7');
   await eventually(nice, (value) => value === '7');
-  await answers('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
+  await answerPrompts('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
   expect(await ended()).toBe('ended 143');
   const sent = join(scratch.path, 'sent');
   terminal.record(sent); // top takes its answer off the screen after a second
-  await answers('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
+  await answerPrompts('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
   await eventually(
-    () => Promise.resolve(readQuietly(sent)),
+    () => Promise.resolve(readFileOrEmpty(sent)),
     (text) => text.includes(`Failed signal pid '${pid}' with '15': No such process`),
   );
   terminal.type('q');
-  await terminal.prompt();
-  await nobodyAsks();
+  await terminal.waitForPrompt();
+  await waitForHelperExit();
 });
 
 test('htop’s F8, F7 and F9 reach a process that left its node', async () => {
-  const { pid, ended, nice } = await startMoved();
+  const { pid, ended, nice } = await startMigrated();
   // in a longer list the bar may be on another one by the time of the key
   await terminal.run(`krgtop --htop -p ${pid}`);
-  await terminal.shows(new RegExp(`^ *${pid} root +20 +0 `, 'm'));
+  await terminal.waitForScreen(new RegExp(`^ *${pid} root +20 +0 `, 'm'));
   terminal.type('F8');
   await eventually(nice, (value) => value === '1');
-  await terminal.shows(new RegExp(`^ *${pid} root +21 +1 `, 'm'));
+  await terminal.waitForScreen(new RegExp(`^ *${pid} root +21 +1 `, 'm'));
   terminal.type('F7');
-  await terminal.shows(new RegExp(`^ *${pid} root +\\d+ +0 `, 'm'));
+  await terminal.waitForScreen(new RegExp(`^ *${pid} root +\\d+ +0 `, 'm'));
   terminal.type('F7');
   await eventually(nice, (value) => value === '-1');
   terminal.type('F9');
-  await terminal.shows(/Send signal:/);
+  await terminal.waitForScreen(/Send signal:/);
   terminal.type('Enter');
   expect(await ended()).toBe('ended 143');
   terminal.type('q');
-  await terminal.prompt();
-  await nobodyAsks();
+  await terminal.waitForPrompt();
+  await waitForHelperExit();
 });

@@ -2,17 +2,17 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, pidOf, readQuietly, scratchDirectory, where } from '../../helpers/migration';
+import { eventually, pidOf, readFileOrEmpty, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const terminal = new Terminal(`krgm${process.pid}`);
 const scratch = scratchDirectory();
-const OURS = 'second screen 0, cursor 1, wrap 1';
-const AGENT = '^[^ ]*/node .*dist/agent/main.js --config';
+const NORMAL_MODES = 'second screen 0, cursor 1, wrap 1';
+const AGENT_PATTERN = '^[^ ]*/node .*dist/agent/main.js --config';
 let lab: Lab;
 
-const inNode = (...argv: readonly string[]): Promise<string> => lab.output('n1', argv);
+const runInNode = (...argv: readonly string[]): Promise<string> => lab.output('n1', argv);
 const pidOfMosmon = (): Promise<string> =>
   eventually(
     async () => (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim(),
@@ -20,7 +20,7 @@ const pidOfMosmon = (): Promise<string> =>
   );
 
 /** A program in n1 that computes and may move. */
-async function loop(): Promise<number> {
+async function startLoop(): Promise<number> {
   await terminal.run("krgrun awk 'BEGIN{for(;;);}' & clear");
   return pidOf(lab, 'awk');
 }
@@ -30,13 +30,13 @@ async function open(command = 'mosmon'): Promise<void> {
   await terminal.run(
     `stty -a > ${scratch.path}/before; echo behind; ${command}; echo status $?; stty -a | diff - ${scratch.path}/before && echo same modes`,
   );
-  await terminal.shows(/^LOAD [^]*\n +n1 +n2 +n3\n/);
+  await terminal.waitForScreen(/^LOAD [^]*\n +n1 +n2 +n3\n/);
 }
 
 /** mosmon has ended with this status and left the terminal as it was. */
-async function left(status: number): Promise<string> {
-  const screen = await terminal.shows(new RegExp(`behind\\n[^]*status ${status}\\nsame modes\\n`));
-  expect(terminal.modes()).toBe(OURS);
+async function expectCleanExit(status: number): Promise<string> {
+  const screen = await terminal.waitForScreen(new RegExp(`behind\\n[^]*status ${status}\\nsame modes\\n`));
+  expect(terminal.modes()).toBe(NORMAL_MODES);
   return screen;
 }
 
@@ -45,7 +45,7 @@ beforeAll(async () => {
   await terminal.open(lab, 'n1');
   terminal.resize(80, 24);
   terminal.type('export LC_ALL=C.UTF-8', 'Enter');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
 });
 
 afterAll(async () => {
@@ -56,115 +56,119 @@ afterAll(async () => {
 
 // A test that failed leaves one behind, into which the next would type.
 afterEach(async () => {
-  const left = (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim();
-  if (left !== '') await lab.exec('n1', ['kill', '-KILL', left]);
+  const expectCleanExit = (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim();
+  if (expectCleanExit !== '') await lab.exec('n1', ['kill', '-KILL', expectCleanExit]);
 });
 
 test('draws a bar for each node, and something else for each key', async () => {
   await open();
   terminal.type('m');
-  await terminal.shows(/^MEMORY [^]*\+{4}[^]*[█▁-▇]{4}/);
+  await terminal.waitForScreen(/^MEMORY [^]*\+{4}[^]*[█▁-▇]{4}/);
   terminal.type('r');
-  await terminal.shows(/^RAW MEMORY [^]*\d[MG]\/\d/);
+  await terminal.waitForScreen(/^RAW MEMORY [^]*\d[MG]\/\d/);
   terminal.type('s');
-  await terminal.shows(/^SPEED [^]*1\.00/);
+  await terminal.waitForScreen(/^SPEED [^]*1\.00/);
   terminal.type('u');
-  await terminal.shows(/^UTILISATION [^]*100% \|/);
+  await terminal.waitForScreen(/^UTILISATION [^]*100% \|/);
   terminal.type('L');
-  await terminal.shows(/^LOAD [^\n]*logarithmic\n[^]* 0\.10 \+-/);
+  await terminal.waitForScreen(/^LOAD [^\n]*logarithmic\n[^]* 0\.10 \+-/);
   terminal.type('l', 't', 'w');
-  await terminal.shows(/^LOAD [^\n]*processor\n[^]*\n +1 +2 +3\nTotal: 3 nodes, \d+ CPUs, load /);
+  await terminal.waitForScreen(/^LOAD [^\n]*processor\n[^]*\n +1 +2 +3\nTotal: 3 nodes, \d+ CPUs, load /);
   terminal.type('V');
-  await terminal.shows(/\n {8}123\n/);
+  await terminal.waitForScreen(/\n {8}123\n/);
   terminal.type('a', 't', 'h');
-  await terminal.shows(/Ctrl-Z suspends/);
+  await terminal.waitForScreen(/Ctrl-Z suspends/);
   terminal.type('h', 'Right', 'Right');
-  expect(await terminal.shows(/\nn2 \(2\) online, load \d/)).toMatch(/n1 +n2 +n3/);
-  expect(terminal.coloured()).toMatch(/\x1b\[7m +n2 /);
+  expect(await terminal.waitForScreen(/\nn2 \(2\) online, load \d/)).toMatch(/n1 +n2 +n3/);
+  expect(terminal.screenWithColors()).toMatch(/\x1b\[7m +n2 /);
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
 });
 
 test('draws anew when the window changes, down to one that is too small', async () => {
   await open();
   terminal.resize(40, 10);
-  await terminal.shows((screen) => screen.split('\n').length === 11 && /n1 +n2 +n3/.test(screen));
+  await terminal.waitForScreen((screen) => screen.split('\n').length === 11 && /n1 +n2 +n3/.test(screen));
   terminal.resize(20, 6);
-  await terminal.shows(/mosmon needs 24x8/);
+  await terminal.waitForScreen(/mosmon needs 24x8/);
   terminal.resize(80, 24);
-  await terminal.shows((screen) => screen.split('\n')[23]?.startsWith('q quit') === true);
+  await terminal.waitForScreen((screen) => screen.split('\n')[23]?.startsWith('q quit') === true);
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
 });
 
 test('a process is found on its node and moved from there with a keypress; the move is seen as it happens', async () => {
-  const pid = await loop();
+  const pid = await startLoop();
   const sent = join(scratch.path, 'moves');
   terminal.record(sent);
   await open();
   terminal.type('Enter');
-  expect(await terminal.shows(new RegExp(`^n1  node 1 .*online\\n[^]*\\n *${pid} n1 .*awk`))).toMatch(
+  expect(await terminal.waitForScreen(new RegExp(`^n1  node 1 .*online\\n[^]*\\n *${pid} n1 .*awk`))).toMatch(
     /of it guests[^]* CANTMOVE +COMMAND\n/,
   );
   // The agent has computed, too, and comes first for a moment.
-  await terminal.shows(new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d computing\\n[^]* COMMAND\\n *${pid} `));
+  await terminal.waitForScreen(
+    new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d computing\\n[^]* COMMAND\\n *${pid} `),
+  );
   terminal.type('M');
-  await terminal.shows(new RegExp(`move ${pid} \\(awk\\) to: _`));
+  await terminal.waitForScreen(new RegExp(`move ${pid} \\(awk\\) to: _`));
   terminal.type('n9', 'Enter');
-  await terminal.shows(/there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\), 3 \(n3\)/);
+  await terminal.waitForScreen(/there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\), 3 \(n3\)/);
   terminal.type('m', 'n2', 'Enter');
-  await terminal.shows(new RegExp(`${pid} runs on n2, frozen for \\d+ ms of \\d+ ms`));
-  expect(await where(lab, pid)).toBe('n2');
-  await terminal.shows((screen) => !/ awk\n/.test(screen));
+  await terminal.waitForScreen(new RegExp(`${pid} runs on n2, frozen for \\d+ ms of \\d+ ms`));
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  await terminal.waitForScreen((screen) => !/ awk\n/.test(screen));
   terminal.type(']');
-  await terminal.shows(new RegExp(`^n2  node 2 .*online\\n[^]*guests 1, [^]*\\n *${pid} n1 +1 .*awk`));
+  await terminal.waitForScreen(
+    new RegExp(`^n2  node 2 .*online\\n[^]*guests 1, [^]*\\n *${pid} n1 +1 .*awk`),
+  );
   terminal.type('Escape');
-  await terminal.shows(
+  await terminal.waitForScreen(
     new RegExp(`▒▒▒▒[^]*\\d\\d:\\d\\d:\\d\\d ${pid} awk n1 > n2 \\d+ ms, requested by \\d+ \\(mosmon\\)`),
   );
-  await inNode('migrate', String(pid), 'n3');
-  await terminal.shows(new RegExp(`${pid} awk n2 > n3 \\d+ ms`));
-  await terminal.shows(/\+-+\n +n1/); // the marks have gone again
+  await runInNode('migrate', String(pid), 'n3');
+  await terminal.waitForScreen(new RegExp(`${pid} awk n2 > n3 \\d+ ms`));
+  await terminal.waitForScreen(/\+-+\n +n1/); // the marks have gone again
   // The axis is one line in pieces of several colours, which are of no interest here.
   await eventually(
-    () => Promise.resolve(readQuietly(sent).replace(/\x1b\[[\d;]*m/g, '')),
+    () => Promise.resolve(readFileOrEmpty(sent).replace(/\x1b\[[\d;]*m/g, '')),
     (text) => /\+-+\^-+v-+\x1b/.test(text),
   );
   terminal.type('Right', 'Enter');
-  await terminal.shows(new RegExp(`^n3  node 3 [^]* COMMAND\\n *${pid} n1 +2 .*awk`));
+  await terminal.waitForScreen(new RegExp(`^n3  node 3 [^]* COMMAND\\n *${pid} n1 +2 .*awk`));
   terminal.type('m', 'h', 'Enter');
-  await terminal.shows(new RegExp(`${pid} runs on n1, frozen`));
+  await terminal.waitForScreen(new RegExp(`${pid} runs on n1, frozen`));
   terminal.type('q');
-  await left(0);
-  await inNode('kill', String(pid));
+  await expectCleanExit(0);
+  await runInNode('kill', String(pid));
 });
 
 test('Ctrl-Z gives the terminal to the shell, fg brings the picture back; so does a stop from outside', async () => {
   await open();
   terminal.type('m', 'C-z');
-  await terminal.shows(/behind\n[^]*Stopped +mosmon/);
-  expect(terminal.modes()).toBe(OURS);
+  await terminal.waitForScreen(/behind\n[^]*Stopped +mosmon/);
+  expect(terminal.modes()).toBe(NORMAL_MODES);
   await terminal.run('stty -a | grep -o " icanon\\| echo "');
-  await terminal.shows(/icanon\n echo/);
+  await terminal.waitForScreen(/icanon\n echo/);
   terminal.type('fg', 'Enter');
-  await terminal.shows(/^MEMORY [^]*n1 +n2 +n3/);
+  await terminal.waitForScreen(/^MEMORY [^]*n1 +n2 +n3/);
   const pid = await pidOfMosmon();
-  await inNode('kill', '-TSTP', pid);
-  await terminal.shows(/Stopped +mosmon/);
-  expect(terminal.modes()).toBe(OURS);
+  await runInNode('kill', '-TSTP', pid);
+  await terminal.waitForScreen(/Stopped +mosmon/);
+  expect(terminal.modes()).toBe(NORMAL_MODES);
   terminal.type('fg', 'Enter');
-  await terminal.shows(/^MEMORY /);
-  await inNode('kill', '-STOP', pid); // cannot be noticed: the shell has the terminal as it is
-  await terminal.shows(/Stopped +mosmon/);
+  await terminal.waitForScreen(/^MEMORY /);
+  await runInNode('kill', '-STOP', pid); // cannot be noticed: the shell has the terminal as it is
+  await terminal.waitForScreen(/Stopped +mosmon/);
   terminal.type('fg', 'Enter');
-  await terminal.shows(/^MEMORY /);
+  await terminal.waitForScreen(/^MEMORY /);
   terminal.type('s');
-  await terminal.shows(/^SPEED /);
+  await terminal.waitForScreen(/^SPEED /);
   terminal.type('q');
-  await terminal.shows(/\$|#/);
+  await terminal.waitForScreen(/\$|#/);
   await eventually(
     () => Promise.resolve(terminal.modes()),
-    (modes) => modes === OURS,
+    (modes) => modes === NORMAL_MODES,
   );
 });
 
@@ -175,8 +179,8 @@ test.each([
   ['INT', 130],
 ])('SIG%s ends it and the terminal is as it was', async (signal, status) => {
   await open();
-  await inNode('kill', `-${signal}`, await pidOfMosmon());
-  await left(status);
+  await runInNode('kill', `-${signal}`, await pidOfMosmon());
+  await expectCleanExit(status);
 });
 
 test.each([
@@ -185,46 +189,46 @@ test.each([
 ])('%s ends it and the terminal is as it was', async (key, status) => {
   await open();
   terminal.type(key);
-  await left(status);
+  await expectCleanExit(status);
 });
 
 test('a bug ends it with a sentence on the screen that stays', async () => {
   const bug = join(scratch.path, 'bug.cjs');
   writeFileSync(bug, "process.on('SIGUSR2', () => { throw new Error('boom'); });\n");
   await open(`NODE_OPTIONS='--require ${bug}' mosmon`);
-  await inNode('kill', '-USR2', await pidOfMosmon());
-  expect(await left(1)).toContain('mosmon: this is a bug in mosmon: boom\n');
+  await runInNode('kill', '-USR2', await pidOfMosmon());
+  expect(await expectCleanExit(1)).toContain('mosmon: this is a bug in mosmon: boom\n');
 });
 
 test('an agent that does not answer is said to be gone, and asked until it is back', async () => {
   await open();
-  const agent = await inNode('pgrep', '-o', '-f', AGENT);
-  await inNode('kill', '-STOP', agent);
-  await terminal.shows(
+  const agent = await runInNode('pgrep', '-o', '-f', AGENT_PATTERN);
+  await runInNode('kill', '-STOP', agent);
+  await terminal.waitForScreen(
     /^LOAD [^\n]*figures \d+ s old\n[^]*\nagent not reachable, trying again \(the agent at /,
   );
   terminal.type('m'); // it still listens
-  await terminal.shows(/^MEMORY /);
-  await inNode('kill', '-KILL', agent); // the next one is another process
-  await terminal.shows(
+  await terminal.waitForScreen(/^MEMORY /);
+  await runInNode('kill', '-KILL', agent); // the next one is another process
+  await terminal.waitForScreen(
     (screen) => screen.split('\n')[23]?.startsWith('q quit') === true && !/ s old\n/.test(screen),
   );
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
 });
 
 test('colours only where they are wanted', async () => {
   await open();
   terminal.type('m'); // some is always used
-  await terminal.shows(() => /\x1b\[3[123]m/.test(terminal.coloured()));
+  await terminal.waitForScreen(() => /\x1b\[3[123]m/.test(terminal.screenWithColors()));
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
   await open('NO_COLOR=1 LC_ALL=C mosmon');
-  expect(terminal.coloured()).not.toMatch(/\x1b\[(\d+;)*3[0-7][;m]/); // 39: as usual
+  expect(terminal.screenWithColors()).not.toMatch(/\x1b\[(\d+;)*3[0-7][;m]/); // 39: as usual
   terminal.type('m');
-  await terminal.shows(/^MEMORY [^]*#{4}/);
+  await terminal.waitForScreen(/^MEMORY [^]*#{4}/);
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
 });
 
 test('what changes is sent, each picture in one piece, and nothing is erased to be drawn again', async () => {
@@ -232,40 +236,38 @@ test('what changes is sent, each picture in one piece, and nothing is erased to 
   terminal.record(sent);
   await open('mosmon -i 0.1');
   terminal.type('m');
-  await terminal.shows(/^MEMORY /);
+  await terminal.waitForScreen(/^MEMORY /);
   terminal.type('l');
-  const pictures = (text: string): string[] =>
+  const frames = (text: string): string[] =>
     text.split('\x1b[?1049h')[1]?.split('\x1b[?1049l')[0]?.split('\x1b[?2026h').slice(1) ?? [];
-  await terminal.shows(/^LOAD /);
+  await terminal.waitForScreen(/^LOAD /);
   await eventually(
-    () => Promise.resolve(pictures(readQuietly(sent))),
-    (seen) => seen.length >= 3,
+    () => Promise.resolve(frames(readFileOrEmpty(sent))),
+    (observed) => observed.length >= 3,
   );
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
   // the file may have it later than the screen
   const all = await eventually(
-    () => Promise.resolve(readQuietly(sent)),
+    () => Promise.resolve(readFileOrEmpty(sent)),
     (text) => text.includes('\x1b[?1049l'),
   );
   expect(
-    pictures(all).every(
-      (picture) => picture.endsWith('\x1b[?2026l') || picture.endsWith('\x1b[0m\x1b[?7h\x1b[?25h'),
-    ),
+    frames(all).every((frame) => frame.endsWith('\x1b[?2026l') || frame.endsWith('\x1b[0m\x1b[?7h\x1b[?25h')),
   ).toBe(true);
   expect(all.split('\x1b[?1049h')[1]?.match(/\x1b\[2J/g)).toHaveLength(1);
 });
 
 test('where stdout is no terminal it prints one picture', async () => {
-  expect(await inNode('mosmon', '-t')).toMatch(/^LOAD [^\x1b]*\n +n1 +n2 +n3\nTotal: 3 nodes, [^\x1b]*$/);
+  expect(await runInNode('mosmon', '-t')).toMatch(/^LOAD [^\x1b]*\n +n1 +n2 +n3\nTotal: 3 nodes, [^\x1b]*$/);
 });
 
 test('a node that has lost its power is gone, and d shows what it is', async () => {
   await open();
   await lab.kill('n3');
-  await terminal.shows(/\n +n1 +n2\n/);
+  await terminal.waitForScreen(/\n +n1 +n2\n/);
   terminal.type('d');
-  await terminal.shows(/^LOAD [^]* [A-Z]\n[^]*\n +n1 +n2 +n3\n/);
+  await terminal.waitForScreen(/^LOAD [^]* [A-Z]\n[^]*\n +n1 +n2 +n3\n/);
   terminal.type('q');
-  await left(0);
+  await expectCleanExit(0);
 });

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { scratchDirectory } from '../../helpers/migration';
-import { withAndWithoutMoves } from '../../helpers/mover';
+import { runWithAndWithoutMigrations } from '../../helpers/mover';
 import { sample } from '../../helpers/sample';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -58,25 +58,29 @@ const scripts: readonly (readonly [string, string])[] = [
   ],
 ];
 
-const MOST_SLOWLY = 4;
+const MAX_SLOWDOWN = 4;
 
 // On a busy machine a script can end before anything of it moved: then it runs again, and sleeps for longer.
-async function isUndisturbed(script: string): Promise<string> {
-  for (let moves = 0, left = 5, slowly = 1; ; left--, slowly = Math.min(2 * slowly, MOST_SLOWLY)) {
+async function expectUnaffectedByMigration(script: string): Promise<string> {
+  for (
+    let migrations = 0, attemptsLeft = 5, slowdown = 1;
+    ;
+    attemptsLeft--, slowdown = Math.min(2 * slowdown, MAX_SLOWDOWN)
+  ) {
     const slower = script.replaceAll(
       /\b(sleep|timeout(?: -s KILL| -k 1)?) (\d+\.?\d*)/g,
-      (_all, command: string, seconds: string) => `${command} ${Number(seconds) * slowly}`,
+      (_all, command: string, seconds: string) => `${command} ${Number(seconds) * slowdown}`,
     );
-    const both = await withAndWithoutMoves(lab, `${scratch.path}/${++runs}`, slower, runs);
-    expect(both.moved).toEqual(both.undisturbed);
-    moves += both.moves;
-    if (moves > 0) return both.moved.text;
-    expect(left).toBeGreaterThan(0);
+    const comparison = await runWithAndWithoutMigrations(lab, `${scratch.path}/${++runs}`, slower, runs);
+    expect(comparison.migrated).toEqual(comparison.baseline);
+    migrations += comparison.migrationCount;
+    if (migrations > 0) return comparison.migrated.text;
+    expect(attemptsLeft).toBeGreaterThan(0);
   }
 }
 
 test.each(sample(scripts, 5))('%s', async (_name, script) => {
-  await isUndisturbed(script);
+  await expectUnaffectedByMigration(script);
 });
 
 test('make -j 4 with recipes that move', async () => {
@@ -84,7 +88,7 @@ test('make -j 4 with recipes that move', async () => {
     `${scratch.path}/Makefile`,
     `all: sum\n%.n:\n\t@sleep 0.6; echo $* > $@\nsum: ${Array.from({ length: 12 }, (_unused, index) => `${index + 1}.n`).join(' ')}\n\t@cat $^ | awk '{s+=$$1}END{print s}'\nbad:\n\t@sleep 1; exit 3\n`,
   );
-  const text = await isUndisturbed(
+  const text = await expectUnaffectedByMigration(
     `m="make -f ${scratch.path}/Makefile"; $m -j 4; echo $?; $m bad 2>/dev/null; echo $?`,
   );
   expect(text).toBe('78\n0\n2\n');

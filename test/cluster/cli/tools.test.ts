@@ -1,6 +1,6 @@
 // The tools as a user types them, against real agents.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, where } from '../../helpers/migration';
+import { eventually, locateProcess } from '../../helpers/migration';
 
 let lab: Lab;
 
@@ -60,31 +60,31 @@ test('with balancing on two loops spread by themselves, a locked one stays, and 
     .trim()
     .split('\n')
     .map(Number);
-  const [locked = 0, free = 0] = pids;
+  const [locked = 0, unlocked = 0] = pids;
   expect((await shell('krgadm cluster start')).stdout).toBe('Starting cluster... done\n');
   await eventually(
-    () => where(lab, free),
+    () => locateProcess(lab, unlocked),
     (node) => node === 'n2',
     60_000,
   );
-  expect(await where(lab, locked)).toBe('n1');
+  expect(await locateProcess(lab, locked)).toBe('n1');
   expect((await shell('krgadm cluster stop --stay')).stdout).toBe('Stopping cluster... done\n');
-  const moved = new RegExp(
-    `n1 decision .*moving ${free} \\(awk\\)[^]*n1 migration ${free} \\(awk\\) moved to n2 \\(balancing\\)`,
+  const migrationLogPattern = new RegExp(
+    `n1 decision .*moving ${unlocked} \\(awk\\)[^]*n1 migration ${unlocked} \\(awk\\) moved to n2 \\(balancing\\)`,
   );
   // told a moment after it runs there
   await eventually(
     () => shell('krgadm log'),
-    ({ stdout }) => moved.test(stdout),
+    ({ stdout }) => migrationLogPattern.test(stdout),
   );
-  expect((await shell(`migrate ${free} home`)).code).toBe(0);
+  expect((await shell(`migrate ${unlocked} home`)).code).toBe(0);
   // refused until both nodes have told how busy they are now
   await eventually(
-    () => shell(`migrate ${free} balance`),
+    () => shell(`migrate ${unlocked} balance`),
     ({ code }) => code === 0,
   );
-  expect(await where(lab, free)).toBe('n2');
-  await shell(`kill ${locked} ${free}`);
+  expect(await locateProcess(lab, unlocked)).toBe('n2');
+  await shell(`kill ${locked} ${unlocked}`);
   await loops.result();
 });
 
@@ -99,18 +99,18 @@ test('the agent runs what only asks and prints: nobody starts Node.js for it', a
 });
 
 test('krgadm nodes status --long says what each node is made of', async () => {
-  const shown = await eventually(
+  const output = await eventually(
     async () => (await shell('krgadm nodes status --long')).stdout,
     (text) => /^n1 +processor/m.test(text) && /^n2 +processor/m.test(text),
     60_000,
   );
-  for (const node of ['n1', 'n2']) expect(shown).toMatch(new RegExp(`^${node} +system +.*Linux \\d`, 'm'));
+  for (const node of ['n1', 'n2']) expect(output).toMatch(new RegExp(`^${node} +system +.*Linux \\d`, 'm'));
 });
 
 test('a node that does not answer is named on stderr and nothing hangs', async () => {
   await lab.kill('n2');
-  const shown = await shell('krgps --no-headers -o node -p 65601');
-  expect(shown).toMatchObject({
+  const output = await shell('krgps --no-headers -o node -p 65601');
+  expect(output).toMatchObject({
     code: 0,
     stdout: 'n1\n',
     stderr: 'krgps: node n2 did not answer; its processes are not listed\n',

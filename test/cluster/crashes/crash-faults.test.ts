@@ -4,31 +4,31 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { defaults } from '../../../agent/config/defaults';
 import { CrashLab } from '../../helpers/crash-lab';
-import { attempt } from '../../helpers/crash-attempt';
-import { expectAsPromised } from '../../helpers/crash-matrix';
-import { nodeOf, type Move, type Outcome, type Role } from '../../helpers/crash-table';
-import { compileVictim, eventually, scratchDirectory } from '../../helpers/migration';
+import { attemptMigration } from '../../helpers/crash-attempt';
+import { expectOutcome } from '../../helpers/crash-matrix';
+import { nodeOf, type MigrationKind, type Outcome, type Role } from '../../helpers/crash-table';
+import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
 
 const CRIU = existsSync('dist/criu-command')
   ? readFileSync('dist/criu-command', 'utf8').trim()
   : defaults.criu.command;
 
 const scratch = scratchDirectory();
-const crash = new CrashLab({ scratch: 'everywhere' }); // programs that CRIU is exchanged for are there
+const crashLab = new CrashLab({ scratch: 'everywhere' }); // programs that CRIU is exchanged for are there
 let program: string;
 
 beforeAll(() => {
-  program = compileVictim('journal', scratch.path);
+  program = compileFixture('journal', scratch.path);
 });
 
 afterAll(async () => {
-  await crash.stop();
+  await crashLab.stop();
   scratch.remove();
 });
 
-type Replaced = 'criu-dump' | 'criu-restore' | 'krg-inject';
+type ReplaceableStep = 'criu-dump' | 'criu-restore' | 'krg-inject';
 
-const roleOf = (step: Replaced): Role => (step === 'criu-restore' ? 'target' : 'source');
+const roleOf = (step: ReplaceableStep): Role => (step === 'criu-restore' ? 'target' : 'source');
 
 /** A program that runs instead of the real one, whose path is $REAL. */
 function wrapper(name: string, script: string): string {
@@ -38,22 +38,22 @@ function wrapper(name: string, script: string): string {
   return path;
 }
 
-async function tryWith(
-  move: Move,
-  step: Replaced,
-  words: string,
+async function migrateWithFault(
+  move: MigrationKind,
+  step: ReplaceableStep,
+  environment: string,
   expected: Outcome,
-  also: () => void = () => undefined,
+  extraSetup: () => void = () => undefined,
 ): Promise<void> {
   const node = nodeOf(move, roleOf(step));
-  const seen = await attempt(crash, program, scratch.path, {
+  const observed = await attemptMigration(crashLab, program, scratch.path, {
     move,
     expected,
-    before: () => (also(), crash.arm(node, step, words)),
-    after: () => crash.disarm(node, step),
+    before: () => (extraSetup(), crashLab.arm(node, step, environment)),
+    after: () => crashLab.disarm(node, step),
   });
-  expectAsPromised({ expected }, seen, true);
-  expect(await crash.left()).toBe('');
+  expectOutcome({ expected }, observed, true);
+  expect(await crashLab.findLeftovers()).toBe('');
 }
 
 // 1 early in the dump, 3 while pages are dumped, 5 when the parasite connects; 2 only the root is restored, 6
@@ -63,33 +63,33 @@ describe.each([
   ['criu-restore', { 1: 'target', 2: 'source', 3: 'target', 5: 'target', 6: 'source', 136: 'target' }],
 ] as const)('%s with CRIU_FAULT', (step, faults) => {
   test.each(Object.entries(faults))('%s: %s', async (fault, expected) => {
-    await tryWith('first', step, `CRIU_FAULT=${fault}`, expected);
+    await migrateWithFault('first', step, `CRIU_FAULT=${fault}`, expected);
   });
 
   test('again, for a program that moves on', async () => {
     for (const [fault, expected] of Object.entries(faults))
-      if (expected === 'source') await tryWith('onward', step, `CRIU_FAULT=${fault}`, expected);
+      if (expected === 'source') await migrateWithFault('onward', step, `CRIU_FAULT=${fault}`, expected);
   });
 });
 
 test('who comes while CRIU looks the kernel over for the first time since a boot waits for that', async () => {
   const slow = wrapper('slow-check', 'sleep 1; exec "$REAL" "$@"');
-  const seen = await attempt(crash, program, scratch.path, {
+  const observed = await attemptMigration(crashLab, program, scratch.path, {
     move: 'first',
     expected: 'target',
     before: async () => {
-      crash.arm('n2', 'criu-check', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
-      const killed = await crash.killAgent('n2');
-      await crash.shell('n2').run('rm -f /run/criu.kdat');
-      await crash.agentIsBack('n2', killed);
+      crashLab.arm('n2', 'criu-check', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
+      const killed = await crashLab.killAgent('n2');
+      await crashLab.shell('n2').run('rm -f /run/criu.kdat');
+      await crashLab.waitForAgentRestart('n2', killed);
     },
-    after: () => crash.disarm('n2', 'criu-check'),
+    after: () => crashLab.disarm('n2', 'criu-check'),
   });
-  expectAsPromised({ expected: 'target' }, seen, true);
+  expectOutcome({ expected: 'target' }, observed, true);
 });
 
-describe.each<[Move]>([['first'], ['onward']])('%s move', (move) => {
-  const killedAfter = (step: Replaced, afterMs: number): string => {
+describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
+  const killedAfter = (step: ReplaceableStep, afterMs: number): string => {
     // The killer is nobody's child that CRIU would wait for.
     const path = wrapper(
       `${move}-${step}-${afterMs}`,
@@ -99,7 +99,7 @@ describe.each<[Move]>([['first'], ['onward']])('%s move', (move) => {
   };
 
   test('criu dump is killed before it has begun', async () => {
-    await tryWith(
+    await migrateWithFault(
       move,
       'criu-dump',
       `REAL=${CRIU} KRG_CRIU_COMMAND=${wrapper(`${move}-none`, 'kill -9 $$')}`,
@@ -111,78 +111,78 @@ describe.each<[Move]>([['first'], ['onward']])('%s move', (move) => {
   // signal of its own. Nothing else may happen. The killer may also be late, and the program moves.
   test.each([4, 8, 12])('criu dump is killed after %d ms', async (afterMs) => {
     const node = nodeOf(move, 'source');
-    const seen = await attempt(crash, program, scratch.path, {
+    const observed = await attemptMigration(crashLab, program, scratch.path, {
       move,
       expected: 'either',
-      before: () => crash.arm(node, 'criu-dump', killedAfter('criu-dump', afterMs)),
-      after: () => crash.disarm(node, 'criu-dump'),
+      before: () => crashLab.arm(node, 'criu-dump', killedAfter('criu-dump', afterMs)),
+      after: () => crashLab.disarm(node, 'criu-dump'),
     });
-    expect(seen).toMatchObject({ fault: undefined, hops: 0, outputRight: true });
-    expect([7, 128 + constants.signals.SIGTRAP, 128 + constants.signals.SIGSEGV]).toContain(seen.status);
-    if (seen.status !== 7)
-      console.warn(`criu killed after ${afterMs} ms: the program ended with status ${seen.status}`);
-    expect(await crash.left()).toBe('');
+    expect(observed).toMatchObject({ fault: undefined, extraMigrations: 0, isOutputCorrect: true });
+    expect([7, 128 + constants.signals.SIGTRAP, 128 + constants.signals.SIGSEGV]).toContain(observed.status);
+    if (observed.status !== 7)
+      console.warn(`criu killed after ${afterMs} ms: the program ended with status ${observed.status}`);
+    expect(await crashLab.findLeftovers()).toBe('');
   });
 
   // On a busy machine the killer may be late: the home waits for it before it commits.
   test.each([3, 8, 15])('criu restore is killed after %d ms', async (afterMs) => {
     const done = join(scratch.path, `${move}-criu-restore-${afterMs}.done`);
     let killed: Promise<unknown> | undefined;
-    await tryWith(move, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
-      crash.arm('n1', 'home-restored', 'pause');
+    await migrateWithFault(move, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
+      crashLab.arm('n1', 'home-restored', 'pause');
       killed = eventually(
         () => Promise.resolve(existsSync(done)),
-        (is) => is,
-      ).finally(() => crash.disarm('n1', 'home-restored'));
+        (isTrue) => isTrue,
+      ).finally(() => crashLab.disarm('n1', 'home-restored'));
     });
     await killed;
   });
 
   test('the agent of the source is killed while CRIU dumps, which outlives it', async () => {
     const node = nodeOf(move, 'source');
-    const [started, held] = ['started', 'held'].map((name) => join(scratch.path, `${move}-${name}`)) as [
+    const [started, pauseFile] = ['started', 'held'].map((name) => join(scratch.path, `${move}-${name}`)) as [
       string,
       string,
     ];
     const slow = wrapper(
       `${move}-slow`,
-      `touch ${started}; while [ -e ${held} ]; do sleep 0.01; done; exec "$REAL" "$@"`,
+      `touch ${started}; while [ -e ${pauseFile} ]; do sleep 0.01; done; exec "$REAL" "$@"`,
     );
     let event: Promise<void> = Promise.resolve();
     const killInTheMiddle = async (): Promise<void> => {
       await eventually(
         () => Promise.resolve(existsSync(started)),
-        (is) => is,
+        (isTrue) => isTrue,
       );
-      const old = await crash.killAgent(node);
-      crash.disarm(node, 'criu-dump');
-      await crash.agentIsBack(node, old);
+      const oldAgentPid = await crashLab.killAgent(node);
+      crashLab.disarm(node, 'criu-dump');
+      await crashLab.waitForAgentRestart(node, oldAgentPid);
       // Let go now it would be frozen for good when CRIU is done.
       await eventually(
-        () => crash.lab.output(node, ['krgps', '--no-headers', '-o', 'cantmove']),
+        () => crashLab.lab.output(node, ['krgps', '--no-headers', '-o', 'cantmove']),
         (text) => text.includes('frozen until the CRIU that dumps it has ended'),
       );
-      rmSync(held);
+      rmSync(pauseFile);
     };
-    const seen = await attempt(crash, program, scratch.path, {
+    const observed = await attemptMigration(crashLab, program, scratch.path, {
       move,
       expected: 'source',
       before: () => {
-        writeFileSync(held, '');
-        crash.arm(node, 'criu-dump', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
+        writeFileSync(pauseFile, '');
+        crashLab.arm(node, 'criu-dump', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
         event = killInTheMiddle();
         event.catch(() => undefined); // judged below
       },
       after: () => undefined,
     });
     await event;
-    expectAsPromised({ expected: 'source' }, seen, move === 'onward');
-    expect(await crash.left()).toBe('');
+    expectOutcome({ expected: 'source' }, observed, move === 'onward');
+    expect(await crashLab.findLeftovers()).toBe('');
   });
 
   test('no memory for the restore', async () => {
     const starved = wrapper(`${move}-starved`, 'ulimit -v 16000; exec "$REAL" "$@"');
-    await tryWith(move, 'criu-restore', `REAL=${CRIU} KRG_CRIU_COMMAND=${starved}`, 'source');
+    await migrateWithFault(move, 'criu-restore', `REAL=${CRIU} KRG_CRIU_COMMAND=${starved}`, 'source');
   });
 });
 
@@ -194,7 +194,7 @@ describe('krg-inject is killed', () => {
       `inject-${afterMs}`,
       `[ -e ${once} ] && exec "$REAL" "$@"; touch ${once}; "$REAL" "$@" & sleep ${afterMs / 1000}; kill -9 $!; wait $!`,
     );
-    await tryWith(
+    await migrateWithFault(
       'first',
       'krg-inject',
       `REAL=${join(__dirname, '../../../native/build/krg-inject')} KRG_INJECT_COMMAND=${killed}`,
@@ -204,73 +204,73 @@ describe('krg-inject is killed', () => {
 
   test('again and again: it says so, the program runs at its target, and it becomes a deputy when it can', async () => {
     let noticed: Promise<unknown> = Promise.resolve();
-    const sayings = (): Promise<string> =>
-      crash.shell('n1').run("krgps --no-headers -o comm,cantmove | grep '^journal.*deputy'");
-    const seen = await attempt(crash, program, scratch.path, {
+    const readReasons = (): Promise<string> =>
+      crashLab.shell('n1').run("krgps --no-headers -o comm,cantmove | grep '^journal.*deputy'");
+    const observed = await attemptMigration(crashLab, program, scratch.path, {
       move: 'first',
       expected: 'target',
       before: () => {
-        crash.arm('n1', 'krg-inject', 'KRG_INJECT_COMMAND=/bin/false');
-        noticed = eventually(sayings, (text) => text !== '', 30_000).finally(() =>
-          crash.disarm('n1', 'krg-inject'),
+        crashLab.arm('n1', 'krg-inject', 'KRG_INJECT_COMMAND=/bin/false');
+        noticed = eventually(readReasons, (text) => text !== '', 30_000).finally(() =>
+          crashLab.disarm('n1', 'krg-inject'),
         );
         noticed.catch(() => undefined); // judged below
       },
       after: () => undefined,
     });
     expect(await noticed).toMatch(/it runs on n2; .* not its deputy yet/);
-    expectAsPromised({ expected: 'target' }, seen, true);
-    expect(await crash.left()).toBe('');
+    expectOutcome({ expected: 'target' }, observed, true);
+    expect(await crashLab.findLeftovers()).toBe('');
   });
 });
 
 // A file system of a few KiB over a directory of the node's own; what the agent has open or wrote before lies
 // below it.
-async function fill(node: string, directory: string): Promise<void> {
-  await crash
+async function fillDisk(node: string, directory: string): Promise<void> {
+  await crashLab
     .shell(node)
     .run(
       `mount -t tmpfs -o size=16k,mode=700 full ${directory} && head -c 20000 /dev/zero >${directory}/full; ls ${directory}`,
     );
 }
 
-async function empty(node: string, directory: string): Promise<void> {
-  await crash.shell(node).run(`umount -l ${directory}`);
+async function freeDisk(node: string, directory: string): Promise<void> {
+  await crashLab.shell(node).run(`umount -l ${directory}`);
 }
 
 test('no room at the source, and CRIU crashes on its error path', async () => {
-  const seen = await attempt(crash, program, scratch.path, {
+  const observed = await attemptMigration(crashLab, program, scratch.path, {
     move: 'first',
     expected: 'source',
     before: () => {
-      crash.arm('n1', 'criu-dump', 'CRIU_FAULT=136');
-      return fill('n1', '/run/krg/images');
+      crashLab.arm('n1', 'criu-dump', 'CRIU_FAULT=136');
+      return fillDisk('n1', '/run/krg/images');
     },
     after: () => {
-      crash.disarm('n1', 'criu-dump');
-      return empty('n1', '/run/krg/images');
+      crashLab.disarm('n1', 'criu-dump');
+      return freeDisk('n1', '/run/krg/images');
     },
   });
-  expectAsPromised({ expected: 'source' }, seen, true);
-  expect(await crash.left()).toBe('');
+  expectOutcome({ expected: 'source' }, observed, true);
+  expect(await crashLab.findLeftovers()).toBe('');
 });
 
-describe.each<[Role, string, readonly Move[]]>([
+describe.each<[Role, string, readonly MigrationKind[]]>([
   ['source', '/run/krg/images', ['first', 'onward']],
   ['target', '/run/krg/images', ['first', 'onward']],
   ['target', '/run/krg/state/bodies', ['first', 'onward']],
   ['home', '/run/krg/state/homes', ['first']],
   ['source', '/run/krg/state/frozen', ['first', 'onward']],
-])('no room at the %s in %s', (role, directory, moves) => {
-  test.each(moves.map((move) => [move]))('%s move', async (move) => {
+])('no room at the %s in %s', (role, directory, migrations) => {
+  test.each(migrations.map((move) => [move]))('%s move', async (move) => {
     const node = nodeOf(move, role);
-    const seen = await attempt(crash, program, scratch.path, {
+    const observed = await attemptMigration(crashLab, program, scratch.path, {
       move,
       expected: 'source',
-      before: () => fill(node, directory),
-      after: () => empty(node, directory),
+      before: () => fillDisk(node, directory),
+      after: () => freeDisk(node, directory),
     });
-    expectAsPromised({ expected: 'source' }, seen, true);
-    expect(await crash.left()).toBe('');
+    expectOutcome({ expected: 'source' }, observed, true);
+    expect(await crashLab.findLeftovers()).toBe('');
   });
 });

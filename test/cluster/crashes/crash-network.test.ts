@@ -2,88 +2,102 @@
 // call waits, and healed.
 import { setTimeout as delay } from 'node:timers/promises';
 import { CrashLab } from '../../helpers/crash-lab';
-import { expectAsPromised, play } from '../../helpers/crash-matrix';
-import { testMoments } from '../../helpers/crash-play';
-import { CUT_AND_HEALED } from '../../helpers/crash-rows';
-import { cellsOf, nodeOf, type Cell, type Moment, type Move } from '../../helpers/crash-table';
-import { compileVictim, scratchDirectory } from '../../helpers/migration';
+import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
+import { testEachFailpoint } from '../../helpers/crash-play';
+import { TEMPORARY_PARTITION } from '../../helpers/crash-rows';
+import {
+  cellsOf,
+  nodeOf,
+  type Cell,
+  type MigrationFailpoint,
+  type MigrationKind,
+} from '../../helpers/crash-table';
+import { compileFixture, scratchDirectory } from '../../helpers/migration';
 import { sample } from '../../helpers/sample';
 
 const scratch = scratchDirectory();
-const crash = new CrashLab();
+const crashLab = new CrashLab();
 let program: string;
 
 /**
  * Longer than what a silent peer is given (8 s until the connection counts as dead), far below the limit for
  * a lost host.
  */
-const CUT_MS = 12_000;
+const PARTITION_MS = 12_000;
 
-type Ways = 'both ways' | 'one way' | 'the other way';
-const WAYS: readonly Ways[] = ['both ways', 'one way', 'the other way'];
+type Direction = 'both ways' | 'one way' | 'the other way';
+const DIRECTIONS: readonly Direction[] = ['both ways', 'one way', 'the other way'];
 
 // Of the one-way cuts all but one only in the long form: what differs between them is who notices first.
-const PLAYED = CUT_AND_HEALED.flatMap((row) =>
-  WAYS.filter(
-    (ways) =>
-      ways === 'both ways' ||
-      (ways === 'one way' && row.move === 'first') ||
+const SCENARIOS = TEMPORARY_PARTITION.flatMap((row) =>
+  DIRECTIONS.filter(
+    (direction) =>
+      direction === 'both ways' ||
+      (direction === 'one way' && row.migration === 'first') ||
       process.env.KRG_LONG !== undefined,
-  ).map((ways) => ({
+  ).map((direction) => ({
     ...row,
-    ways,
-    from: nodeOf(row.move, row.between[0]),
-    to: nodeOf(row.move, row.between[1]),
+    direction,
+    from: nodeOf(row.migration, row.between[0]),
+    to: nodeOf(row.migration, row.between[1]),
   })),
 );
 
 beforeAll(() => {
-  program = compileVictim('journal', scratch.path);
+  program = compileFixture('journal', scratch.path);
 });
 
 afterAll(async () => {
-  await crash.stop();
+  await crashLab.stop();
   scratch.remove();
 });
 
-async function cut(from: string, to: string, ways: Ways): Promise<void> {
-  if (ways === 'the other way') await crash.lab.cut(to, from, { oneWay: true });
-  else await crash.lab.cut(from, to, { oneWay: ways === 'one way' });
+async function partition(from: string, to: string, direction: Direction): Promise<void> {
+  if (direction === 'the other way') await crashLab.lab.partition(to, from, { oneWay: true });
+  else await crashLab.lab.partition(from, to, { oneWay: direction === 'one way' });
 }
 
 // One direction still carries what the source does with the word to dump, once it has that: the home may hear
 // of the images, and then the move goes on.
-const DUMPING: readonly Moment[] = ['source-frozen', 'source-dumped', 'target-arrived', 'source-sent'];
+const DUMPING: readonly MigrationFailpoint[] = [
+  'source-frozen',
+  'source-dumped',
+  'target-arrived',
+  'source-sent',
+];
 
 // So does one with what the target does once it is asked to restore: the home may hear that it holds, and
 // needs no more.
-const RESTORING: readonly Moment[] = ['target-restoring', 'target-held'];
+const RESTORING: readonly MigrationFailpoint[] = ['target-restoring', 'target-held'];
 
-function mayBeHeard(move: Move, { moment, expected }: Cell): boolean {
+function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boolean {
   return (
-    expected === 'source' && (RESTORING.includes(moment) || (move === 'onward' && DUMPING.includes(moment)))
+    expected === 'source' &&
+    (RESTORING.includes(failpoint) || (move === 'onward' && DUMPING.includes(failpoint)))
   );
 }
 
-describe.each(sample(PLAYED, 3))(
+describe.each(sample(SCENARIOS, 3))(
   '$move move, cut between $between $ways',
-  ({ move, from, to, ways, row }) => {
-    testMoments(crash, {
+  ({ migration, from, to, direction, row }) => {
+    testEachFailpoint(crashLab, {
       cells: cellsOf(row).map((cell) =>
-        ways !== 'both ways' && mayBeHeard(move, cell) ? { ...cell, expected: 'either' as const } : cell,
+        direction !== 'both ways' && mayStillCommit(migration, cell)
+          ? { ...cell, expected: 'either' as const }
+          : cell,
       ),
-      play: (cells) =>
-        play(crash, program, scratch.path, {
-          move,
+      run: (cells) =>
+        runScenario(crashLab, program, scratch.path, {
+          migration,
           cells,
           event: async () => {
-            await cut(from, to, ways);
-            crash.releaseAll();
-            await delay(CUT_MS); // the length of the cut is the event itself
-            await crash.lab.heal();
+            await partition(from, to, direction);
+            crashLab.releaseAll();
+            await delay(PARTITION_MS); // the length of the cut is the event itself
+            await crashLab.lab.heal();
           },
         }),
-      check: (cell, seen) => expectAsPromised(cell, seen, true),
+      check: (cell, observed) => expectOutcome(cell, observed, true),
     });
   },
 );

@@ -3,25 +3,25 @@
 import { writeFileSync } from 'node:fs';
 import { CrashLab } from '../../helpers/crash-lab';
 import { mulberry32 } from '../../helpers/random';
-import { move, pidOf, scratchDirectory } from '../../helpers/migration';
+import { migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
 
 const MEGABYTES = process.env.KRG_LONG === undefined ? 200 : 1000;
 // on a busy machine an agent needs seconds to come back, and nothing flows meanwhile
-const TRAFFIC_LIMIT_MS = 600_000;
+const TRAFFIC_TIMEOUT_MS = 600_000;
 
 const scratch = scratchDirectory();
-const crash = new CrashLab();
+const crashLab = new CrashLab();
 
 afterAll(async () => {
-  await crash.stop();
+  await crashLab.stop();
   scratch.remove();
 });
 
 test(
   'the agents of every node are killed in the middle of heavy traffic: every byte once, in order',
   async () => {
-    await crash.ready();
-    const running = crash.lab.exec(
+    await crashLab.ensureReady();
+    const running = crashLab.lab.exec(
       'n1',
       [
         'bash',
@@ -29,18 +29,18 @@ test(
         // the shell does not wait for what tee writes to
         `(until [ -e ${scratch.path}/go ]; do sleep 0.05; done; exec head -c ${MEGABYTES}M /dev/urandom) | tee >(md5sum >${scratch.path}/sent) | cat | md5sum; echo \${PIPESTATUS[@]}; until [ -s ${scratch.path}/sent ]; do sleep 0.05; done; cat ${scratch.path}/sent`,
       ],
-      { timeoutMs: TRAFFIC_LIMIT_MS },
+      { timeoutMs: TRAFFIC_TIMEOUT_MS },
     );
     const ended = running.then(() => true);
-    const pid = await pidOf(crash.lab, 'cat');
-    await move(crash.lab, pid, 'n2'); // nothing flows before, or it might be over by then
+    const pid = await pidOf(crashLab.lab, 'cat');
+    await migrateTo(crashLab.lab, pid, 'n2'); // nothing flows before, or it might be over by then
     writeFileSync(`${scratch.path}/go`, '');
     const random = mulberry32(MEGABYTES);
     let kills = 0;
-    for (let over = false; !over; kills++) {
-      const node = crash.nodes[Math.floor(random() * crash.nodes.length)] ?? 'n1';
-      await crash.agentIsBack(node, await crash.killAgent(node));
-      over = await Promise.race([
+    for (let isDone = false; !isDone; kills++) {
+      const node = crashLab.nodes[Math.floor(random() * crashLab.nodes.length)] ?? 'n1';
+      await crashLab.waitForAgentRestart(node, await crashLab.killAgent(node));
+      isDone = await Promise.race([
         ended,
         new Promise<boolean>((resolve) => setTimeout(() => resolve(false), random() * 500)),
       ]);
@@ -48,7 +48,7 @@ test(
     const [received, statuses, sent] = (await running).stdout.split('\n');
     expect(kills).toBeGreaterThan(2);
     expect({ received, statuses }).toEqual({ received: sent, statuses: '0 0 0 0' });
-    expect(await crash.left()).toBe('');
+    expect(await crashLab.findLeftovers()).toBe('');
   },
-  TRAFFIC_LIMIT_MS,
+  TRAFFIC_TIMEOUT_MS,
 );

@@ -2,9 +2,9 @@
 // stays says why.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { eventually, move, where } from '../../helpers/migration';
+import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 import type { Lab } from '../../helpers/lab';
-import { askAgent } from '../../helpers/node-client';
+import { callAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
@@ -29,7 +29,7 @@ async function startSleepers(node: string, count: number, command: string): Prom
   ]);
   const pids = started.stdout.trim().split('\n').map(Number);
   const names = async (): Promise<string[]> => {
-    const list = await askAgent(lab, node, (agent) =>
+    const list = await callAgent(lab, node, (agent) =>
       agent.listProcesses({ pids, withReasons: false, node: 0 }),
     );
     return list.ok ? list.value.processes.map(({ comm }) => comm) : [];
@@ -40,8 +40,8 @@ async function startSleepers(node: string, count: number, command: string): Prom
 }
 
 const nodeOf = async (pids: readonly number[]): Promise<string[]> =>
-  Promise.all(pids.map((pid) => where(lab, pid)));
-async function endAll(node: string, pids: readonly number[]): Promise<void> {
+  Promise.all(pids.map((pid) => locateProcess(lab, pid)));
+async function killAll(node: string, pids: readonly number[]): Promise<void> {
   await lab.exec(node, ['kill', '-9', ...pids.map(String)]);
   await eventually(
     () => nodeOf(pids),
@@ -50,30 +50,30 @@ async function endAll(node: string, pids: readonly number[]): Promise<void> {
 }
 
 test('own processes that may move leave for the other nodes, others stay and are not spoken of', async () => {
-  const may = await startSleepers('n1', 8, 'krgrun sleep 1000');
-  const mayNot = await startSleepers('n1', 1, 'sleep 1000');
+  const migratable = await startSleepers('n1', 8, 'krgrun sleep 1000');
+  const pinned = await startSleepers('n1', 1, 'sleep 1000');
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'expel']);
   expect(done).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('n1 is empty: 8 processes left\n') as string,
   });
-  const nodes = await nodeOf(may);
+  const nodes = await nodeOf(migratable);
   expect([...new Set(nodes)].sort()).toEqual(['n2', 'n3']); // sleepers are spread
-  expect(await nodeOf(mayNot)).toEqual(['n1']);
-  expect(done.stdout).not.toContain(String(mayNot[0]));
+  expect(await nodeOf(pinned)).toEqual(['n1']);
+  expect(done.stdout).not.toContain(String(pinned[0]));
   const log = await lab.exec('n1', ['krgadm', 'log']);
   expect(log.stdout).toContain('n1 takes processes again');
-  await endAll('n1', [...may, ...mayNot]);
+  await killAll('n1', [...migratable, ...pinned]);
 }, 60_000);
 
 interface Counts {
   readonly guests: number;
-  readonly away: number;
+  readonly remoteCount: number;
 }
 
 test('guests go home, asked for from anywhere', async () => {
   const guests = await startSleepers('n1', 3, 'sleep 1000');
-  for (const pid of guests) await move(lab, pid, 'n2');
+  for (const pid of guests) await migrateTo(lab, pid, 'n2');
   const done = await lab.exec('n3', ['krgadm', 'nodes', 'expel', 'n2']);
   expect(done).toMatchObject({
     code: 0,
@@ -82,9 +82,9 @@ test('guests go home, asked for from anywhere', async () => {
   expect(await nodeOf(guests)).toEqual(['n1', 'n1', 'n1']);
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--json']),
-    (text) => (JSON.parse(text) as Counts[]).every(({ guests, away }) => guests + away === 0),
+    (text) => (JSON.parse(text) as Counts[]).every(({ guests, remoteCount }) => guests + remoteCount === 0),
   );
-  await endAll('n1', guests);
+  await killAll('n1', guests);
 }, 60_000);
 
 test('what cannot move stays with its reason, and with --all the rest leaves too', async () => {
@@ -96,17 +96,17 @@ test('what cannot move stays with its reason, and with --all the rest leaves too
   expect(done.code).toBe(0);
   expect(await nodeOf([locked])).toEqual(['n1']);
   expect((await nodeOf([plain]))[0]).toMatch(/^n[23]$/);
-  await endAll('n1', [locked, plain]);
+  await killAll('n1', [locked, plain]);
 }, 60_000);
 
 test('while a node is emptied it takes nobody and is not emptied twice; an interrupt lets go of what has not begun', async () => {
-  const units = await startSleepers('n1', 12, 'krgrun sleep 1000');
+  const pids = await startSleepers('n1', 12, 'krgrun sleep 1000');
   const [other = 0] = await startSleepers('n2', 1, 'sleep 1000');
   writeFileSync(failpoint('n1', 'home-prepared'), 'pause');
-  const expelling = lab.spawn('n1', ['sh', '-c', 'echo $$; exec krgadm nodes expel']);
+  const drain = lab.spawn('n1', ['sh', '-c', 'echo $$; exec krgadm nodes expel']);
   await eventually(
     () => Promise.resolve(existsSync(failpoint('n1', 'home-prepared.reached'))),
-    (is) => is,
+    (isTrue) => isTrue,
   );
   const refused = await lab.exec('n2', ['migrate', String(other), 'n1']);
   expect(refused).toMatchObject({
@@ -119,43 +119,43 @@ test('while a node is emptied it takes nobody and is not emptied twice; an inter
     code: 1,
     stderr: 'krgadm: n1 is being emptied already\n',
   });
-  const tool = expelling.stdout.split('\n')[0] ?? '';
-  await lab.exec('n1', ['kill', '-INT', tool]);
-  await expelling.printed(/waiting for those under way/);
+  const toolPid = drain.stdout.split('\n')[0] ?? '';
+  await lab.exec('n1', ['kill', '-INT', toolPid]);
+  await drain.waitForOutput(/waiting for those under way/);
   rmSync(failpoint('n1', 'home-prepared'));
-  const { code, stdout } = await expelling.result();
+  const { code, stdout } = await drain.result();
   expect([code, /n1: interrupted, (\d+) processes left\n$/.exec(stdout)?.[1]]).toEqual([
     1,
-    String((await nodeOf(units)).filter((node) => node !== 'n1').length),
+    String((await nodeOf(pids)).filter((node) => node !== 'n1').length),
   ]);
-  expect(await nodeOf(units)).toContain('n1');
-  await move(lab, other, 'n1'); // it takes processes again
-  await endAll('n1', units);
-  await endAll('n2', [other]);
+  expect(await nodeOf(pids)).toContain('n1');
+  await migrateTo(lab, other, 'n1'); // it takes processes again
+  await killAll('n1', pids);
+  await killAll('n2', [other]);
 }, 60_000);
 
 test('a machine is rebooted without its guests, which come back to it; what would end with it keeps it up', async () => {
   const guests = await startSleepers('n1', 2, 'krgrun sleep 1000');
-  for (const pid of guests) await move(lab, pid, 'n2');
-  const [own = 0] = await startSleepers('n2', 1, 'krgrun sleep 1000');
+  for (const pid of guests) await migrateTo(lab, pid, 'n2');
+  const [localPid = 0] = await startSleepers('n2', 1, 'krgrun sleep 1000');
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'reboot', 'n2'])).toMatchObject({
     code: 1,
     stdout: '',
-    stderr: expect.stringContaining(`${own} (sleep) began there and would end with it`) as string,
+    stderr: expect.stringContaining(`${localPid} (sleep) began there and would end with it`) as string,
   });
-  await endAll('n2', [own]);
-  const booted = await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id']);
+  await killAll('n2', [localPid]);
+  const bootId = await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id']);
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'reboot', 'n2'], { timeoutMs: 60_000 });
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toMatch(/\nn2 reboots\nn2 is back after \d+ s\n(\d+ \(sleep\) runs on n2\n){2}$/);
-  expect(await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id'])).not.toBe(booted);
+  expect(await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id'])).not.toBe(bootId);
   expect(await nodeOf(guests)).toEqual(['n2', 'n2']);
-  await endAll('n1', guests);
+  await killAll('n1', guests);
 }, 60_000);
 
 test('an upgrade goes from machine to machine, this one last, and stops at the first that fails', async () => {
   const [guest = 0] = await startSleepers('n1', 1, 'krgrun sleep 1000');
-  await move(lab, guest, 'n2');
+  await migrateTo(lab, guest, 'n2');
   await lab.exec('n3', ['touch', '/run/reboot-required']);
   const upgrade = (command: string, ...options: string[]): ReturnType<Lab['exec']> =>
     lab.exec('n1', ['krgadm', 'cluster', 'upgrade', '--command', command, ...options], { timeoutMs: 60_000 });
@@ -188,7 +188,7 @@ test('an upgrade goes from machine to machine, this one last, and stops at the f
     stdout: 'n1:\ndone: n1\n',
     stderr: expect.stringContaining('say krgadm nodes reboot n1 on another node') as string,
   });
-  await endAll('n1', [guest]);
+  await killAll('n1', [guest]);
 }, 90_000);
 
 test('an upgrade whose connection is lost finishes the machine that it is at', async () => {
@@ -199,8 +199,8 @@ test('an upgrade whose connection is lost finishes the machine that it is at', a
     'krgadm cluster upgrade --nodes 2,3 --command "$0" & echo "pid $!"; wait $!',
     command,
   ]);
-  const [, krgadm = ''] = await upgrading.printed(/^pid (\d+)$/m);
-  await upgrading.printed(/^begun$/m, 40_000);
+  const [, krgadm = ''] = await upgrading.waitForOutput(/^pid (\d+)$/m);
+  await upgrading.waitForOutput(/^begun$/m, 40_000);
   await lab.output('n1', ['kill', '-HUP', krgadm]);
   await lab.output('n2', ['touch', '/run/go']);
   expect((await upgrading.result()).code).toBe(1);

@@ -2,69 +2,69 @@
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/eventually';
-import type { CommandResult, Running } from '../../helpers/running';
+import type { CommandResult, TestProcess } from '../../helpers/running';
 
-const CROWD = join(__dirname, '../../helpers/asking-crowd.cjs');
+const JOIN_FLOOD = join(__dirname, '../../helpers/asking-crowd.cjs');
 let lab: Lab;
 /** What root types on a machine that asks, as the first node prints it. */
-let asks: readonly string[];
+let joinCommand: readonly string[];
 
-const netboot = (...words: readonly string[]): Promise<CommandResult> =>
-  lab.exec('n1', ['krgadm', 'netboot', ...words]);
+const netboot = (...args: readonly string[]): Promise<CommandResult> =>
+  lab.exec('n1', ['krgadm', 'netboot', ...args]);
 const list = async (): Promise<readonly string[]> =>
   (await netboot('list')).stdout.trim().split('\n').slice(1);
 
-async function numberOn(machine: Running): Promise<string> {
-  const shown =
+async function readApprovalCode(machine: TestProcess): Promise<string> {
+  const promptPattern =
     /This machine \(n\d\) asks to join the cluster at 10\.77\.0\.1\. There, root types: krgadm netboot approve (\d{4})\n/;
   const screen = await eventually(
     async () => machine.stdout + machine.stderr,
     (text) => text !== '',
   );
-  return shown.exec(screen)?.[1] ?? screen;
+  return promptPattern.exec(screen)?.[1] ?? screen;
 }
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 3, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
-  asks = /krgadm join .*/.exec((await netboot('allow')).stdout)?.[0].split(' ') ?? [];
+  joinCommand = /krgadm join .*/.exec((await netboot('allow')).stdout)?.[0].split(' ') ?? [];
 }, 60_000);
 afterAll(() => lab.stop());
 
 test('a machine joins when root approves its number, whoever else asks', async () => {
-  const machine = lab.spawn('n2', asks, { stdin: '' });
-  const number = await numberOn(machine);
-  const crowd = lab.spawn('n3', ['node', CROWD, '10.77.0.1', '7701', asks.at(-1) ?? '', '200']);
-  const heard = await eventually(
-    async () => crowd.stdout,
+  const machine = lab.spawn('n2', joinCommand, { stdin: '' });
+  const approvalCode = await readApprovalCode(machine);
+  const flood = lab.spawn('n3', ['node', JOIN_FLOOD, '10.77.0.1', '7701', joinCommand.at(-1) ?? '', '200']);
+  const replies = await eventually(
+    async () => flood.stdout,
     (text) => text.endsWith('\n'),
   );
-  expect(JSON.parse(heard)).toEqual({
+  expect(JSON.parse(replies)).toEqual({
     [`${JSON.stringify('\u001b[2J\u001b]0;root\u0007 PC-Teacher')} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`]: 1,
     'too many ask from the address of this machine: ask again': 196,
   });
   const [first, ...others] = await list();
-  crowd.stdin.end(); // from now on it is silent
+  flood.stdin.end(); // from now on it is silent
   expect(first).toMatch(
-    new RegExp(`^${number} +10\\.77\\.0\\.2 +02(:\\w\\w){5} +\\d+s +new +n2, \\d+ CPUs, `),
+    new RegExp(`^${approvalCode} +10\\.77\\.0\\.2 +02(:\\w\\w){5} +\\d+s +new +n2, \\d+ CPUs, `),
   );
   expect(others).toHaveLength(4);
   for (const other of others)
     expect(other).toMatch(
       /^\d{4} +10\.77\.0\.3 +02(:\w\w){5} +\d+s +new +m\d+, 0 CPUs, 0, \?\[2J\?\]0;root\? PC-Teacher$/,
     );
-  const wrong = String((Number(number) + 1) % 10_000).padStart(4, '0');
+  const wrong = String((Number(approvalCode) + 1) % 10_000).padStart(4, '0');
   if (!others.some((other) => other.startsWith(wrong)))
     expect(await netboot('approve', wrong)).toMatchObject({
       code: 1,
       stderr: `krgadm: no machine shows "${wrong}" now; krgadm netboot list has those that ask\n`,
     });
-  expect((await netboot('approve', number)).stdout).toBe('n2 (10.77.0.2) joins as node 2.\n');
+  expect((await netboot('approve', approvalCode)).stdout).toBe('n2 (10.77.0.2) joins as node 2.\n');
   expect(await machine.result()).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('n2 sees 2 of 2 nodes.') as string,
   });
-  expect(await netboot('approve', number)).toMatchObject({ code: 1 }); // nobody shows it any more
+  expect(await netboot('approve', approvalCode)).toMatchObject({ code: 1 }); // nobody shows it any more
   // who has fallen silent is not waited for
   await eventually(list, (machines) => machines.length === 0);
 }, 120_000);
@@ -81,7 +81,7 @@ test('one that comes back with nothing, and by another port, is the same node', 
   expect((await netboot('approve', '--all', '2', '--for', '10m')).stdout).toMatch(
     /^Whoever asks in this network becomes part of the cluster, whatever its number, .*: 2 machines, or those of the next 10min\./,
   );
-  expect(await lab.exec('n2', [...asks, '--port', '7800'])).toMatchObject({
+  expect(await lab.exec('n2', [...joinCommand, '--port', '7800'])).toMatchObject({
     code: 0,
     stdout: expect.stringMatching(/^n2 \(10\.77\.0\.2:7800\) is node 2 of the cluster\.$/m) as string,
   });

@@ -2,7 +2,7 @@
 import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, move, scratchDirectory, where } from '../../helpers/migration';
+import { eventually, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
 
 let lab: Lab;
 let joinLine: string[];
@@ -10,7 +10,7 @@ const NODES = ['n1', 'n2', 'n3'];
 const ROOT = join(__dirname, '../../..');
 const scratch = scratchDirectory();
 
-const savedFailpoints = process.env.KRG_FAILPOINTS;
+const previousFailpoints = process.env.KRG_FAILPOINTS;
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1'; // krgadm passes it on to the agents it starts
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
@@ -18,19 +18,19 @@ beforeAll(async () => {
 afterAll(async () => {
   await lab.stop();
   scratch.remove();
-  if (savedFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
-  else process.env.KRG_FAILPOINTS = savedFailpoints;
+  if (previousFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
 const online = async (node: string): Promise<string> => (await lab.exec(node, ['krgadm', 'nodes'])).stdout;
-const all = (...ids: number[]): string => ids.map((id) => `${id}:online\n`).join('');
+const onlineList = (...ids: number[]): string => ids.map((id) => `${id}:online\n`).join('');
 
 /** Nodes see these and no others; who stands still for a second is not online meanwhile. */
-async function allSee(nodes: readonly string[], ...ids: number[]): Promise<void> {
+async function waitForMembers(nodes: readonly string[], ...ids: number[]): Promise<void> {
   for (const node of nodes)
     await eventually(
       () => online(node),
-      (shown) => shown === all(...ids),
+      (output) => output === onlineList(...ids),
     );
 }
 
@@ -62,7 +62,7 @@ test('init makes the first node and prints the line for the others', async () =>
     /^ +(krgadm join 10\.77\.0\.1:7701 --token krg1\.\S+)$/m.exec(done.stdout)?.[1]?.split(' ') ?? [];
   expect(joinLine).toHaveLength(5);
   expect(done.stdout).toContain('A program ends with the machine that it runs on.');
-  expect(await online('n1')).toBe(all(1));
+  expect(await online('n1')).toBe(onlineList(1));
   const modes = await lab.output('n1', [
     'sh',
     '-c',
@@ -101,7 +101,7 @@ test('a token of another cluster is told nothing, and one whose secret is wrong 
     code: 1,
     stderr: expect.stringContaining('the token is not good') as string,
   });
-  expect(await online('n1')).toBe(all(1));
+  expect(await online('n1')).toBe(onlineList(1));
 });
 
 test('machines join, and all see all', async () => {
@@ -114,10 +114,10 @@ test('machines join, and all see all', async () => {
   expect(first.stdout).toContain('n2 sees 2 of 2 nodes.');
   const second = await lab.exec('n3', [...joinLine.slice(0, 4), '-'], { stdin: `${joinLine[4]}\n` });
   expect(second).toMatchObject({ code: 0, stderr: '' });
-  await allSee(NODES, 1, 2, 3);
+  await waitForMembers(NODES, 1, 2, 3);
   await eventually(
     () => lab.output('n1', ['krgadm', 'cluster', 'status']),
-    (shown) => shown === 'status: up on 3 nodes',
+    (output) => output === 'status: up on 3 nodes',
   );
   // what krgadm init has set holds for who comes later
   expect(await lab.output('n1', ['krgadm', 'scheduler'])).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
@@ -169,14 +169,14 @@ test('a program moves between them, its PID from the ranges of a cluster for 127
     '-c',
     'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
   ]);
-  const pid = Number((await program.printed(/^(\d+)\n/))[1]);
+  const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
   expect(pid >>> 15).toBe(1);
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n1',
   );
-  await move(lab, pid, 'n3');
-  expect(await where(lab, pid, 'n2')).toBe('n3');
+  await migrateTo(lab, pid, 'n3');
+  expect(await locateProcess(lab, pid, 'n2')).toBe('n3');
   program.stdin.write('it\n');
   expect(await program.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot it\n` });
 });
@@ -193,13 +193,13 @@ function nextVersion(): string {
  * What `systemctl restart krgd` does after an upgrade: a SIGTERM to the agent alone, and when it has ended
  * the program of the new version.
  */
-async function restart(node: string, version: string, meanwhile: () => void): Promise<void> {
+async function restart(node: string, version: string, whileStopped: () => void): Promise<void> {
   await lab.output(node, [
     'sh',
     '-c',
     'agent=$(pgrep -o -f bin/krgd); kill "$agent"; while kill -0 "$agent" 2>/dev/null; do sleep 0.05; done',
   ]);
-  meanwhile();
+  whileStopped();
   await lab.output(node, ['sh', '-c', `setsid ${version}/bin/krgd </dev/null >>/run/krg/krgd.log 2>&1 &`]);
 }
 
@@ -209,31 +209,31 @@ test('programs spread by themselves, and go on while the agents under them are r
     '-c',
     'for i in 1 2 3; do krgrun awk "BEGIN { while (1) n++ }" & echo $!; done; wait',
   ]);
-  const pids = (await loops.printed(/^(\d+\n){3}/))[0].trim().split('\n').map(Number);
-  const places = (): Promise<string[]> => Promise.all(pids.map((pid) => where(lab, pid)));
-  await eventually(places, (nodes) => new Set(nodes).size > 1 && !nodes.includes(''), 60_000);
-  const talk = lab.spawn('n1', [
+  const pids = (await loops.waitForOutput(/^(\d+\n){3}/))[0].trim().split('\n').map(Number);
+  const locations = (): Promise<string[]> => Promise.all(pids.map((pid) => locateProcess(lab, pid)));
+  await eventually(locations, (nodes) => new Set(nodes).size > 1 && !nodes.includes(''), 60_000);
+  const echoProgram = lab.spawn('n1', [
     'sh',
     '-c',
     'echo $$; exec krgrun --home sh -c "while read -r line; do echo got \\$line; done"',
   ]);
-  const pid = Number((await talk.printed(/^(\d+)\n/))[1]);
+  const pid = Number((await echoProgram.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node !== '',
   );
-  await move(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n3');
   const version = nextVersion();
   for (const node of ['n3', 'n1']) {
-    await restart(node, version, () => talk.stdin.write(`${node}\n`)); // nobody is there to carry it
-    await talk.printed(new RegExp(`^got ${node}$`, 'm'), 60_000);
+    await restart(node, version, () => echoProgram.stdin.write(`${node}\n`)); // nobody is there to carry it
+    await echoProgram.waitForOutput(new RegExp(`^got ${node}$`, 'm'), 60_000);
   }
   const versions = async (): Promise<string[]> =>
     (JSON.parse(await lab.output('n2', ['krgadm', 'nodes', '--json'])) as { version: string }[]).map(
       (node) => node.version,
     );
   await eventually(versions, ([first, , third]) => first === '9.9.9' && third === '9.9.9');
-  expect(await eventually(places, (nodes) => !nodes.includes(''))).toHaveLength(3);
+  expect(await eventually(locations, (nodes) => !nodes.includes(''))).toHaveLength(3);
 
   const stopped = await lab.exec('n2', ['krgadm', 'cluster', 'stop'], { timeoutMs: 60_000 });
   expect(stopped).toMatchObject({
@@ -241,9 +241,9 @@ test('programs spread by themselves, and go on while the agents under them are r
     stderr: '',
     stdout: expect.stringMatching(/^(\d+ \(\w+\) runs on n1\n)+Stopping cluster\.\.\. done\n$/) as string,
   });
-  expect(await places()).toEqual(['n1', 'n1', 'n1']);
-  talk.stdin.end('home\n');
-  expect(await talk.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot n3\ngot n1\ngot home\n` });
+  expect(await locations()).toEqual(['n1', 'n1', 'n1']);
+  echoProgram.stdin.end('home\n');
+  expect(await echoProgram.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot n3\ngot n1\ngot home\n` });
   await lab.output('n2', ['krgkill', ...pids.map(String)]);
   await loops.result();
   expect(await lab.exec('n2', ['krgadm', 'cluster', 'start', '-n', '1-3'])).toMatchObject({
@@ -256,15 +256,15 @@ test('a node that loses power is a member again when it boots, and balances when
   await lab.output('n2', ['sed', '-i', 's/^# nbmin = 1$/nbmin = 3/', '/etc/krg/krg.toml']);
   await lab.kill('n2');
   await lab.boot('n2');
-  await allSee(NODES, 1, 2, 3);
+  await waitForMembers(NODES, 1, 2, 3);
   const log = await eventually(
     () => lab.output('n2', ['krgadm', 'log']),
-    (shown) => shown.includes('n2 note automatic migration is on'),
+    (output) => output.includes('n2 note automatic migration is on'),
   );
   expect(log).toMatch(/n2 is up, automatic migration is off\n[^]*n2 note automatic migration is on$/m);
   await eventually(
     () => lab.output('n2', ['krgadm', 'nodes', 'status', '--long']),
-    (shown) => / 3 n3 +10\.77\.0\.3 online/.test(shown),
+    (output) => / 3 n3 +10\.77\.0\.3 online/.test(output),
   );
 });
 
@@ -274,28 +274,28 @@ test('an interrupt takes a removal back', async () => {
     '-c',
     'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
   ]);
-  const pid = Number((await guest.printed(/^(\d+)\n/))[1]);
+  const pid = Number((await guest.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n1',
   );
-  await move(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n3');
   const failpoint = `/proc/${lab.initPid('n1')}/root/run/krg/failpoints/home-prepared`;
   writeFileSync(failpoint, 'pause');
   const removal = lab.spawn('n1', ['sh', '-c', 'echo $$; exec krgadm nodes del -n 3']);
-  const tool = (await removal.printed(/^(\d+)\n/))[1] ?? '';
+  const toolPid = (await removal.waitForOutput(/^(\d+)\n/))[1] ?? '';
   await eventually(
     () => Promise.resolve(existsSync(`${failpoint}.reached`)),
-    (is) => is,
+    (isTrue) => isTrue,
   );
-  await lab.output('n1', ['kill', '-INT', tool]);
-  await removal.printed(/waiting for those under way/);
+  await lab.output('n1', ['kill', '-INT', toolPid]);
+  await removal.waitForOutput(/waiting for those under way/);
   rmSync(failpoint);
   expect(await removal.result()).toMatchObject({
     code: 1,
     stderr: 'krgadm: interrupted: n3 stays in the cluster, and takes processes again\n',
   });
-  await allSee(['n1'], 1, 2, 3);
+  await waitForMembers(['n1'], 1, 2, 3);
   await eventually(
     () => lab.exec('n1', ['migrate', String(pid), 'n3']),
     ({ code }) => code === 0,
@@ -322,42 +322,42 @@ test('a node that is removed is emptied first, takes its own along, and is refus
     '-c',
     'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
   ]);
-  const own = lab.spawn('n3', [
+  const local = lab.spawn('n3', [
     'sh',
     '-c',
     'echo $$; exec krgrun --home sh -c "read -r line; echo got \\$line"',
   ]);
-  const [guestPid = 0, ownPid = 0] = await Promise.all(
-    [guest, own].map(async (program) => Number((await program.printed(/^(\d+)\n/))[1])),
+  const [guestPid = 0, localPid = 0] = await Promise.all(
+    [guest, local].map(async (program) => Number((await program.waitForOutput(/^(\d+)\n/))[1])),
   );
   for (const [pid, node] of [
     [guestPid, 'n1'],
-    [ownPid, 'n3'],
+    [localPid, 'n3'],
   ] as const)
     await eventually(
-      () => where(lab, pid),
-      (there) => there === node,
+      () => locateProcess(lab, pid),
+      (location) => location === node,
     );
-  await Promise.all([move(lab, guestPid, 'n3'), move(lab, ownPid, 'n2', 'n3')]);
+  await Promise.all([migrateTo(lab, guestPid, 'n3'), migrateTo(lab, localPid, 'n2', 'n3')]);
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '3'], { timeoutMs: 60_000 });
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout.split('\n').sort()).toEqual(
-    ['', `${guestPid} (sh) runs on n1`, `${ownPid} (sh) runs on n3`, 'Removing nodes [3]... done'].sort(),
+    ['', `${guestPid} (sh) runs on n1`, `${localPid} (sh) runs on n3`, 'Removing nodes [3]... done'].sort(),
   );
-  await allSee(['n1', 'n2'], 1, 2);
-  expect(await where(lab, guestPid)).toBe('n1');
+  await waitForMembers(['n1', 'n2'], 1, 2);
+  expect(await locateProcess(lab, guestPid)).toBe('n1');
   guest.stdin.write('one\n');
-  own.stdin.write('other\n'); // its cluster has left it, and it goes on
+  local.stdin.write('other\n'); // its cluster has left it, and it goes on
   expect(await guest.result()).toMatchObject({ code: 0, stdout: `${guestPid}\ngot one\n` });
-  expect(await own.result()).toMatchObject({ code: 0, stdout: `${ownPid}\ngot other\n` });
+  expect(await local.result()).toMatchObject({ code: 0, stdout: `${localPid}\ngot other\n` });
 });
 
 test('its agent has ended, and with its old certificate it is let in nowhere', async () => {
   await eventually(
     () => lab.output('n3', ['sh', '-c', 'krgadm cluster; ls /etc/krg']),
-    (shown) =>
-      shown === 'status: down\nauthority\nkrg.toml.removed\ntls' ||
-      shown === 'status: down\nkrg.toml.removed\ntls',
+    (output) =>
+      output === 'status: down\nauthority\nkrg.toml.removed\ntls' ||
+      output === 'status: down\nkrg.toml.removed\ntls',
   );
   const script = `const t = require("tls"), f = require("fs"); const e = "/etc/krg/tls/";
     const s = t.connect({ host: process.argv[1], port: 7700, ca: f.readFileSync(e + "ca.pem"), cert: f.readFileSync(e + "cert.pem"), key: f.readFileSync(e + "key.pem"),
@@ -379,7 +379,7 @@ test('the machine may join again, as another node; what a node missed while it w
     stdout: expect.stringContaining('again (10.77.0.3:7700) is node 4 of the cluster.') as string,
   });
   await lab.boot('n2');
-  await allSee(NODES, 1, 2, 4);
+  await waitForMembers(NODES, 1, 2, 4);
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'add', '-n', '1,4'])).toMatchObject({
     code: 0,
     stdout: 'Waiting for nodes to join...    1:1   4:1    done\nAdding nodes [1,4]... done\n',
@@ -387,15 +387,15 @@ test('the machine may join again, as another node; what a node missed while it w
 }, 120_000);
 
 // Were it not the virtual nodes that end, nobody would be left to say so.
-const down = async (...nodes: string[]): Promise<void> =>
+const waitUntilDown = async (...nodes: string[]): Promise<void> =>
   void (await eventually(
     () => lab.status(),
-    (shown) => nodes.every((node) => new RegExp(`^${node} .* down`, 'm').test(shown)),
+    (output) => nodes.every((node) => new RegExp(`^${node} .* down`, 'm').test(output)),
   ));
 
 test('reboot ends all nodes and nothing else, with all programs at home; started again they are a cluster', async () => {
   const program = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
-  const pid = Number((await program.printed(/^(\d+)\n/))[1]);
+  const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
     () => lab.exec('n1', ['migrate', String(pid), 'n2']),
     ({ code }) => code === 0,
@@ -403,7 +403,7 @@ test('reboot ends all nodes and nothing else, with all programs at home; started
   const done = await lab.exec('n2', ['krgadm', 'cluster', 'reboot'], { timeoutMs: 60_000 });
   expect(done.stdout).toBe(`${pid} (sleep) runs on n1\nRebooting cluster... done\n`);
   await program.result();
-  await allSee(NODES, 1, 2, 4);
+  await waitForMembers(NODES, 1, 2, 4);
 }, 120_000);
 
 test('poweroff ends the nodes of the cluster and not the machine that has left it, from which krg goes without a trace', async () => {
@@ -414,7 +414,7 @@ test('poweroff ends the nodes of the cluster and not the machine that has left i
   expect((await lab.exec('n2', ['krgadm', 'cluster', 'poweroff'], { timeoutMs: 60_000 })).stdout).toBe(
     'Shutting down cluster... done\n',
   );
-  await down('n1', 'n2');
+  await waitUntilDown('n1', 'n2');
   await eventually(
     () => lab.exec('n3', ['krgadm', 'cluster', 'poweroff']),
     ({ stdout }) => stdout === 'Shutting down cluster... fail (cluster not running)\n',

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { move, pidOf, scratchDirectory, where } from '../../helpers/migration';
+import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
 
 const ROOT = join(__dirname, '../../..');
 const scratch = scratchDirectory();
@@ -11,7 +11,7 @@ let lab: Lab;
 let file: string;
 
 // Nothing of this tree is in its PATH.
-const machine = (command: string): string[] => [
+const withCleanEnvironment = (command: string): string[] => [
   'env',
   '-i',
   'PATH=/usr/sbin:/usr/bin:/sbin:/bin',
@@ -21,7 +21,7 @@ const machine = (command: string): string[] => [
   command,
 ];
 const run = (node: string, command: string): Promise<string> =>
-  lab.output(node, machine(command), { cwd: '/', timeoutMs: 60_000 });
+  lab.output(node, withCleanEnvironment(command), { cwd: '/', timeoutMs: 60_000 });
 
 beforeAll(async () => {
   const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
@@ -39,15 +39,15 @@ test('installed by dpkg, two machines become a cluster, and a program moves from
   expect(await run('n1', 'readlink -f $(which krgadm)')).toBe('/usr/lib/krg/native/build/krg-command');
   const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(await run('n1', 'krgadm init'))?.[1] ?? '';
   expect(await run('n2', line)).toContain('n2 sees 2 of 2 nodes.');
-  const running = lab.spawn('n1', machine('krgrun --home sleep 98765'));
+  const running = lab.spawn('n1', withCleanEnvironment('krgrun --home sleep 98765'));
   const pid = await pidOf(lab, 'sleep');
-  await move(lab, pid, 'n2');
-  expect(await where(lab, pid)).toBe('n2');
-  expect(await lab.exec('n1', machine('dpkg -r krg'))).toMatchObject({
+  await migrateTo(lab, pid, 'n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  expect(await lab.exec('n1', withCleanEnvironment('dpkg -r krg'))).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(/^krgadm: .*krg/m) as string,
   });
-  await move(lab, pid, 'home');
+  await migrateTo(lab, pid, 'home');
   running.kill();
 }, 120_000);
 
@@ -64,12 +64,12 @@ END
 chmod +x systemctl; ln -s systemctl deb-systemd-invoke
 PATH=/tmp/systemd:$PATH; /var/lib/dpkg/info/krg.postinst configure 0.1.0 && dpkg -r krg`,
   );
-  const asked = await run('n2', 'cat /tmp/systemd/asked; rm -r /run/systemd/system /tmp/systemd');
-  expect(asked).toMatch(/^restart krgd.service$[^]*^stop krgd.service$/m);
-  expect(asked).not.toContain('disable');
-  const left =
+  const systemctlCalls = await run('n2', 'cat /tmp/systemd/asked; rm -r /run/systemd/system /tmp/systemd');
+  expect(systemctlCalls).toMatch(/^restart krgd.service$[^]*^stop krgd.service$/m);
+  expect(systemctlCalls).not.toContain('disable');
+  const listLeftovers =
     'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /run/krg /etc/krg /var/lib/krg 2>/dev/null || true';
-  expect(await run('n2', left)).toBe('/etc/krg\n/var/lib/krg');
+  expect(await run('n2', listLeftovers)).toBe('/etc/krg\n/var/lib/krg');
   await run('n2', 'dpkg -P krg');
-  expect(await run('n2', left)).toBe('');
+  expect(await run('n2', listLeftovers)).toBe('');
 }, 60_000);

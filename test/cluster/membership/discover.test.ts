@@ -9,14 +9,14 @@ beforeAll(async () => {
 afterAll(() => lab.stop());
 
 /** The token that krgadm init prints on a node. */
-const found = async (node: string): Promise<string> =>
+const initCluster = async (node: string): Promise<string> =>
   / --token (krg1\.\S+)$/m.exec((await lab.exec(node, ['krgadm', 'init'])).stdout)?.[1] ?? '';
-const linesIn = (shown: string): string[] =>
-  shown.split('\n').filter((line) => line.startsWith('  krgadm join '));
+const linesIn = (output: string): string[] =>
+  output.split('\n').filter((line) => line.startsWith('  krgadm join '));
 const joinLines = async (): Promise<string[]> =>
   linesIn((await lab.exec('n3', ['krgadm', 'discover'])).stdout);
 /** The same once there are some: krgadm discover waits two seconds, in which a busy node may not answer. */
-const someJoinLines = (): Promise<string[]> => eventually(joinLines, (lines) => lines.length > 0);
+const waitForJoinLines = (): Promise<string[]> => eventually(joinLines, (lines) => lines.length > 0);
 
 test('a bare machine finds the clusters that take machines in, and joins one by the line that is printed', async () => {
   expect(await lab.exec('n3', ['krgadm', 'discover'])).toMatchObject({
@@ -26,10 +26,10 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
       /^krgadm: no cluster answered: one does while machines may join it/,
     ) as string,
   });
-  const [first, second] = await Promise.all([found('n1'), found('n2')]);
+  const [first, second] = await Promise.all([initCluster('n1'), initCluster('n2')]);
   const { code, stdout } = await eventually(
     () => lab.exec('n3', ['krgadm', 'discover']),
-    (shown) => linesIn(shown.stdout).length === 2,
+    (output) => linesIn(output.stdout).length === 2,
   );
   expect(code).toBe(0);
   for (const [node, token, address] of [
@@ -39,7 +39,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
     expect(stdout).toMatch(new RegExp(`^krg ${node} \\w{8} ${address}:7701 ${token.slice(-43)}$`, 'm'));
   // nobody may join there now, and nobody is told of it
   await lab.output('n1', ['krgadm', 'token', 'revoke', first]);
-  const lines = await someJoinLines();
+  const lines = await waitForJoinLines();
   expect(lines).toEqual(['  krgadm join 10.77.0.2:7701 --token TOKEN']);
   expect(await lab.exec('n3', ['sh', '-c', (lines[0] ?? '').replace('TOKEN', second)])).toMatchObject({
     code: 0,
@@ -48,7 +48,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
 }, 90_000);
 
 test('a cluster that is not to be found is not, from when its configuration is read anew', async () => {
-  expect(await someJoinLines()).toHaveLength(1);
+  expect(await waitForJoinLines()).toHaveLength(1);
   const reload =
     'for p in /proc/[0-9]*; do read -r name <$p/comm; [ "$name" = node ] && kill -HUP ${p##*/}; done 2>/dev/null; true';
   await lab.output('n2', [

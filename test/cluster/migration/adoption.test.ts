@@ -1,6 +1,6 @@
 // The agents die and come back in the middle of everything; programs, streams and the tools go on.
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf, where } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 // At the end awk waits for the end of its input, however long the agents have taken.
@@ -23,13 +23,13 @@ async function agentPid(node: string): Promise<string> {
 }
 
 async function killAgent(node: string): Promise<void> {
-  const old = await agentPid(node);
-  await lab.exec(node, ['kill', '-9', old]);
+  const oldAgentPid = await agentPid(node);
+  await lab.exec(node, ['kill', '-9', oldAgentPid]);
   await eventually(
     async () => (await lab.exec(node, ['krgadm', 'nodes', 'status'])).stdout,
     (text) => text.split('online').length === 4,
   );
-  expect(await agentPid(node)).not.toBe(old);
+  expect(await agentPid(node)).not.toBe(oldAgentPid);
 }
 
 test('a moved pipeline survives the death of the agents at home and where it runs', async () => {
@@ -37,20 +37,20 @@ test('a moved pipeline survives the death of the agents at home and where it run
   const expected = await lab.exec('n1', ['bash', '-c', 'seq 0 149 | md5sum; echo 0 0']);
   const running = lab.spawn('n1', ['bash', '-c', SCRIPT]);
   const pid = await pidOf(lab, 'awk');
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   await killAgent('n1');
-  expect(await where(lab, pid)).toBe('n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   await killAgent('n2');
-  expect(await where(lab, pid)).toBe('n2');
-  await move(lab, pid, 'n3');
-  expect(await where(lab, pid)).toBe('n3');
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  await migrateTo(lab, pid, 'n3');
+  expect(await locateProcess(lab, pid)).toBe('n3');
   running.stdin.end();
   expect((await running.result(80_000)).stdout).toBe(expected.stdout);
 });
 
 test('nothing of an ended unit is left on any node', async () => {
   for (const node of ['n1', 'n2', 'n3']) {
-    const left = await eventually(
+    const leftovers = await eventually(
       async () =>
         (
           await lab.exec(node, [
@@ -62,6 +62,6 @@ test('nothing of an ended unit is left on any node', async () => {
       (text) => text === '',
       10_000,
     );
-    expect(left).toBe('');
+    expect(leftovers).toBe('');
   }
 });

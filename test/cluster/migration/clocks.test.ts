@@ -1,7 +1,14 @@
 // Nodes that booted at different times: a program that moves between them sees one clock, and its timers go
 // off when they are due.
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, pidOf, scratchDirectory, where } from '../../helpers/migration';
+import {
+  compileFixture,
+  eventually,
+  migrateTo,
+  pidOf,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
 
 const scratch = scratchDirectory();
 const OFFSET_S = 1000;
@@ -29,13 +36,13 @@ test.each([
   ['', []],
   [', though it is frozen twice for a move', ['forks']],
 ])('no clock jumps, no timer is early or late, no wait is interrupted%s', async (_when, args) => {
-  const victim = compileVictim('clocks', scratch.path);
-  const running = lab.spawn('n1', [victim, ...args], { stdin: '' });
-  await running.printed(/ready/);
+  const fixture = compileFixture('clocks', scratch.path);
+  const running = lab.spawn('n1', [fixture, ...args], { stdin: '' });
+  await running.waitForOutput(/ready/);
   const pid = await pidOf(lab, 'clocks');
   for (const node of ['n2', 'n3', 'n1', 'n3']) {
-    await move(lab, pid, node);
-    expect(await where(lab, pid)).toBe(node);
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
   }
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: 'ready\n0 wrong\n', stderr: '' });
@@ -45,23 +52,23 @@ test('a sleep that moves on and on ends', async () => {
   const running = lab.spawn('n1', ['sleep', '12'], { stdin: '' });
   const pid = await pidOf(lab, 'sleep');
   // Were it to begin anew with each move it would never end while it is moved.
-  const hops = (async () => {
-    for (let hop = 0; !running.hasEnded; hop++)
-      await lab.exec('n1', ['migrate', String(pid), ['n2', 'n3', 'n1'][hop % 3] ?? '']);
+  const migrationLoop = (async () => {
+    for (let round = 0; !running.hasEnded; round++)
+      await lab.exec('n1', ['migrate', String(pid), ['n2', 'n3', 'n1'][round % 3] ?? '']);
   })();
   await eventually(
     () => Promise.resolve(running.hasEnded),
     (ended) => ended,
     60_000,
   );
-  await hops;
+  await migrationLoop;
   expect(await running.result()).toMatchObject({ code: 0, stdout: '', stderr: '' });
 });
 
 test('a program is as old as it is, wherever it runs', async () => {
   const running = lab.spawn('n1', ['cat']);
   const pid = await pidOf(lab, 'cat');
-  await move(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n3');
   const etime = await lab.output('n1', ['krgps', '--no-headers', '-o', 'etime', '-p', String(pid)]);
   expect(etime.trim()).toMatch(/^0?0?:?[0-5]\d:\d\d$/);
   running.stdin.end();

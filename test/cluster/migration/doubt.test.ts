@@ -3,7 +3,7 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf, PLACE, where } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 
@@ -21,10 +21,10 @@ function failpoint(node: string, name: string): string {
   return join('/proc', String(lab.initPid(node)), 'root/run/krg/failpoints', name);
 }
 
-async function reached(node: string, name: string): Promise<void> {
+async function waitForFailpoint(node: string, name: string): Promise<void> {
   await eventually(
     () => Promise.resolve(existsSync(failpoint(node, `${name}.reached`))),
-    (is) => is,
+    (isTrue) => isTrue,
   );
 }
 
@@ -49,24 +49,24 @@ test('cut off from their home in the middle of a move, both copies wait and say 
     timeoutMs: 90_000,
   });
   const pid = await pidOf(lab, 'sleep');
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   writeFileSync(failpoint('n3', 'target-held'), 'pause');
-  const moving = lab.exec('n1', ['migrate', String(pid), 'n3'], { timeoutMs: 60_000 });
-  await reached('n3', 'target-held');
-  await lab.cut('n1', 'n2');
-  await lab.cut('n1', 'n3');
+  const migration = lab.exec('n1', ['migrate', String(pid), 'n3'], { timeoutMs: 60_000 });
+  await waitForFailpoint('n3', 'target-held');
+  await lab.partition('n1', 'n2');
+  await lab.partition('n1', 'n3');
   rmSync(failpoint('n3', 'target-held'));
-  const shown = async (): Promise<string> =>
+  const listProcess = async (): Promise<string> =>
     (await lab.exec('n2', ['krgps', '--no-headers', '-o', 'node,stat,cantmove', '-p', String(pid)])).stdout;
   const waiting =
     /^n2 +F\S* +frozen until its home n1 says whether its move to n3 was made *\nn3 +F\S* +held until its home n1 says whether its move was made *\n$/;
-  await eventually(shown, (text) => waiting.test(text), 40_000);
+  await eventually(listProcess, (text) => waiting.test(text), 40_000);
   // a cut that heals sooner is not noticed by the home
-  expect(await moving).toMatchObject({ code: 1, stderr: 'migrate: n3 cannot be reached\n' });
-  expect(await shown()).toMatch(waiting);
+  expect(await migration).toMatchObject({ code: 1, stderr: 'migrate: n3 cannot be reached\n' });
+  expect(await listProcess()).toMatch(waiting);
   await lab.heal();
   await eventually(
-    shown,
+    listProcess,
     (text) => /^n2 +S\S* +(-|not by itself: it has not CAN_MIGRATE) *\n$/.test(text),
     40_000,
   );
@@ -96,7 +96,7 @@ test('an agent that dies after the commit, and again while it makes the deputy, 
   ); // empty between two of them
   for (const name of ['home-committed', 'source-injecting']) rmSync(failpoint('n1', name));
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n2',
   );
   await eventually(
@@ -124,7 +124,9 @@ test('the capability cgroup of a frozen program is still there when it goes on',
         'ls -d /sys/fs/cgroup/krg/cap/*/ /sys/fs/cgroup/unified/krg/cap/*/ 2>/dev/null',
       ])
     ).stdout;
-  const own = (await eventually(caps, (text) => text.trim().split('\n').length === 1 && text !== '')).trim();
+  const ownCgroup = (
+    await eventually(caps, (text) => text.trim().split('\n').length === 1 && text !== '')
+  ).trim();
   const pid = Number(
     await eventually(
       async () => (await lab.exec('n1', ['pgrep', '-f', '^bash -c read -r line'])).stdout.trim(),
@@ -132,16 +134,16 @@ test('the capability cgroup of a frozen program is still there when it goes on',
     ),
   ); // as long as it is krgrun it cannot move
   writeFileSync(failpoint('n1', 'source-dumped'), 'pause');
-  const moving = lab.exec('n1', ['migrate', String(pid), 'n2']);
-  await reached('n1', 'source-dumped');
+  const migration = lab.exec('n1', ['migrate', String(pid), 'n2']);
+  await waitForFailpoint('n1', 'source-dumped');
   // its cgroup is collected, so the collector has looked at the other one too
   await lab.exec('n1', ['krgrun', 'true']);
   await eventually(caps, (text) => text.trim().split('\n').length === 1);
   writeFileSync(failpoint('n1', 'source-sent'), 'fail');
   rmSync(failpoint('n1', 'source-dumped'));
-  expect((await moving).stderr).toMatch(/failpoint source-sent/);
+  expect((await migration).stderr).toMatch(/failpoint source-sent/);
   rmSync(failpoint('n1', 'source-sent'));
-  expect((await lab.exec('n1', ['cat', `${own}cgroup.procs`])).stdout).toBe(`${pid}\n`);
+  expect((await lab.exec('n1', ['cat', `${ownCgroup}cgroup.procs`])).stdout).toBe(`${pid}\n`);
   await lab.exec('n1', ['bash', '-c', 'echo through > /dev/shm/door']);
   expect((await running).stdout).toBe('through\n');
 }, 90_000);
@@ -165,7 +167,7 @@ test('krgrun hears what became of its move, where it has to be moved, when the a
     () => agentPid('n1'),
     (pid) => pid !== '',
   );
-  const moved = lab.exec('n1', ['krgrun', '--node', 'n2', '--ipc', ...PLACE.split(' ')], {
+  const launched = lab.exec('n1', ['krgrun', '--node', 'n2', '--ipc', ...PRINT_NODE.split(' ')], {
     timeoutMs: 60_000,
   });
   await eventually(
@@ -173,7 +175,7 @@ test('krgrun hears what became of its move, where it has to be moved, when the a
     (pid) => pid !== '' && pid !== second,
   );
   rmSync(failpoint('n1', 'home-committed'));
-  expect(await moved).toMatchObject({ code: 0, stdout: 'n2\n' });
+  expect(await launched).toMatchObject({ code: 0, stdout: 'n2\n' });
 }, 120_000);
 
 test.each([
@@ -181,27 +183,27 @@ test.each([
   ['source-injecting', 0, 'n2'],
 ])(
   'whoever freezes its cgroup at %s holds up no move, and the program loses nothing',
-  async (point, code, node) => {
+  async (failpointName, code, node) => {
     const cgroup = '$(findmnt -nt cgroup2 -o TARGET | head -1)/service';
     const running = lab.spawn('n1', [
       'bash',
       '-c',
       `mkdir -p ${cgroup}; bash -c 'echo $$ > "$0/cgroup.procs"; echo $$; read -r a; echo $a; exit 3' ${cgroup}; echo status $?; rmdir ${cgroup}`,
     ]);
-    const pid = (await running.printed(/^(\d+)$/m))[1] ?? '';
-    writeFileSync(failpoint('n1', point), 'pause');
-    const moving = lab.exec('n1', ['migrate', pid, 'n2'], { timeoutMs: 20_000 });
-    await reached('n1', point);
+    const pid = (await running.waitForOutput(/^(\d+)$/m))[1] ?? '';
+    writeFileSync(failpoint('n1', failpointName), 'pause');
+    const migration = lab.exec('n1', ['migrate', pid, 'n2'], { timeoutMs: 20_000 });
+    await waitForFailpoint('n1', failpointName);
     await lab.output('n1', ['bash', '-c', `echo 1 > ${cgroup}/cgroup.freeze`]);
-    rmSync(failpoint('n1', point));
-    expect(await moving).toMatchObject({
+    rmSync(failpoint('n1', failpointName));
+    expect(await migration).toMatchObject({
       code,
       stderr:
         code === 0
           ? ''
           : (expect.stringMatching(refusalStderr('migrate', 'cgroup-frozen', `${pid} (bash)`)) as string),
     });
-    expect(await where(lab, Number(pid))).toBe(node);
+    expect(await locateProcess(lab, Number(pid))).toBe(node);
     await lab.output('n1', ['bash', '-c', `echo 0 > ${cgroup}/cgroup.freeze`]);
     running.stdin.end('data\n');
     expect((await running.result()).stdout).toBe(`${pid}\ndata\nstatus 3\n`);

@@ -7,11 +7,11 @@ import { agentRssKib, connectTo } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const LONG = process.env['KRG_LONG'] !== undefined;
-const MOVES = LONG ? 1000 : 20;
+const MIGRATION_COUNT = LONG ? 1000 : 20;
 // an agent that has never moved anything has not yet loaded and compiled what that takes
 const WARM_UP = LONG ? 100 : 10;
 // what an agent holds goes up and down with its collector: its least in a window of moves is what it needs
-const WINDOW = MOVES / 10;
+const WINDOW = MIGRATION_COUNT / 10;
 const NODES = ['n1', 'n2'] as const;
 let lab: Lab;
 const scratch = scratchDirectory();
@@ -26,28 +26,28 @@ afterAll(async () => {
 });
 
 test(
-  `${MOVES} moves in a row leave the program unharmed and the agents as small as they were`,
+  `${MIGRATION_COUNT} moves in a row leave the program unharmed and the agents as small as they were`,
   async () => {
     const stop = join(scratch.path, 'stop');
     const script = `python3 ${join(__dirname, '../../victims/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;
     const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
     const pid = await pidOf(lab, 'python3');
     const agent = connectTo(lab, 'n1');
-    const frozen: number[] = [];
+    const downtimes: number[] = [];
     const before = [Infinity, Infinity];
     const after = [Infinity, Infinity];
     try {
-      for (let done = 0; done < MOVES; done++) {
-        if (done >= WARM_UP && done < WARM_UP + WINDOW) await lower(before);
-        if (done >= MOVES - WINDOW) await lower(after);
+      for (let done = 0; done < MIGRATION_COUNT; done++) {
+        if (done >= WARM_UP && done < WARM_UP + WINDOW) await updateMinRss(before);
+        if (done >= MIGRATION_COUNT - WINDOW) await updateMinRss(after);
         const reply = await agent.migrate({
           pid,
           target: NODES[(done + 1) % 2] ?? '',
           reason: 'endurance',
           automatic: false,
         });
-        if (!reply.ok) throw new Error(`move ${done + 1}: ${reply.error.sentence}`);
-        frozen.push(reply.value.frozenMs);
+        if (!reply.ok) throw new Error(`move ${done + 1}: ${reply.error.message}`);
+        downtimes.push(reply.value.downtimeMs);
       }
     } finally {
       agent.close();
@@ -56,16 +56,16 @@ test(
     const ended = await running.result(60_000);
     expect(ended.stdout).toMatch(/^end \d+ True\nstatus 0\n$/);
     expect(ended.stderr).toBe('');
-    const median = [...frozen].sort((left, right) => left - right)[MOVES / 2] ?? 0;
+    const median = [...downtimes].sort((left, right) => left - right)[MIGRATION_COUNT / 2] ?? 0;
     console.log(
-      `${MOVES} moves, frozen for ${median.toFixed(0)} ms each (median); agents' least RSS in KiB in the first ${WINDOW} moves after ${WARM_UP}: ${before.join(' ')}, in the last ${WINDOW}: ${after.join(' ')}`,
+      `${MIGRATION_COUNT} moves, frozen for ${median.toFixed(0)} ms each (median); agents' least RSS in KiB in the first ${WINDOW} moves after ${WARM_UP}: ${before.join(' ')}, in the last ${WINDOW}: ${after.join(' ')}`,
     );
     if (LONG) after.forEach((size, index) => expect(size).toBeLessThan(1.1 * (before[index] ?? 0)));
   },
   LONG ? 1_800_000 : 120_000,
 );
 
-async function lower(least: number[]): Promise<void> {
+async function updateMinRss(minRssKib: number[]): Promise<void> {
   for (const [index, node] of NODES.entries())
-    least[index] = Math.min(least[index] ?? Infinity, await agentRssKib(lab, node));
+    minRssKib[index] = Math.min(minRssKib[index] ?? Infinity, await agentRssKib(lab, node));
 }

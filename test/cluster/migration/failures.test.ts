@@ -1,7 +1,14 @@
 // What happens when a move fails in the middle, and when a machine is gone.
 import { CrashLab } from '../../helpers/crash-lab';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, pidOf, scratchDirectory, where } from '../../helpers/migration';
+import {
+  compileFixture,
+  eventually,
+  migrateTo,
+  pidOf,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
@@ -14,7 +21,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-async function left(node: string): Promise<string> {
+async function findLeftovers(node: string): Promise<string> {
   const found = await lab.exec(node, [
     'bash',
     '-c',
@@ -40,7 +47,7 @@ test('a file that no other node has: refused with its name, the program goes on,
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused.code).toBe(1);
   expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-node-local', 'open file /run/only-here'));
-  expect(await where(lab, pid)).toBe('n1');
+  expect(await locateProcess(lab, pid)).toBe('n1');
   await lab.output('n1', ['touch', '/run/seen']);
   expect((await running).stdout).toBe(
     `${Array.from({ length: 40 }, (_unused, index) => `${index + 1}\n`).join('')}status 0\n`,
@@ -48,7 +55,7 @@ test('a file that no other node has: refused with its name, the program goes on,
   for (const node of ['n1', 'n2'])
     expect(
       await eventually(
-        () => left(node),
+        () => findLeftovers(node),
         (text) => text === '',
       ),
     ).toBe('');
@@ -91,24 +98,24 @@ for i in 1 2 3 4; do (migrate $pid n2; echo $?) & all="$all $!"; done; wait $all
 
 test('a host that loses power and boots again: the parent sees its child killed', async () => {
   const running = lab.exec('n1', ['bash', '-c', 'sleep 4321 & wait $!; echo status $?']);
-  await move(lab, await pidOf(lab, 'sleep'), 'n2');
+  await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n2');
   await lab.boot('n2');
   expect((await running).stdout).toBe('status 137\n');
   expect((await lab.exec('n1', ['krgadm', 'log'])).stdout).toMatch(/is lost on n2/);
   await eventually(
-    () => left('n1'),
+    () => findLeftovers('n1'),
     (text) => text === '',
   );
 });
 
 test('a home that loses power and boots again: its bodies elsewhere are ended', async () => {
   const running = lab.exec('n1', ['sh', '-c', 'sleep 4321; true']);
-  await move(lab, await pidOf(lab, 'sleep'), 'n2');
+  await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n1');
   await lab.boot('n1');
   await eventually(
-    () => left('n2'),
+    () => findLeftovers('n2'),
     (text) => text === '',
   );
   expect((await lab.exec('n2', ['krgadm', 'log'])).stdout).toMatch(/its home n1 does not know it any more/);
@@ -116,56 +123,56 @@ test('a home that loses power and boots again: its bodies elsewhere are ended', 
 });
 
 test('a move that is given up while its images arrive leaves nothing on the target', async () => {
-  const crash = new CrashLab();
+  const crashLab = new CrashLab();
   try {
-    await crash.ready();
-    const running = crash.lab.exec('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?']);
-    const pid = await pidOf(crash.lab, 'sleep');
-    crash.arm('n2', 'target-arrived');
-    const moving = crash.lab.exec('n1', ['migrate', String(pid), 'n2']);
+    await crashLab.ensureReady();
+    const running = crashLab.lab.exec('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?']);
+    const pid = await pidOf(crashLab.lab, 'sleep');
+    crashLab.arm('n2', 'target-arrived');
+    const migration = crashLab.lab.exec('n1', ['migrate', String(pid), 'n2']);
     await eventually(
-      () => Promise.resolve(crash.isReached('n2', 'target-arrived')),
+      () => Promise.resolve(crashLab.isReached('n2', 'target-arrived')),
       (reached) => reached,
     );
-    await crash.killAgent('n1');
+    await crashLab.killAgent('n1');
     await eventually(
-      () => crash.lab.exec('n2', ['ls', '/run/krg/images']),
+      () => crashLab.lab.exec('n2', ['ls', '/run/krg/images']),
       ({ stdout }) => stdout === '',
     ); // it has asked its home and taken back what had come
-    crash.releaseAll();
-    await moving;
-    expect(await crash.left()).toBe('');
-    await crash.lab.exec('n1', ['kill', String(pid)]);
+    crashLab.releaseAll();
+    await migration;
+    expect(await crashLab.findLeftovers()).toBe('');
+    await crashLab.lab.exec('n1', ['kill', String(pid)]);
     expect((await running).stdout).toBe('status 143\n');
   } finally {
-    await crash.stop();
+    await crashLab.stop();
   }
 }, 120_000);
 
 test('a CRIU that waits for a process that was killed while it was restored is ended, and the program goes on', async () => {
-  const crash = new CrashLab({ scratch: 'everywhere' });
+  const crashLab = new CrashLab({ scratch: 'everywhere' });
   const scratch = scratchDirectory();
   try {
-    await crash.ready();
-    const running = crash.lab.exec('n1', ['bash', '-c', 'sleep 4323 & wait $!; echo status $?']);
-    const pid = await pidOf(crash.lab, 'sleep');
-    crash.arm(
+    await crashLab.ensureReady();
+    const running = crashLab.lab.exec('n1', ['bash', '-c', 'sleep 4323 & wait $!; echo status $?']);
+    const pid = await pidOf(crashLab.lab, 'sleep');
+    crashLab.arm(
       'n2',
       'criu-restore',
-      `HANGS_AS=${pid} KRG_CRIU_COMMAND=${compileVictim('criu-hangs', scratch.path)}`,
+      `HANGS_AS=${pid} KRG_CRIU_COMMAND=${compileFixture('criu-hangs', scratch.path)}`,
     );
-    expect(await crash.lab.exec('n1', ['migrate', String(pid), 'n2'])).toMatchObject({
+    expect(await crashLab.lab.exec('n1', ['migrate', String(pid), 'n2'])).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('criu was killed') as string,
     });
     await eventually(
-      () => crash.left(),
+      () => crashLab.findLeftovers(),
       (found) => found === '',
     );
-    await crash.lab.exec('n1', ['kill', String(pid)]);
+    await crashLab.lab.exec('n1', ['kill', String(pid)]);
     expect((await running).stdout).toBe('status 143\n');
   } finally {
-    await crash.stop();
+    await crashLab.stop();
     scratch.remove();
   }
 }, 120_000);

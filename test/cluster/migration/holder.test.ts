@@ -3,16 +3,16 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, scratchDirectory } from '../../helpers/migration';
 
 const INJECT = join(__dirname, '../../../native/build/krg-inject');
 const DRIVER = join(__dirname, '../../victims/holder.py');
 const scratch = scratchDirectory();
 let lab: Lab;
-let victim: string;
+let fixture: string;
 
 beforeAll(async () => {
-  victim = compileVictim('robust', scratch.path);
+  fixture = compileFixture('robust', scratch.path);
   chmodSync(scratch.path, 0o755); // one case runs it as another user
   lab = await startLab({ nodes: 1, agent: false });
 });
@@ -22,8 +22,10 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function inject(which: string): Promise<unknown> {
-  return JSON.parse(await lab.output('n1', ['/usr/bin/python3', DRIVER, INJECT, victim, which])) as unknown;
+async function inject(scenario: string): Promise<unknown> {
+  return JSON.parse(
+    await lab.output('n1', ['/usr/bin/python3', DRIVER, INJECT, fixture, scenario]),
+  ) as unknown;
 }
 
 test('the holder of a program with threads has its memory, no descriptors, and init for parent; the parent of the program hears nothing', async () => {

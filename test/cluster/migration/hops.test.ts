@@ -3,13 +3,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { move, pidOf, scratchDirectory } from '../../helpers/migration';
+import { migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const LONG = process.env['KRG_LONG'] === '1';
 const BYTES = LONG ? 1 << 30 : 64 << 20;
-const HOPS = LONG ? 20 : 6;
-const LIMIT_MS = LONG ? 600_000 : 100_000;
+const MIGRATION_COUNT = LONG ? 20 : 6;
+const TIMEOUT_MS = LONG ? 600_000 : 100_000;
 const FEEDER = join(__dirname, '../../victims/feeder.py');
 const scratch = scratchDirectory();
 let lab: Lab;
@@ -32,7 +32,7 @@ test.each([
   ['cat', 'cat'],
   ['perl', `perl -e '${SUMMING}'`],
 ])(
-  `${BYTES >> 20} MiB through %s and ${HOPS} hops`,
+  `${BYTES >> 20} MiB through %s and ${MIGRATION_COUNT} hops`,
   async (comm, command) => {
     const progress = `${scratch.path}/progress`;
     const sums = `${scratch.path}/sums`;
@@ -44,24 +44,24 @@ test.each([
       [
         'bash',
         '-c',
-        `/usr/bin/python3 ${FEEDER} ${BYTES} ${HOPS} ${progress} 2>> ${sums} | ${command} 2>> ${sums} | md5sum; echo \${PIPESTATUS[@]}`,
+        `/usr/bin/python3 ${FEEDER} ${BYTES} ${MIGRATION_COUNT} ${progress} 2>> ${sums} | ${command} 2>> ${sums} | md5sum; echo \${PIPESTATUS[@]}`,
       ],
-      { timeoutMs: LIMIT_MS },
+      { timeoutMs: TIMEOUT_MS },
     );
     const pid = await pidOf(lab, comm);
-    for (let hop = 1; hop <= HOPS; hop++) {
-      await move(lab, pid, `n${(hop % 3) + 1}`);
-      writeFileSync(progress, '.'.repeat(hop));
+    for (let round = 1; round <= MIGRATION_COUNT; round++) {
+      await migrateTo(lab, pid, `n${(round % 3) + 1}`);
+      writeFileSync(progress, '.'.repeat(round));
     }
     const { stdout } = await running;
-    const seen = readFileSync(sums, 'utf8').trim().split('\n');
-    expect(seen).toHaveLength(comm === 'cat' ? 1 : 2);
-    expect(new Set(seen).size).toBe(1);
-    expect(stdout).toBe(`${seen[0] ?? ''}  -\n0 0 0\n`);
+    const checksums = readFileSync(sums, 'utf8').trim().split('\n');
+    expect(checksums).toHaveLength(comm === 'cat' ? 1 : 2);
+    expect(new Set(checksums).size).toBe(1);
+    expect(stdout).toBe(`${checksums[0] ?? ''}  -\n0 0 0\n`);
     if (LONG)
       console.info(
-        `${comm}: ${BYTES >> 20} MiB in ${Math.round((performance.now() - startMs) / 1000)} s with ${HOPS} hops`,
+        `${comm}: ${BYTES >> 20} MiB in ${Math.round((performance.now() - startMs) / 1000)} s with ${MIGRATION_COUNT} hops`,
       );
   },
-  LIMIT_MS + 20_000,
+  TIMEOUT_MS + 20_000,
 );

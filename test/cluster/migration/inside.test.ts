@@ -3,12 +3,12 @@
 import { mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, scratchDirectory } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
-const VICTIMS = join(__dirname, '../../victims');
+const FIXTURES_DIR = join(__dirname, '../../victims');
 const scratch = scratchDirectory();
 let lab: Lab;
 
@@ -21,16 +21,16 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function start(argv: readonly string[]): Promise<{ running: Running; pid: number }> {
+async function start(argv: readonly string[]): Promise<{ running: TestProcess; pid: number }> {
   const running = lab.spawn('n1', ['bash', '-c', 'echo $$; exec "$@"', 'bash', ...argv]);
-  await running.printed(/ready\n/);
+  await running.waitForOutput(/ready\n/);
   return { running, pid: Number(running.stdout.split('\n')[0]) };
 }
 
 // To n2, n3 and home at one go, and then the signal that makes it tell.
 async function roundTrip(pid: number, signal = 'TERM'): Promise<void> {
-  const hops = `for node in n2 n3 n1; do migrate ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
-  expect(await lab.exec('n1', ['bash', '-c', hops])).toMatchObject({
+  const script = `for node in n2 n3 n1; do migrate ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
+  expect(await lab.exec('n1', ['bash', '-c', script])).toMatchObject({
     stdout: expect.stringMatching(/^\s*n1 +3\n$/) as string,
     stderr: '',
   });
@@ -49,22 +49,22 @@ test.each([
   ['unread bytes in pipes and sockets among members', 'messages', []],
   ['descriptors on their way through a socket', 'messages', ['rights']],
   ['zombie, session, process groups, pidfd, vfork', 'family', []],
-])('%s', async (_name, victim, args) => {
-  const { running, pid } = await start([compileVictim(victim, scratch.path), ...args]);
+])('%s', async (_name, fixture, args) => {
+  const { running, pid } = await start([compileFixture(fixture, scratch.path), ...args]);
   await roundTrip(pid);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
 test('inotify: events after the move arrive', async () => {
   const directory = freshDirectory();
-  const { running, pid } = await start([compileVictim('inotify', scratch.path), directory]);
+  const { running, pid } = await start([compileFixture('inotify', scratch.path), directory]);
   // Between making a file and reading of it a move is refused: "try again when it has".
   for (const node of ['n2', 'n3']) {
-    const moved = await eventually(
+    const result = await eventually(
       () => lab.exec('n1', ['migrate', String(pid), node]),
       ({ stderr }) => !stderr.includes('inotify'),
     );
-    expect(moved).toMatchObject({ code: 0, stderr: '' });
+    expect(result).toMatchObject({ code: 0, stderr: '' });
   }
   // what is changed at home it does not hear of
   const outside = ['outside.1', 'outside.2'].map((name) => join(directory, name));
@@ -82,7 +82,7 @@ test('inotify: events after the move arrive', async () => {
 
 test('inotify: a move does not lose events that were not read yet', async () => {
   const directory = freshDirectory();
-  const { running, pid } = await start([compileVictim('inotify', scratch.path), directory, 'later']);
+  const { running, pid } = await start([compileFixture('inotify', scratch.path), directory, 'later']);
   writeFileSync(join(directory, 'outside.1'), '');
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused).toMatchObject({
@@ -94,21 +94,21 @@ test('inotify: a move does not lose events that were not read yet', async () => 
 });
 
 test('System V IPC in a namespace of its own', async () => {
-  const victim = compileVictim('sysv', scratch.path);
-  const { running, pid } = await start(['krgrun', '--ipc', victim]);
+  const fixture = compileFixture('sysv', scratch.path);
+  const { running, pid } = await start(['krgrun', '--ipc', fixture]);
   const segments = async (): Promise<string> =>
     lab.output('n1', ['nsenter', '--target', String(pid), '--ipc', 'ipcs', '-m']);
   expect(await segments()).toContain('0x006b7267');
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   expect(await segments()).not.toContain('0x006b7267'); // nothing of it stays behind with the deputy
-  await move(lab, pid, 'n3');
-  await move(lab, pid, 'n1');
+  await migrateTo(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n1');
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
 test('System V IPC of the node keeps a program there, and is named', async () => {
-  const { running, pid } = await start([compileVictim('sysv', scratch.path)]);
+  const { running, pid } = await start([compileFixture('sysv', scratch.path)]);
   expect(await lab.exec('n1', ['migrate', String(pid), 'n2'])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalText('uses-sysv-ipc', '/SYSV006b7267', 'krgrun --ipc')) as string,
@@ -118,7 +118,11 @@ test('System V IPC of the node keeps a program there, and is named', async () =>
 });
 
 test('what the kernel keeps of a process is kept, except for four things', async () => {
-  const { running, pid } = await start(['/usr/bin/python3', join(VICTIMS, 'attributes.py'), scratch.path]);
+  const { running, pid } = await start([
+    '/usr/bin/python3',
+    join(FIXTURES_DIR, 'attributes.py'),
+    scratch.path,
+  ]);
   await roundTrip(pid, 'USR1');
   const { code, stdout } = await running.result();
   const changed = stdout
@@ -135,32 +139,32 @@ test('a shell with job control on a terminal that a member owns', async () => {
     ['bash', '-c', `echo $$; exec script -qfc 'bash --norc --noprofile -i' /dev/null`],
     { env: { ...process.env, PS1: '$ ', TERM: 'dumb', SHELL: '/bin/bash' } },
   ); // script starts $SHELL
-  const say = (text: string): void => void running.stdin.write(text);
-  const pid = Number((await running.printed(/^(\d+)\n/))[1]);
-  say('echo be"gun"\n');
-  await running.printed(/begun\r\n/);
-  await move(lab, pid, 'n2');
-  say('sleep 1000\n');
+  const send = (text: string): void => void running.stdin.write(text);
+  const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
+  send('echo be"gun"\n');
+  await running.waitForOutput(/begun\r\n/);
+  await migrateTo(lab, pid, 'n2');
+  send('sleep 1000\n');
   await eventually(
     () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'node,args']),
     ({ stdout }) => /n2 sleep 1000/.test(stdout),
   );
-  await move(lab, pid, 'n3');
-  say('\x1a');
-  await running.printed(/\[1\]\+ {2}Stopped {17}sleep 1000/);
-  say('bg; jobs -r; echo li"sted"\n');
-  await running.printed(/\[1\]\+ {2}Running.*listed\r\n/s);
-  await move(lab, pid, 'n1');
-  say('fg\n');
-  await running.printed(/fg\r\nsleep 1000\r\n/);
+  await migrateTo(lab, pid, 'n3');
+  send('\x1a');
+  await running.waitForOutput(/\[1\]\+ {2}Stopped {17}sleep 1000/);
+  send('bg; jobs -r; echo li"sted"\n');
+  await running.waitForOutput(/\[1\]\+ {2}Running.*listed\r\n/s);
+  await migrateTo(lab, pid, 'n1');
+  send('fg\n');
+  await running.waitForOutput(/fg\r\nsleep 1000\r\n/);
   // the shell says so before it gives the terminal away
   await eventually(
     () => lab.exec('n1', ['ps', '-eo', 'stat,args']),
     ({ stdout }) => /^\S+\+ +sleep 1000$/m.test(stdout),
   );
-  say('\x03');
-  say('echo "status $?"; exit 6\n');
-  await running.printed(/status 130\r\n/);
+  send('\x03');
+  send('echo "status $?"; exit 6\n');
+  await running.waitForOutput(/status 130\r\n/);
   running.stdin.end();
   expect((await running.result()).code).toBe(0);
 });

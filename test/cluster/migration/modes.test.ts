@@ -16,7 +16,7 @@ afterAll(async () => {
 });
 
 // As CRIU and krg-precopy say, not as the agent does.
-const tracks = async (): Promise<boolean> => {
+const canTrackDirtyPages = async (): Promise<boolean> => {
   const command = /^command = "(.*)"$/m.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   const criu = await lab.exec('n1', [command, 'check', '--feature', 'mem_dirty_track']);
   return criu.code === 0 || (await lab.exec('n1', [PRECOPY, 'check'])).code === 0;
@@ -43,20 +43,20 @@ test('the configured mode is taken, a named one goes before it, and the log says
 });
 
 test('every node says at its start whether memory can be sent ahead, and it is refused where it cannot', async () => {
-  const canTrack = await tracks();
-  const asked = await eventually(log, (text) => text.match(/pre-copy/g)?.length === 2);
-  expect(asked.includes('no pre-copy here: the kernel does not tell which pages a process writes to')).toBe(
-    !canTrack,
-  );
+  const canTrack = await canTrackDirtyPages();
+  const startupLog = await eventually(log, (text) => text.match(/pre-copy/g)?.length === 2);
+  expect(
+    startupLog.includes('no pre-copy here: the kernel does not tell which pages a process writes to'),
+  ).toBe(!canTrack);
   const running = lab.spawn('n1', ['sleep', '1000']);
   const pid = await pidOf(lab, 'sleep');
-  const moved = await lab.exec('n1', ['migrate', '--mode', 'precopy', String(pid), 'n2']);
-  if (canTrack) expect(moved.code).toBe(0);
+  const result = await lab.exec('n1', ['migrate', '--mode', 'precopy', String(pid), 'n2']);
+  if (canTrack) expect(result.code).toBe(0);
   else {
-    expect(moved.stderr).toMatch(
+    expect(result.stderr).toMatch(
       refusalStderr('migrate', 'mode-unavailable', `${pid} (sleep)`, 'precopy', 'the kernel of the source'),
     );
-    expect(moved.code).toBe(1);
+    expect(result.code).toBe(1);
   }
   await lab.exec('n1', ['kill', String(pid)]);
   await running.result();

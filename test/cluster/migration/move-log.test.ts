@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move } from '../../helpers/migration';
+import { eventually, migrateTo } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 let lab: Lab;
@@ -12,20 +12,20 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => lab.stop());
 
-interface Line {
-  readonly move?: string;
+interface LogLine {
+  readonly migration?: string;
   readonly pid?: number;
   readonly msg: string;
   readonly ms?: number;
 }
 
 /** What the agent of a node has logged with this id. */
-function logged(node: string, id: string): Line[] {
+function readLogLines(node: string, id: string): LogLine[] {
   const lines = readFileSync(join('/run', `krglab-${lab.name}`, node, 'krgd.log'), 'utf8')
     .split('\n')
     .slice(0, -1) // the last may be half a line yet
     .filter((line) => line.startsWith('{'));
-  return lines.map((line) => JSON.parse(line) as Line).filter((line) => line.move === id);
+  return lines.map((line) => JSON.parse(line) as LogLine).filter((line) => line.migration === id);
 }
 
 const entriesOf = async (
@@ -41,18 +41,18 @@ const entriesOf = async (
 
 test('from home to target by way of another node', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
-  const pid = Number((await sleeper.printed(/^(\d+)\n/))[1]);
-  await move(lab, pid, 'n2');
-  await move(lab, pid, 'n3'); // n1 is the home, n2 the source, n3 the target
+  const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
+  await migrateTo(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n3'); // n1 is the home, n2 the source, n3 the target
   const [first, second] = (await entriesOf(String(pid))).filter(({ kind }) => kind === 'migration');
   expect([first?.pid, second?.pid, first?.id === second?.id]).toEqual([pid, pid, false]);
   const id = second?.id ?? '';
   expect(id).toMatch(/^m[0-9a-z]+$/);
   await eventually(
-    () => Promise.resolve(logged('n2', id)),
+    () => Promise.resolve(readLogLines('n2', id)),
     (lines) => lines.length >= 3,
   ); // the last is written when the source's copy has ended
-  const messages = (node: string): string[] => logged(node, id).map(({ msg }) => msg);
+  const messages = (node: string): string[] => readLogLines(node, id).map(({ msg }) => msg);
   expect(messages('n1')).toEqual([
     expect.stringMatching(new RegExp(`^${pid} is to go to n3 \\(requested by a test\\)$`)) as string,
     expect.stringMatching(new RegExp(`^${pid} \\(sleep\\) moved to n3 `)) as string,
@@ -79,13 +79,13 @@ test('from home to target by way of another node', async () => {
 
 test('krgadm log -f of a process shows what is about it as it happens, and nothing else', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
-  const pid = Number((await sleeper.printed(/^(\d+)\n/))[1]);
+  const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
   const follower = lab.spawn('n2', ['krgadm', 'log', '-f', String(pid)]);
-  await move(lab, pid, 'n3');
-  await follower.printed(new RegExp(`migration ${pid} \\(sleep\\) moved to n3 .*\\[m[0-9a-z]+\\]\\n`));
+  await migrateTo(lab, pid, 'n3');
+  await follower.waitForOutput(new RegExp(`migration ${pid} \\(sleep\\) moved to n3 .*\\[m[0-9a-z]+\\]\\n`));
   await lab.exec('n1', ['kill', '-9', String(pid)]);
   await sleeper.result();
-  await follower.printed(new RegExp(`note ${pid} \\(sleep\\) on n3 `));
+  await follower.waitForOutput(new RegExp(`note ${pid} \\(sleep\\) on n3 `));
   for (const line of follower.stdout.trimEnd().split('\n')) expect(line).toContain(String(pid));
   follower.kill();
   await follower.result();

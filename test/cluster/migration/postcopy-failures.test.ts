@@ -3,193 +3,195 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
-import { LazyVictim } from '../../helpers/lazy-victim';
-import { compileVictim, eventually, move, scratchDirectory } from '../../helpers/migration';
+import { LazyFixture } from '../../helpers/lazy-victim';
+import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 
 const MIB = 64;
-const LOST_S = 15; // in which a cut is seen and healed, on a busy machine too
+const TIMEOUT_S = 15; // in which a cut is seen and healed, on a busy machine too
 const SENDER = 'krg-pages serve';
 const INJECTOR = join(__dirname, '../../../native/build/krg-inject');
 const FETCHER = 'krg-pages fetch';
 const scratch = scratchDirectory();
-const crash = new CrashLab({ lostAfterS: LOST_S });
+const crashLab = new CrashLab({ deadAfterS: TIMEOUT_S });
 let program: string;
 
 beforeAll(() => {
-  program = compileVictim('lazy', scratch.path);
+  program = compileFixture('lazy', scratch.path);
 });
 
 beforeEach(async () => {
-  await crash.ready();
+  await crashLab.ensureReady();
 });
 
 afterAll(async () => {
-  await crash.stop();
+  await crashLab.stop();
   scratch.remove();
 });
 
-interface Window {
-  readonly victim: LazyVictim;
+interface PostCopyWindow {
+  readonly fixture: LazyFixture;
   readonly source: string;
   readonly target: string;
   /** Lets the memory flow. */
-  readonly open: () => Promise<unknown>;
+  readonly resumeSender: () => Promise<unknown>;
 }
 
 /** A program on `target` that misses memory. First: it came from home; else over n2. */
-async function inWindow(first: boolean, what = 'check'): Promise<Window> {
-  const [source, target] = first ? ['n1', 'n2'] : ['n2', 'n3'];
-  const victim = await LazyVictim.start(crash.lab, program, what, MIB);
-  if (!first) await move(crash.lab, victim.pid, 'n2');
-  crash.arm(target, 'target-arrived');
-  const moved = crash.lab.exec('n1', ['migrate', '--mode', 'postcopy', String(victim.pid), target]);
+async function enterPostCopyWindow(fromHome: boolean, mode = 'check'): Promise<PostCopyWindow> {
+  const [source, target] = fromHome ? ['n1', 'n2'] : ['n2', 'n3'];
+  const fixture = await LazyFixture.start(crashLab.lab, program, mode, MIB);
+  if (!fromHome) await migrateTo(crashLab.lab, fixture.pid, 'n2');
+  crashLab.arm(target, 'target-arrived');
+  const migration = crashLab.lab.exec('n1', ['migrate', '--mode', 'postcopy', String(fixture.pid), target]);
   await eventually(
-    () => Promise.resolve(crash.isReached(target, 'target-arrived')),
+    () => Promise.resolve(crashLab.isReached(target, 'target-arrived')),
     (reached) => reached,
   );
-  await crash.shell(source).run(`kill -STOP $(pgrep -f '${SENDER}')`);
-  crash.disarm(target, 'target-arrived');
-  const { code, stderr } = await moved;
+  await crashLab.shell(source).run(`kill -STOP $(pgrep -f '${SENDER}')`);
+  crashLab.disarm(target, 'target-arrived');
+  const { code, stderr } = await migration;
   expect([code, stderr]).toEqual([0, '']);
-  expect(await shown(victim)).toContain(`${target} `);
+  expect(await listProcess(fixture)).toContain(`${target} `);
   return {
-    victim,
+    fixture,
     source,
     target,
-    open: () => crash.shell(source).run(`kill -CONT $(pgrep -f '${SENDER}')`),
+    resumeSender: () => crashLab.shell(source).run(`kill -CONT $(pgrep -f '${SENDER}')`),
   };
 }
 
-const shown = async ({ pid }: LazyVictim): Promise<string> =>
-  crash.shell('n1').run(`krgps --no-headers -o node,stat,cantmove -p ${pid}`);
-const log = async (): Promise<string> => crash.shell('n1').run('krgadm log');
+const listProcess = async ({ pid }: LazyFixture): Promise<string> =>
+  crashLab.shell('n1').run(`krgps --no-headers -o node,stat,cantmove -p ${pid}`);
+const log = async (): Promise<string> => crashLab.shell('n1').run('krgadm log');
 
-async function isWhole({ victim }: Window): Promise<void> {
-  expect(await victim.check()).toBe('right 0');
-  expect(await victim.stop()).toMatch(/ok\nstatus 0$/);
-  expect(await crash.left()).toBe('');
+async function expectIntact({ fixture }: PostCopyWindow): Promise<void> {
+  expect(await fixture.check()).toBe('right 0');
+  expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
+  expect(await crashLab.findLeftovers()).toBe('');
 }
 
-async function isKilled({ victim }: Window, line: RegExp): Promise<void> {
-  expect(await victim.ended()).toBe('status 137');
+async function expectKilled({ fixture }: PostCopyWindow, line: RegExp): Promise<void> {
+  expect(await fixture.waitForExit()).toBe('status 137');
   expect(await eventually(log, (text) => line.test(text)).catch(log)).toMatch(line);
-  expect(await crash.left()).toBe('');
+  expect(await crashLab.findLeftovers()).toBe('');
 }
 
 test('krgps shows that memory follows, and plain ps at home nothing that runs', async () => {
-  const window = await inWindow(true);
-  expect(await shown(window.victim)).toMatch(/^n2 +[RSD]m +its memory still follows from n1$/);
-  expect(await crash.shell('n1').run('krgps --no-headers -o comm | grep -c -e krg-holder -e lazy')).toBe('1');
-  expect(await crash.shell('n1').run('ps -eo comm | grep -c krg-holder')).toBe('1');
-  await window.open();
+  const window = await enterPostCopyWindow(true);
+  expect(await listProcess(window.fixture)).toMatch(/^n2 +[RSD]m +its memory still follows from n1$/);
+  expect(await crashLab.shell('n1').run('krgps --no-headers -o comm | grep -c -e krg-holder -e lazy')).toBe(
+    '1',
+  );
+  expect(await crashLab.shell('n1').run('ps -eo comm | grep -c krg-holder')).toBe('1');
+  await window.resumeSender();
   // It wakes every millisecond, and on the CPU of the agent that looks it has to wait for its turn.
   await eventually(
-    () => shown(window.victim),
+    () => listProcess(window.fixture),
     (text) => /^n2 +[RS] +(-|not by itself: it has not CAN_MIGRATE)$/.test(text),
   );
-  await isWhole(window);
+  await expectIntact(window);
 });
 
 test.each([
   ['home', true],
   ['elsewhere', false],
-])('the agent of the source, %s, killed', async (_where, first) => {
-  const window = await inWindow(first);
-  const old = await crash.killAgent(window.source);
-  await crash.agentIsBack(window.source, old);
-  await window.open();
-  await isWhole(window);
+])('the agent of the source, %s, killed', async (_where, fromHome) => {
+  const window = await enterPostCopyWindow(fromHome);
+  const oldAgentPid = await crashLab.killAgent(window.source);
+  await crashLab.waitForAgentRestart(window.source, oldAgentPid);
+  await window.resumeSender();
+  await expectIntact(window);
 });
 
 test.each([
   ['home', true],
   ['elsewhere', false],
-])('the agent of the target killed, the source being %s', async (_where, first) => {
-  const window = await inWindow(first);
-  const old = await crash.killAgent(window.target);
-  await crash.agentIsBack(window.target, old);
+])('the agent of the target killed, the source being %s', async (_where, fromHome) => {
+  const window = await enterPostCopyWindow(fromHome);
+  const oldAgentPid = await crashLab.killAgent(window.target);
+  await crashLab.waitForAgentRestart(window.target, oldAgentPid);
   await eventually(
-    () => shown(window.victim),
+    () => listProcess(window.fixture),
     (text) => text.includes('its memory still follows'),
   );
-  await window.open();
-  await isWhole(window);
+  await window.resumeSender();
+  await expectIntact(window);
 });
 
 test.each([
   ['home', true],
   ['elsewhere', false],
-])('the sender, at %s, killed: another one goes on', async (_where, first) => {
-  const window = await inWindow(first);
-  expect(await crash.killMatching(window.source, SENDER)).toBeGreaterThan(0);
-  await isWhole(window);
+])('the sender, at %s, killed: another one goes on', async (_where, fromHome) => {
+  const window = await enterPostCopyWindow(fromHome);
+  expect(await crashLab.killMatching(window.source, SENDER)).toBeGreaterThan(0);
+  await expectIntact(window);
 });
 
 test('the link cut and healed', async () => {
-  const window = await inWindow(false);
-  await crash.lab.cut(window.source, window.target);
-  await window.open();
+  const window = await enterPostCopyWindow(false);
+  await crashLab.lab.partition(window.source, window.target);
+  await window.resumeSender();
   await eventually(
-    () => shown(window.victim),
+    () => listProcess(window.fixture),
     (text) => text.includes('which cannot be reached'),
   );
-  await crash.lab.heal(window.source, window.target);
-  await isWhole(window);
+  await crashLab.lab.heal(window.source, window.target);
+  await expectIntact(window);
 });
 
 test('the source cut off for longer than the limit: the program is ended and the log says why', async () => {
-  const window = await inWindow(false);
-  await crash.lab.cut(window.source, window.target);
-  expect(await window.victim.ended()).toBe('status 137');
-  await crash.lab.heal(window.source, window.target);
-  await window.open();
-  await isKilled(
+  const window = await enterPostCopyWindow(false);
+  await crashLab.lab.partition(window.source, window.target);
+  expect(await window.fixture.waitForExit()).toBe('status 137');
+  await crashLab.lab.heal(window.source, window.target);
+  await window.resumeSender();
+  await expectKilled(
     window,
     new RegExp(
-      `is ended here: the rest of its memory was on n2 and cannot come any more: it has been unreachable for ${LOST_S} s`,
+      `is ended here: the rest of its memory was on n2 and cannot come any more: it has been unreachable for ${TIMEOUT_S} s`,
     ),
   );
 });
 
 test('the source loses power and comes back without the memory', async () => {
-  const window = await inWindow(false);
-  await crash.powerOff(window.source);
-  await crash.boot(window.source);
+  const window = await enterPostCopyWindow(false);
+  await crashLab.powerOff(window.source);
+  await crashLab.boot(window.source);
   // a busy machine may need longer to boot than is waited for
-  await isKilled(
+  await expectKilled(
     window,
     new RegExp(
-      `is ended here: the rest of its memory was on n2 and cannot come any more: (n2 does not have it any more|it has been unreachable for ${LOST_S} s)`,
+      `is ended here: the rest of its memory was on n2 and cannot come any more: (n2 does not have it any more|it has been unreachable for ${TIMEOUT_S} s)`,
     ),
   );
 });
 
 test('the target loses power', async () => {
-  const window = await inWindow(true);
-  await crash.powerOff(window.target);
-  await crash.boot(window.target);
-  expect(await window.victim.ended()).toBe('status 137');
-  await window.open();
-  expect(await crash.left()).toBe('');
+  const window = await enterPostCopyWindow(true);
+  await crashLab.powerOff(window.target);
+  await crashLab.boot(window.target);
+  expect(await window.fixture.waitForExit()).toBe('status 137');
+  await window.resumeSender();
+  expect(await crashLab.findLeftovers()).toBe('');
 });
 
 test('the process that fetches killed: the body ends, and never sees a page that is not its own', async () => {
-  const window = await inWindow(true, 'watch');
-  await window.victim.tell();
-  expect(await crash.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('2');
+  const window = await enterPostCopyWindow(true, 'watch');
+  await window.fixture.trigger();
+  expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('2');
   // the worker; the other one is its guardian
-  await crash.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
-  expect(await window.victim.ended()).toBe('status 137');
-  await window.open();
-  await isKilled(window, /is ended here: the rest of its memory was on n1 and cannot come any more/);
+  await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
+  expect(await window.fixture.waitForExit()).toBe('status 137');
+  await window.resumeSender();
+  await expectKilled(window, /is ended here: the rest of its memory was on n1 and cannot come any more/);
 });
 
 test('kill -9 of the process at home', async () => {
-  const window = await inWindow(true);
-  await crash.shell('n1').run(`kill -9 ${window.victim.pid}`);
-  expect(await window.victim.ended()).toBe('status 137');
-  await window.open();
-  expect(await crash.left()).toBe('');
+  const window = await enterPostCopyWindow(true);
+  await crashLab.shell('n1').run(`kill -9 ${window.fixture.pid}`);
+  expect(await window.fixture.waitForExit()).toBe('status 137');
+  await window.resumeSender();
+  expect(await crashLab.findLeftovers()).toBe('');
 });
 
 test('where nobody can be made to hold the memory the deputy comes when it is across', async () => {
@@ -199,17 +201,18 @@ test('where nobody can be made to hold the memory the deputy comes when it is ac
     `#!/bin/sh\ncase " $* " in *' --holder '*) echo no process >&2; exit 3;; esac\nexec ${INJECTOR} "$@"\n`,
     { mode: 0o755 },
   );
-  crash.arm('n1', 'krg-inject', `KRG_INJECT_COMMAND=${injector}`);
-  const window = await inWindow(true);
-  const exe = async (): Promise<string> => crash.shell('n1').run(`readlink /proc/${window.victim.pid}/exe`);
+  crashLab.arm('n1', 'krg-inject', `KRG_INJECT_COMMAND=${injector}`);
+  const window = await enterPostCopyWindow(true);
+  const exe = async (): Promise<string> =>
+    crashLab.shell('n1').run(`readlink /proc/${window.fixture.pid}/exe`);
   await eventually(log, (text) =>
     /could not become a deputy: no process\..* its streams and signals wait until its memory is across/.test(
       text,
     ),
   );
   expect(await exe()).toBe(program);
-  await window.open();
+  await window.resumeSender();
   await eventually(exe, (path) => path.endsWith('/krg-deputy'));
-  crash.disarm('n1', 'krg-inject');
-  await isWhole(window);
+  crashLab.disarm('n1', 'krg-inject');
+  await expectIntact(window);
 });

@@ -2,13 +2,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import {
-  compileVictim,
+  compileFixture,
   eventually,
-  move,
+  migrateTo,
   pidOf,
-  readQuietly,
+  readFileOrEmpty,
   scratchDirectory,
-  where,
+  locateProcess,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -25,15 +25,15 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function backAndForth(pid: number): Promise<void> {
+async function migrateBackAndForth(pid: number): Promise<void> {
   for (const node of ['n2', 'n1', 'n2']) {
-    await move(lab, pid, node);
-    expect(await where(lab, pid)).toBe(node);
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
   }
 }
 
 test('python with eight threads', async () => {
-  const enough = `${scratch.path}/threads`;
+  const stopFile = `${scratch.path}/threads`;
   const program = `
 import os, threading, time
 sums = [0] * 8
@@ -41,7 +41,7 @@ def work(k):
     for i in range(400):
         sums[k] += i
         time.sleep(0.01)
-    while not os.path.exists("${enough}"):
+    while not os.path.exists("${stopFile}"):
         time.sleep(0.01)
 threads = [threading.Thread(target=work, args=(k,)) for k in range(8)]
 [t.start() for t in threads]
@@ -49,17 +49,17 @@ threads = [threading.Thread(target=work, args=(k,)) for k in range(8)]
 print(sums)
 raise SystemExit(3)`;
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', program]);
-  await backAndForth(await pidOf(lab, 'python3'));
-  writeFileSync(enough, '');
+  await migrateBackAndForth(await pidOf(lab, 'python3'));
+  writeFileSync(stopFile, '');
   expect(await running).toMatchObject({ code: 3, stdout: `[${Array(8).fill(79800).join(', ')}]\n` });
 });
 
 test('node with a timer loop', async () => {
-  const enough = `${scratch.path}/timers`;
-  const program = `let i = 0; const t = setInterval(() => { if (i < 60) console.log(++i); else if (fs.existsSync("${enough}")) { clearInterval(t); process.exitCode = 4; } }, 50)`;
+  const stopFile = `${scratch.path}/timers`;
+  const program = `let i = 0; const t = setInterval(() => { if (i < 60) console.log(++i); else if (fs.existsSync("${stopFile}")) { clearInterval(t); process.exitCode = 4; } }, 50)`;
   const script = `node -e '${program}' & wait $!; echo status $?`;
   const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
-  await running.printed(/^1\n/); // before that it may have no io_uring yet
+  await running.waitForOutput(/^1\n/); // before that it may have no io_uring yet
   const pids = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'pid,args']);
   const pid = Number(
     pids.stdout
@@ -79,9 +79,9 @@ test('node with a timer loop', async () => {
       stderr: expect.stringMatching(refusalText('uses-io-uring')) as string,
     });
   } else {
-    await backAndForth(pid);
+    await migrateBackAndForth(pid);
   }
-  writeFileSync(enough, '');
+  writeFileSync(stopFile, '');
   expect((await running.result()).stdout).toBe(
     `${Array.from({ length: 60 }, (_unused, index) => `${index + 1}\n`).join('')}status 4\n`,
   );
@@ -94,12 +94,12 @@ test('a shell script moves together with its children as one unit', async () => 
   });
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readQuietly(`${scratch.path}/pid`)),
+      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/pid`)),
       (text) => text.endsWith('\n'),
     ),
   );
-  await move(lab, pid, 'n2');
-  expect(await where(lab, pid)).toBe('n2');
+  await migrateTo(lab, pid, 'n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   expect((await running).stdout).toBe('1\n2\n3\nchild\nend\n0 0\n');
 });
 
@@ -112,11 +112,11 @@ test('a child born on another node gets a PID of that node and belongs there', a
   ]);
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readQuietly(`${scratch.path}/parent`)),
+      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/parent`)),
       (text) => text.endsWith('\n'),
     ),
   );
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   await lab.exec('n1', ['touch', go]);
   const child = Number((await running).stdout);
   expect(child >> 16).toBe(2);
@@ -135,20 +135,20 @@ test('a script whose children come and go is moved at any moment of its life', a
 });
 
 test('the counting victim neither repeats nor skips, and SIGTERM at home reaches it', async () => {
-  const victim = compileVictim('counter', scratch.path);
+  const fixture = compileFixture('counter', scratch.path);
   const file = `${scratch.path}/count`;
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `${victim} ${file} & echo $! > ${scratch.path}/victim; wait $!; echo status $?`,
+    `${fixture} ${file} & echo $! > ${scratch.path}/victim; wait $!; echo status $?`,
   ]);
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readQuietly(`${scratch.path}/victim`)),
+      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/victim`)),
       (text) => text.endsWith('\n'),
     ),
   );
-  for (const node of ['n2', 'n1', 'n2', 'n1', 'n2']) await move(lab, pid, node);
+  for (const node of ['n2', 'n1', 'n2', 'n1', 'n2']) await migrateTo(lab, pid, node);
   await lab.exec('n1', ['kill', String(pid)]);
   const { stdout } = await running;
   const lines = readFileSync(file, 'utf8').trim().split('\n');
@@ -159,8 +159,8 @@ test('the counting victim neither repeats nor skips, and SIGTERM at home reaches
 
 test('a program that is mostly between vfork and exec moves when it is not', async () => {
   const stop = `${scratch.path}/vforked`;
-  const running = lab.exec('n1', [compileVictim('vforks', scratch.path), stop]);
-  await backAndForth(await pidOf(lab, 'vforks'));
+  const running = lab.exec('n1', [compileFixture('vforks', scratch.path), stop]);
+  await migrateBackAndForth(await pidOf(lab, 'vforks'));
   writeFileSync(stop, '');
   expect(await running).toMatchObject({ code: 0, stdout: 'every child ran\n' });
 });
@@ -180,14 +180,14 @@ while not os.path.exists("${stop}"):
     time.sleep(0.0005)
 print(count == struct.unpack("q", open("${file}", "rb").read(8))[0])`;
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', program]);
-  await backAndForth(await pidOf(lab, 'python3'));
+  await migrateBackAndForth(await pidOf(lab, 'python3'));
   writeFileSync(stop, '');
   expect(await running).toMatchObject({ code: 0, stdout: 'True\n' });
 });
 
 test('one that never leaves vfork stays, with the reason, and goes on', async () => {
   const stop = `${scratch.path}/stuck`;
-  const running = lab.exec('n1', [compileVictim('vforks', scratch.path), stop, '15000'], {
+  const running = lab.exec('n1', [compileFixture('vforks', scratch.path), stop, '15000'], {
     timeoutMs: 60_000,
   });
   // once it has a child

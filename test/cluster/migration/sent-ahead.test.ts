@@ -1,12 +1,12 @@
 // Pre-copy by krg-precopy, on a kernel that tells which pages are written to by userfaultfd alone.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, readQuietly, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 
 // So much, and so slowly, that a busy machine copies it faster than it writes.
 const MIB = '96';
 const PAUSE_MS = 100;
-const LOOKS = 3;
+const CHECK_COUNT = 3;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };
 
@@ -21,26 +21,26 @@ afterAll(async () => {
 });
 
 test('a program that writes all the time moves there, on and home with all of its memory', async () => {
-  const notes = join(scratch.path, 'notes');
-  const victim = compileVictim('whole', scratch.path);
-  const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${victim} ${notes} ${MIB} ${PAUSE_MS}`], {
+  const logFile = join(scratch.path, 'notes');
+  const fixture = compileFixture('whole', scratch.path);
+  const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${fixture} ${logFile} ${MIB} ${PAUSE_MS}`], {
     stdin: '',
   });
-  const pid = (await run.printed(/^(\d+)$/m))[1] ?? '';
-  const looksOn = async (): Promise<string[]> => {
-    const before = readQuietly(notes).split('\n').length - 1;
+  const pid = (await run.waitForOutput(/^(\d+)$/m))[1] ?? '';
+  const waitForChecks = async (): Promise<string[]> => {
+    const before = readFileOrEmpty(logFile).split('\n').length - 1;
     const lines = await eventually(
-      () => Promise.resolve(readQuietly(notes).split('\n').slice(0, -1)),
-      ({ length }) => length >= before + LOOKS,
+      () => Promise.resolve(readFileOrEmpty(logFile).split('\n').slice(0, -1)),
+      ({ length }) => length >= before + CHECK_COUNT,
     );
     return lines.slice(before);
   };
-  await looksOn();
+  await waitForChecks();
   for (const target of ['n2', 'home']) {
     const trace = await lab.output('n1', ['migrate', '--trace', '--mode', 'precopy', pid, target]);
     expect(trace).toMatch(/^round 1 .*\n(round .*\n)+/m);
     expect(trace).toMatch(/^precopy: it was asked for; .*; round \d sent /m);
-    expect(new Set(await looksOn())).toEqual(new Set(['right kept']));
+    expect(new Set(await waitForChecks())).toEqual(new Set(['right kept']));
   }
   await lab.output('n1', ['kill', '-9', pid]);
   await run.result();

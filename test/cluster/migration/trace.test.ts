@@ -1,6 +1,6 @@
 // migrate --trace: every step of a real move is there, and together they are the whole of it.
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 let lab: Lab;
@@ -16,7 +16,7 @@ afterAll(async () => {
 interface Trace {
   readonly names: string;
   readonly nodes: string[];
-  readonly betweenMs: number;
+  readonly unattributedMs: number;
   readonly totalMs: number;
   readonly sumMs: number;
 }
@@ -36,7 +36,7 @@ async function trace(pid: number, target: string): Promise<Trace> {
   return {
     names: usual.map((row) => row[0]).join(', '),
     nodes: usual.map((row) => row[1] ?? ''),
-    betweenMs: msOf('between'),
+    unattributedMs: msOf('between'),
     totalMs: msOf('total'),
     sumMs: (shares * msOf('total')) / 100,
   };
@@ -60,13 +60,13 @@ test('all steps of a move from home, onward and back, and they add up to the who
     expect(Math.abs(sumMs - totalMs)).toBeLessThan(0.02 * totalMs); // rounding of the shares
   }
   // What waits for a node that does not get its turn has no name: then other moves tell.
-  const haveNames = (moves: readonly Trace[]): boolean =>
-    moves.every(({ betweenMs, totalMs }) => betweenMs < totalMs / 2);
-  const moveAgain = async (): Promise<Trace[]> => {
-    await move(lab, pid, 'n1');
+  const areMostlyAttributed = (migrations: readonly Trace[]): boolean =>
+    migrations.every(({ unattributedMs, totalMs }) => unattributedMs < totalMs / 2);
+  const migrateAgain = async (): Promise<Trace[]> => {
+    await migrateTo(lab, pid, 'n1');
     return [await trace(pid, 'n2'), await trace(pid, 'n3')];
   };
-  if (!haveNames([first, onward])) await eventually(moveAgain, haveNames);
+  if (!areMostlyAttributed([first, onward])) await eventually(migrateAgain, areMostlyAttributed);
   await lab.exec('n1', ['kill', String(pid)]);
   await running.result();
 });

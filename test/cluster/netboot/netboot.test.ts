@@ -13,7 +13,7 @@ const hasDnsmasq = existsSync(DNSMASQ);
 if (!hasDnsmasq) console.warn(`krg-skip-ok: there is no ${DNSMASQ}`);
 const withServers = hasDnsmasq ? test : test['skip'];
 
-const LISTEN = `require('node:dgram').createSocket('udp4').on('message', (packet) => console.log(packet.toString('hex')))
+const LISTEN_SCRIPT = `require('node:dgram').createSocket('udp4').on('message', (packet) => console.log(packet.toString('hex')))
   .bind(9, () => console.log('listening'))`;
 
 interface Booted {
@@ -34,18 +34,18 @@ beforeAll(async () => {
 afterAll(() => lab.stop());
 
 const start = async (): Promise<string> => (await lab.exec('n1', ['krgadm', 'netboot', 'start'])).stderr;
-const boot = async (...words: string[]): Promise<Booted> =>
-  JSON.parse(await lab.output('n3', ['node', CLIENT, ...words])) as Booted;
+const boot = async (...args: string[]): Promise<Booted> =>
+  JSON.parse(await lab.output('n3', ['node', CLIENT, ...args])) as Booted;
 /** The programs that serve, by their user. */
 const servers = async (): Promise<string> =>
   (await lab.exec('n1', ['ps', '-o', 'comm=', '-u', 'dnsmasq'])).stdout.trim().replace(/\s+/g, ' ');
 
 /** A DHCP server as people have it, with more words; what is returned ends it. */
-async function serveDhcp(node: string, ...more: string[]): Promise<() => Promise<void>> {
+async function serveDhcp(node: string, ...extraArgs: string[]): Promise<() => Promise<void>> {
   const ordinary =
     '-C /dev/null -k -u root -p 0 -x /tmp/dhcp.pid -l /tmp/leases --no-ping -F 10.77.0.100,10.77.0.200 --log-facility=-';
-  const server = lab.spawn(node, ['sh', '-c', `exec dnsmasq ${ordinary} ${more.join(' ')} 2>&1`]);
-  await server.printed(/DHCP, IP range/);
+  const server = lab.spawn(node, ['sh', '-c', `exec dnsmasq ${ordinary} ${extraArgs.join(' ')} 2>&1`]);
+  await server.waitForOutput(/DHCP, IP range/);
   return async () => {
     await lab.output(node, ['sh', '-c', 'kill $(cat /tmp/dhcp.pid)']);
     await server.result();
@@ -62,14 +62,14 @@ withServers(
       `mkdir -p /var/lib/krg/netboot/boot && cd /var/lib/krg/netboot && for f in ${IMAGE_FILES.join(' ')}; do seq -f "$f %.0f" 200000 >$f; done`,
     ]);
     // takes some seconds, in which another machine joins
-    const [alone] = await Promise.all([start(), lab.output('n2', ['sh', '-c', joinLine])]);
-    expect(alone).toMatch(/^krgadm: no DHCP server answers on eth0/);
-    const endOwn = await serveDhcp('n1');
+    const [withoutDhcp] = await Promise.all([start(), lab.output('n2', ['sh', '-c', joinLine])]);
+    expect(withoutDhcp).toMatch(/^krgadm: no DHCP server answers on eth0/);
+    const stopLocalDhcp = await serveDhcp('n1');
     expect(await start()).toMatch(/^krgadm: dnsmasq \(PID \d+\) has port 67 of this machine/);
-    await endOwn();
-    const endOther = await serveDhcp('n2', '--dhcp-boot=pxelinux.0');
+    await stopLocalDhcp();
+    const stopOtherDhcp = await serveDhcp('n2', '--dhcp-boot=pxelinux.0');
     expect(await start()).toMatch(/^krgadm: 10\.77\.0\.2 already tells machines on eth0 what to boot/);
-    await endOther();
+    await stopOtherDhcp();
     expect(await servers()).toBe('');
   },
   120_000,
@@ -86,14 +86,14 @@ withServers(
       'cd /var/lib/krg/netboot && sha256sum vmlinuz initrd.img',
     ]);
     const [vmlinuz, initrd] = sums.split('\n').map((line) => line.split(' ')[0] ?? '');
-    const whole = {
+    const fullBoot = {
       address: expect.stringMatching(/^10\.77\.0\.1\d\d$/) as string,
       fetched: expect.objectContaining({ vmlinuz, 'initrd.img': initrd }) as Booted['fetched'],
       words: ['krg.at=10.77.0.1:7701', expect.stringMatching(/^krg\.authority=[\w-]{43}$/) as string],
     };
     expect(await boot(BIOS)).toMatchObject({ boots: 'undionly.kpxe' }); // which then asks as the next one does
-    expect(await boot(BIOS, '--ipxe')).toMatchObject({ boots: 'boot.ipxe', ...whole });
-    expect(await boot(UEFI)).toMatchObject({ boots: 'shimx64.efi', ...whole });
+    expect(await boot(BIOS, '--ipxe')).toMatchObject({ boots: 'boot.ipxe', ...fullBoot });
+    expect(await boot(UEFI)).toMatchObject({ boots: 'shimx64.efi', ...fullBoot });
   },
   120_000,
 );
@@ -124,16 +124,16 @@ withServers(
       stderr: "krgadm: the cluster's authority is on n1: say it there\n",
     });
     const [, , mac = ''] = (await lab.output('n2', ['ip', '-br', 'link', 'show', 'eth0'])).split(/\s+/);
-    const listener = lab.spawn('n3', ['node', '-e', LISTEN]);
-    await listener.printed(/listening/);
+    const listener = lab.spawn('n3', ['node', '-e', LISTEN_SCRIPT]);
+    await listener.waitForOutput(/listening/);
     const wake = (): Promise<string> => lab.output('n1', ['krgadm', 'nodes', 'wake', 'n1', 'n2']);
-    await eventually(wake, (said) => said === 'n1 is on\nn2 is on');
+    await eventually(wake, (output) => output === 'n1 is on\nn2 is on');
     await lab.kill('n2');
     await eventually(
       wake,
-      (said) => said === `n1 is on\nn2 is told to switch on, by its network card ${mac}`,
+      (output) => output === `n1 is on\nn2 is told to switch on, by its network card ${mac}`,
     );
-    await listener.printed(new RegExp(`^f{12}(${mac.replaceAll(':', '')}){16}$`, 'm'));
+    await listener.waitForOutput(new RegExp(`^f{12}(${mac.replaceAll(':', '')}){16}$`, 'm'));
   },
   120_000,
 );

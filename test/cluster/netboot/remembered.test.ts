@@ -11,24 +11,25 @@ const missing = [
 if (missing.length > 0) console.warn(`krg-skip-ok: there is no ${missing.join(', ')}`);
 
 // As firmware and loader do: TPM2_PCR_Extend of register 8 by 32 equal bytes.
-const START = `mkdir -p /var/lib/tpm && swtpm socket --daemon --tpm2 --tpmstate dir=/var/lib/tpm --flags startup-clear \
+const START_TPM_SCRIPT = `mkdir -p /var/lib/tpm && swtpm socket --daemon --tpm2 --tpmstate dir=/var/lib/tpm --flags startup-clear \
   --server type=unixio,path=/run/tpm --ctrl type=unixio,path=/run/tpm.ctrl
 exec node -e 'const head = "80020000004100000182000000080000000940000009000000000000000001000b";
   require("node:net").connect("/run/tpm").on("data", () => process.exit()).write(Buffer.from(head + process.argv[1].repeat(32), "hex"))' "$1"`;
 
 let lab: Lab;
-let asks: readonly string[];
-const krgadm = (...words: readonly string[]): Promise<string> => lab.output('n1', ['krgadm', ...words]);
+let joinCommand: readonly string[];
+const krgadm = (...args: readonly string[]): Promise<string> => lab.output('n1', ['krgadm', ...args]);
 
-const start = (what: string): Promise<string> => lab.output('n2', ['sh', '-c', START, 'sh', what]);
+const start = (measurement: string): Promise<string> =>
+  lab.output('n2', ['sh', '-c', START_TPM_SCRIPT, 'sh', measurement]);
 
 /** The machine loses all but its TPM, and starts something. */
-async function startAnew(what: string): Promise<void> {
+async function rebootDiskless(measurement: string): Promise<void> {
   await lab.output('n2', ['rm', '-r', '/etc/krg']); // or the boot would start the agent that it was
   await lab.kill('n2');
   await lab.boot('n2');
   await lab.output('n2', ['rm', '-rf', '/var/lib/krg']);
-  await start(what);
+  await start(measurement);
   await eventually(
     () => krgadm('nodes'),
     (states) => states.includes('2:unreachable'),
@@ -41,25 +42,25 @@ async function startAnew(what: string): Promise<void> {
     lab = await startLab({ nodes: 2, bare: true });
     await krgadm('init');
     const join = /krgadm join .*/.exec(await krgadm('netboot', 'allow'))?.[0].split(' ') ?? [];
-    asks = ['env', 'SYSTEMD_TPM2_DEVICE=swtpm:path=/run/tpm', ...join, '--tpm', '8'];
-    const number = async (): Promise<string> => {
-      const machine = lab.spawn('n2', asks, { stdin: '' });
-      return (await machine.printed(/netboot approve (\d{4})/))[1] ?? '';
+    joinCommand = ['env', 'SYSTEMD_TPM2_DEVICE=swtpm:path=/run/tpm', ...join, '--tpm', '8'];
+    const readApprovalCode = async (): Promise<string> => {
+      const machine = lab.spawn('n2', joinCommand, { stdin: '' });
+      return (await machine.waitForOutput(/netboot approve (\d{4})/))[1] ?? '';
     };
 
     await start('aa');
-    const first = await number();
+    const first = await readApprovalCode();
     expect(await krgadm('netboot', 'list')).toMatch(/, TPM$/m);
     expect(await krgadm('netboot', 'approve', first, '--remember')).toMatch(
       /^n2 \(10\.77\.0\.2\) joins as node 2\. When it starts the same again its TPM lets it in\.$/,
     );
 
-    await startAnew('aa');
-    expect(await lab.output('n2', asks)).toMatch(/^n2 .* is node 2 of the cluster\.$/m);
+    await rebootDiskless('aa');
+    expect(await lab.output('n2', joinCommand)).toMatch(/^n2 .* is node 2 of the cluster\.$/m);
     expect(await krgadm('log')).toMatch(/n2 asked to join .* and was let in as its TPM vouches for it$/m);
 
-    await startAnew('bb');
-    const other = await number();
+    await rebootDiskless('bb');
+    const other = await readApprovalCode();
     const { stdout, stderr } = await lab.exec('n1', ['krgadm', 'netboot', 'list']);
     expect(stdout).toMatch(new RegExp(`^${other} .* 2 +n2,`, 'm'));
     expect(stderr).toMatch(/^Remembered, .*: n2\. krgadm netboot forget ends that\.$/m);

@@ -1,63 +1,63 @@
 // What a process holds that nobody can carry: the sentence names it, and nothing is frozen to find out.
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, scratchDirectory } from '../../helpers/migration';
-import { endVictim, refusalOf, startVictim } from '../../helpers/refused';
+import { eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
+import { killFixture, refusalOf, startFixture } from '../../helpers/refused';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
-let answers: ReadonlyMap<string, string>;
+let reasonsByName: ReadonlyMap<string, string>;
 
 // All at once, for starting one and asking about it costs seconds: every script becomes a process, and one
 // command asks about all of them.
 beforeAll(async () => {
   lab = await sharedLab();
-  HELD.forEach(([, script], index) => writeFileSync(`${scratch.path}/held-${index}`, BEGIN + script));
+  RESOURCES.forEach(([, script], index) => writeFileSync(`${scratch.path}/held-${index}`, PREAMBLE + script));
   const all = lab.spawn('n1', [
     'bash',
     '-c',
-    `cd ${scratch.path}; for i in {0..${HELD.length - 1}}; do (exec python3 held-$i > ready-$i) & done; wait`,
+    `cd ${scratch.path}; for i in {0..${RESOURCES.length - 1}}; do (exec python3 held-$i > ready-$i) & done; wait`,
   ]);
   const ready = await eventually(
     async () => lab.output('n1', ['bash', '-c', `cd ${scratch.path}; cat ready-* 2>/dev/null; true`]),
-    (text) => text.match(/^ready \d+$/gm)?.length === HELD.length,
+    (text) => text.match(/^ready \d+$/gm)?.length === RESOURCES.length,
     60_000,
   );
   expect(all.hasEnded).toBe(false);
   expect(ready).toMatch(/^(ready \d+\n?)+$/);
-  answers = await refusals();
+  reasonsByName = await collectRefusals();
 }, 180_000);
 
 // Of each: start time and cgroup (they stay when nothing was tried: what is dumped gets into another cgroup),
 // what migrate and krgps say.
-async function refusals(): Promise<Map<string, string>> {
-  const script = `cd ${scratch.path}; for i in {0..${HELD.length - 1}}; do
+async function collectRefusals(): Promise<Map<string, string>> {
+  const script = `cd ${scratch.path}; for i in {0..${RESOURCES.length - 1}}; do
     read -r _ pid < ready-$i; state() { cut -d' ' -f22 /proc/$pid/stat; tail -1 /proc/$pid/cgroup; }
     before=$(state); said=$(migrate $pid n2 2>&1); code=$?; [ "$before" = "$(state)" ] && untouched=untouched || untouched=touched
     echo "$i|$pid|$code|$untouched|$said"
   done; echo; krgps --no-headers -o pid,cantmove`;
-  const [asked = '', shown = ''] = (
+  const [migrateOutput = '', psOutput = ''] = (
     await lab.output('n1', ['bash', '-c', script], { timeoutMs: 120_000 })
   ).split('\n\n');
   const reasons = new Map(
-    shown
+    psOutput
       .split('\n')
       .map((line) => /^\s*(\d+) (.*?)\s*$/.exec(line))
       .map((match) => [match?.[1], match?.[2]]),
   );
   return new Map(
-    asked
+    migrateOutput
       .split('\n')
       .map((line) => line.split('|'))
-      .map(([index, pid, code, untouched, said]) => {
-        expect({ said, code, untouched }).toEqual({
+      .map(([index, pid, code, untouched, output]) => {
+        expect({ said: output, code, untouched }).toEqual({
           said: `migrate: ${pid} (python3) cannot migrate: ${reasons.get(pid)}`,
           code: '1',
           untouched: 'untouched',
         });
-        return [HELD[Number(index)]?.[0] ?? '', reasons.get(pid) ?? ''];
+        return [RESOURCES[Number(index)]?.[0] ?? '', reasons.get(pid) ?? ''];
       }),
   );
 }
@@ -67,7 +67,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-const BEGIN = `
+const PREAMBLE = `
 import ctypes, mmap, os, socket, struct, sys, time
 libc = ctypes.CDLL(None, use_errno=True)
 D = '${scratch.path}'
@@ -87,7 +87,7 @@ libc.prctl(38, 1, 0, 0, 0)
 assert libc.prctl(22, 2, filter) == 0
 ready()`;
 
-const HELD: readonly (readonly [string, string, RegExp])[] = [
+const RESOURCES: readonly (readonly [string, string, RegExp])[] = [
   [
     'a raw socket',
     's = socket.socket(socket.AF_INET, socket.SOCK_RAW, 1); ready()',
@@ -182,34 +182,35 @@ ready(pid)`,
   ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
 ];
 
-test.each(HELD)('%s', (name, _script, sentence) => {
-  expect(answers.get(name)).toMatch(sentence);
+test.each(RESOURCES)('%s', (name, _script, message) => {
+  expect(reasonsByName.get(name)).toMatch(message);
 });
 
 test('the filter of krgrun is no obstacle, a second one is', async () => {
-  const victim = await startVictim(lab, ['krgrun', 'python3', '-c', BEGIN + FILTER]);
-  expect(await refusalOf(lab, victim.pid)).toMatch(refusalText('seccomp-filter', victim.pid));
-  await endVictim(lab, victim);
+  const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
+  expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
+  await killFixture(lab, fixture);
 });
 
 test('a program in an overlay upon another one stays, unless the kernel tells its name', async () => {
-  const root = (script: string): Promise<string> => lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
-  await root(
+  const runAsRoot = (script: string): Promise<string> =>
+    lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
+  await runAsRoot(
     'mkdir -p /srv/lower /run/over/files /run/over/work /mnt/over; cp /bin/sleep /srv/lower/dozing; ' +
       'mount -t overlay over -o lowerdir=/srv/lower,upperdir=/run/over/files,workdir=/run/over/work /mnt/over',
   );
-  const victim = await startVictim(lab, ['sh', '-c', 'echo ready $$; exec /mnt/over/dozing 600']);
-  const mapped = await root(`until grep -m1 -o '/[^ ]*dozing$' /proc/${victim.pid}/maps; do :; done`);
+  const fixture = await startFixture(lab, ['sh', '-c', 'echo ready $$; exec /mnt/over/dozing 600']);
+  const mapped = await runAsRoot(`until grep -m1 -o '/[^ ]*dozing$' /proc/${fixture.pid}/maps; do :; done`);
   // Linux 6.18 gives its name in the lower overlay, 7.3 the one by which it was opened.
-  if (mapped === '/mnt/over/dozing') await move(lab, victim.pid, 'n2');
-  else expect(await refusalOf(lab, victim.pid)).toMatch(refusalText('nested-overlay-file', ' /dozing '));
-  await endVictim(lab, victim);
-  await root('umount -l /mnt/over'); // the server of its files may have it open still
+  if (mapped === '/mnt/over/dozing') await migrateTo(lab, fixture.pid, 'n2');
+  else expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('nested-overlay-file', ' /dozing '));
+  await killFixture(lab, fixture);
+  await runAsRoot('umount -l /mnt/over'); // the server of its files may have it open still
 });
 
 test('one that traces another: the other is named', async () => {
-  const traced = await startVictim(lab, ['bash', '-c', 'echo ready $$; exec sleep 600']);
-  const tracer = await startVictim(lab, [
+  const traced = await startFixture(lab, ['bash', '-c', 'echo ready $$; exec sleep 600']);
+  const tracer = await startFixture(lab, [
     'bash',
     '-c',
     `echo ready $$; exec strace -qq -o /dev/null -p ${traced.pid}`,
@@ -223,12 +224,12 @@ test('one that traces another: the other is named', async () => {
     refusalText('traces-other-process', `${traced.pid} (sleep)`),
   );
   expect(await refusalOf(lab, traced.pid)).toMatch(refusalText('being-traced', `${tracer.pid} (strace)`));
-  await endVictim(lab, tracer);
-  await endVictim(lab, traced);
+  await killFixture(lab, tracer);
+  await killFixture(lab, traced);
 });
 
 test('one whose child was sent away, also when that is home again: the child and where it is', async () => {
-  const parent = await startVictim(lab, [
+  const parent = await startFixture(lab, [
     'bash',
     '-c',
     `sleep 600 & until grep -qx sleep /proc/$!/comm; do :; done; echo $! > ${scratch.path}/child; echo ready $$; wait`,
@@ -241,5 +242,5 @@ test('one whose child was sent away, also when that is home again: the child and
     );
   }
   await lab.exec('n1', ['kill', String(child)]);
-  await endVictim(lab, parent);
+  await killFixture(lab, parent);
 });

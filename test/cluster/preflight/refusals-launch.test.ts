@@ -2,17 +2,17 @@
 // lock.
 import { chmodSync, rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, move, scratchDirectory, where } from '../../helpers/migration';
-import { endVictim, refusalOf, startVictim } from '../../helpers/refused';
+import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { killFixture, refusalOf, startFixture } from '../../helpers/refused';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
-let victim: string;
+let fixture: string;
 
 beforeAll(async () => {
-  victim = compileVictim('uring-fallback', scratch.path);
+  fixture = compileFixture('uring-fallback', scratch.path);
   lab = await sharedLab();
 });
 
@@ -22,15 +22,15 @@ afterAll(async () => {
 });
 
 test('a program under krgrun gets no io_uring, before and after it moved, and moves', async () => {
-  const { pid, child } = await startVictim(lab, ['krgrun', victim]);
-  rmSync(victim); // a program may lose its file while it runs, and moves on all the same
-  for (const node of ['n2', 'n1', 'n2']) await move(lab, pid, node);
+  const { pid, child } = await startFixture(lab, ['krgrun', fixture]);
+  rmSync(fixture); // a program may lose its file while it runs, and moves on all the same
+  for (const node of ['n2', 'n1', 'n2']) await migrateTo(lab, pid, node);
   await lab.output('n1', ['kill', String(pid)]);
   expect(await child.result()).toMatchObject({
     code: 0,
     stdout: `ready ${pid}\nrings 0 none many other 0\n`,
   });
-  victim = compileVictim('uring-fallback', scratch.path);
+  fixture = compileFixture('uring-fallback', scratch.path);
 });
 
 const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
@@ -38,10 +38,10 @@ const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-gro
 test.each([
   ['root has given it', ['krgrun', ...AS_USER]],
   ['he wants it', [...AS_USER, 'krgrun', '--no-io-uring']],
-])('nor does the program of a user when %s', async (_who, before) => {
+])('nor does the program of a user when %s', async (_when, prefix) => {
   chmodSync(scratch.path, 0o755);
-  const { pid, child } = await startVictim(lab, [...before, victim]);
-  for (const node of ['n2', 'n3', 'n1']) await move(lab, pid, node);
+  const { pid, child } = await startFixture(lab, [...prefix, fixture]);
+  for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, pid, node);
   await lab.output('n1', ['kill', String(pid)]);
   expect(await child.result()).toMatchObject({
     code: 0,
@@ -62,13 +62,13 @@ assert agent.recv(9) == b'ok\\n'
 agent.close()
 print('ready', os.getpid(), flush=True)
 os.execvp('sleep', ['sleep', '600'])`;
-  const liar = await startVictim(lab, [...AS_USER, 'python3', '-c', script]);
-  expect(await refusalOf(lab, liar.pid)).toMatch(refusalText('seccomp-filter', liar.pid));
-  await endVictim(lab, liar);
+  const impostor = await startFixture(lab, [...AS_USER, 'python3', '-c', script]);
+  expect(await refusalOf(lab, impostor.pid)).toMatch(refusalText('seccomp-filter', impostor.pid));
+  await killFixture(lab, impostor);
 });
 
 test('with --io-uring it has one, and cannot move', async () => {
-  const started = await startVictim(lab, ['krgrun', '--io-uring', victim]);
+  const started = await startFixture(lab, ['krgrun', '--io-uring', fixture]);
   expect(await refusalOf(lab, started.pid)).toMatch(
     refusalText('uses-io-uring', /descriptor \d+/, 'krgrun --no-io-uring'),
   );
@@ -79,14 +79,14 @@ test('with --io-uring it has one, and cannot move', async () => {
 test('a Node program under krgrun moves, whatever its libuv does; so does what a shell under krgrun starts', async () => {
   const script =
     "console.log('ready ' + process.pid); let i = 0; setInterval(() => { if (++i % 50 === 0) require('fs').promises.readFile('/etc/hostname'); }, 2)";
-  const started = await startVictim(lab, ['krgrun', 'bash', '-c', 'krgrun node -e "$0"; true', script]);
-  for (const node of ['n2', 'n1']) await move(lab, started.pid, node);
-  expect(await where(lab, started.pid)).toBe('n1');
-  await endVictim(lab, started);
+  const started = await startFixture(lab, ['krgrun', 'bash', '-c', 'krgrun node -e "$0"; true', script]);
+  for (const node of ['n2', 'n1']) await migrateTo(lab, started.pid, node);
+  expect(await locateProcess(lab, started.pid)).toBe('n1');
+  await killFixture(lab, started);
 });
 
 test('a locked process stays until it is unlocked, and so does what it belongs to', async () => {
-  const started = await startVictim(lab, [
+  const started = await startFixture(lab, [
     'bash',
     '-c',
     `krgrun --lock sleep 600 & echo $! > ${scratch.path}/locked; echo ready $$; wait`,
@@ -104,12 +104,12 @@ test('a locked process stays until it is unlocked, and so does what it belongs t
     refusalText('locked-by-user', `child ${locked} (sleep)`, unlock),
   );
   await lab.output('n1', ['krgcapset', '--unlock', '--pid', String(locked)]);
-  await move(lab, started.pid, 'n2');
-  await endVictim(lab, started);
+  await migrateTo(lab, started.pid, 'n2');
+  await killFixture(lab, started);
 });
 
 test('krgrun --node --lock begins there and stays there', async () => {
-  const { pid, child } = await startVictim(lab, [
+  const { pid, child } = await startFixture(lab, [
     'krgrun',
     '--node',
     'n2',
@@ -123,12 +123,12 @@ test('krgrun --node --lock begins there and stays there', async () => {
     code: 1,
     stderr: expect.stringMatching(refusalText('locked-by-user', `krgcapset --unlock --pid ${pid}`)) as string,
   });
-  expect(await where(lab, pid)).toBe('n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   await lab.output('n1', ['krgcapset', '-u', '-k', String(pid)]);
-  await move(lab, pid, 'home');
+  await migrateTo(lab, pid, 'home');
   await lab.output('n1', ['krgcapset', '-l', '-k', String(pid)]);
   expect((await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr).toMatch(
     refusalText('locked-by-user'),
   );
-  await endVictim(lab, { pid, child });
+  await killFixture(lab, { pid, child });
 });

@@ -1,6 +1,6 @@
 // What cannot move says why, before anything was frozen, and goes on untouched.
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, eventually, scratchDirectory, where } from '../../helpers/migration';
+import { compileFixture, eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
@@ -19,7 +19,7 @@ afterAll(async () => {
 interface Case {
   readonly name: string;
   readonly script: string;
-  readonly sentence: RegExp;
+  readonly message: RegExp;
 }
 
 // The other halves belong to a process outside the unit: an orphan, which keeps nothing else.
@@ -36,7 +36,7 @@ os.wait()
 ${drop}
 print('ready', flush=True)
 time.sleep(60)"`;
-const packets = (type: string): string =>
+const socketPairScript = (type: string): string =>
   withOrphan(`a, b = socket.socketpair(socket.AF_UNIX, socket.SOCK_${type})`, 'a.close()', 'b.close()');
 const TERMINALS = withOrphan(
   '(m, s), (n, t) = pty.openpty(), pty.openpty()',
@@ -48,36 +48,36 @@ const cases: readonly Case[] = [
   {
     name: 'an io_uring',
     script: '$VICTIM',
-    sentence: refusalText('uses-io-uring'),
+    message: refusalText('uses-io-uring'),
   },
   {
     name: 'a device',
     script: 'exec 5</dev/fuse; echo ready; exec sleep 60',
-    sentence: refusalText('device-open', '/dev/fuse'),
+    message: refusalText('device-open', '/dev/fuse'),
   },
   {
     name: 'a datagram socket to another process',
-    script: packets('DGRAM'),
-    sentence: refusalText('external-packet-socket', 'Unix datagram socket'),
+    script: socketPairScript('DGRAM'),
+    message: refusalText('external-packet-socket', 'Unix datagram socket'),
   },
   {
     name: 'a seqpacket socket to another process',
-    script: packets('SEQPACKET'),
-    sentence: refusalText('external-packet-socket', 'Unix seqpacket socket'),
+    script: socketPairScript('SEQPACKET'),
+    message: refusalText('external-packet-socket', 'Unix seqpacket socket'),
   },
   {
     name: 'two terminals',
     script: TERMINALS,
-    sentence: refusalText('multiple-terminals', /\/dev\/pts\/\d+/, /\/dev\/pts\/\d+/),
+    message: refusalText('multiple-terminals', /\/dev\/pts\/\d+/, /\/dev\/pts\/\d+/),
   },
 ];
 
-test.each(cases)('$name: exit 1 and the reason, and krgps shows the same', async ({ script, sentence }) => {
-  const victim = compileVictim('io-uring', scratch.path);
+test.each(cases)('$name: exit 1 and the reason, and krgps shows the same', async ({ script, message }) => {
+  const fixture = compileFixture('io-uring', scratch.path);
   const child = lab.spawn('n1', [
     'bash',
     '-c',
-    `echo $$; exec bash -c '${script.replace('$VICTIM', victim).replaceAll("'", `'\\''`)}'`,
+    `echo $$; exec bash -c '${script.replace('$VICTIM', fixture).replaceAll("'", `'\\''`)}'`,
   ]);
   const pid = Number(
     (
@@ -87,14 +87,14 @@ test.each(cases)('$name: exit 1 and the reason, and krgps shows the same', async
       )
     ).split('\n')[0],
   );
-  const before = await startOf(pid);
+  const before = await readStartTimeAndCgroup(pid);
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused.code).toBe(1);
-  expect(refused.stderr).toMatch(sentence);
-  const shown = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'cantmove', '-p', String(pid)]);
-  expect(refused.stderr).toContain(shown.stdout.trim());
-  expect(await where(lab, pid)).toBe('n1');
-  expect(await startOf(pid)).toBe(before);
+  expect(refused.stderr).toMatch(message);
+  const output = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'cantmove', '-p', String(pid)]);
+  expect(refused.stderr).toContain(output.stdout.trim());
+  expect(await locateProcess(lab, pid)).toBe('n1');
+  expect(await readStartTimeAndCgroup(pid)).toBe(before);
   child.kill('SIGTERM');
   await child.result();
 });
@@ -120,19 +120,19 @@ test.each([
   [['migrate', '98300', 'n9'], 1, /there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\)/],
   [['migrate', 'x', 'n2'], 2, /migrate: /],
   [['migrate', '98300'], 2, /migrate: /],
-])('%j', async (argv, code, sentence) => {
+])('%j', async (argv, code, message) => {
   const refused = await lab.exec('n1', argv);
   expect(refused.code).toBe(code);
-  expect(refused.stderr).toMatch(sentence);
+  expect(refused.stderr).toMatch(message);
   expect(refused.stderr.trim().split('\n')).toHaveLength(1);
 });
 
 // Start time and cgroup of a process: both stay when nothing was tried.
-async function startOf(pid: number): Promise<string> {
-  const shown = await lab.exec('n1', [
+async function readStartTimeAndCgroup(pid: number): Promise<string> {
+  const output = await lab.exec('n1', [
     'bash',
     '-c',
     `cut -d' ' -f22 /proc/${pid}/stat; tail -1 /proc/${pid}/cgroup`,
   ]);
-  return shown.stdout;
+  return output.stdout;
 }

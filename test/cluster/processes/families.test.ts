@@ -3,15 +3,15 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Process__Output } from '../../../proto';
 import type { Lab } from '../../helpers/lab';
 import {
-  appeared,
-  compileVictim,
+  waitForFileLine,
+  compileFixture,
   eventually,
-  move,
-  readQuietly,
+  migrateTo,
+  readFileOrEmpty,
   scratchDirectory,
-  where,
+  locateProcess,
 } from '../../helpers/migration';
-import { askAgent } from '../../helpers/node-client';
+import { callAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
@@ -27,19 +27,19 @@ afterAll(async () => {
 });
 
 /** Of children on other nodes every node tells who has started them, and of their parent that it has started them. */
-async function knowEachOther(children: readonly string[]): Promise<void> {
+async function expectRelationsVisible(children: readonly string[]): Promise<void> {
   const familyOf = async (pid: number): Promise<readonly Process__Output[]> => {
-    const answer = await askAgent(lab, 'n2', (agent) =>
+    const answer = await callAgent(lab, 'n2', (agent) =>
       agent.listProcesses({ pids: [pid], withRelatives: true }),
     );
     return answer.ok ? answer.value.processes : [];
   };
   const pids = children.map(Number);
   const family = await familyOf(pids[0] ?? 0);
-  const parent = family.find(({ pid }) => pid === family.find((one) => one.pid === pids[0])?.ppid);
+  const parent = family.find(({ pid }) => pid === family.find((item) => item.pid === pids[0])?.ppid);
   expect(parent).toMatchObject({ node: 1, comm: 'bash' });
-  const told = (await familyOf(parent?.pid ?? 0)).filter(({ ppid }) => ppid === parent?.pid);
-  expect(told.map(({ pid }) => pid)).toEqual(expect.arrayContaining(pids));
+  const listedChildren = (await familyOf(parent?.pid ?? 0)).filter(({ ppid }) => ppid === parent?.pid);
+  expect(listedChildren.map(({ pid }) => pid)).toEqual(expect.arrayContaining(pids));
 }
 
 test('the children of a script move away one by one while it waits for them; every status is right', async () => {
@@ -51,12 +51,14 @@ test('the children of a script move away one by one while it waits for them; eve
 for i in ${numbers.join(' ')}; do work $i & p[$i]=$!; done; wait \${p[3]}; echo third $?; for i in ${numbers.join(' ')}; do wait \${p[$i]}; s="$s$? "; done; echo "$s"`;
   const running = lab.exec('n1', ['bash', '-c', script], { timeoutMs: 100_000 });
   for (const number of numbers) {
-    const pid = Number(await appeared(`${directory}/pid.${number}`));
-    await move(lab, pid, number % 2 === 0 ? 'n2' : 'n3');
-    expect(await where(lab, pid)).toBe(number % 2 === 0 ? 'n2' : 'n3');
+    const pid = Number(await waitForFileLine(`${directory}/pid.${number}`));
+    await migrateTo(lab, pid, number % 2 === 0 ? 'n2' : 'n3');
+    expect(await locateProcess(lab, pid)).toBe(number % 2 === 0 ? 'n2' : 'n3');
     await lab.output('n1', ['test', '-d', `/proc/${pid}`]); // its deputy
   }
-  await knowEachOther(await Promise.all(numbers.map((number) => appeared(`${directory}/pid.${number}`))));
+  await expectRelationsVisible(
+    await Promise.all(numbers.map((number) => waitForFileLine(`${directory}/pid.${number}`))),
+  );
   writeFileSync(`${directory}/go`, '');
   const lines = (await running).stdout.split('\n');
   expect(lines.slice(0, 6).sort()).toEqual([...numbers.map((number) => `out ${number}`), 'third 3'].sort());
@@ -65,14 +67,14 @@ for i in ${numbers.join(' ')}; do work $i & p[$i]=$!; done; wait \${p[3]}; echo 
 
 test('parents, groups and sessions inside a unit stay as they are from node to node', async () => {
   const directory = `${scratch.path}/family`;
-  const victim = compileVictim('tree', scratch.path);
+  const fixture = compileFixture('tree', scratch.path);
   mkdirSync(directory);
-  const running = lab.exec('n1', ['bash', '-c', `${victim} ${directory}; echo $?`], { timeoutMs: 100_000 });
+  const running = lab.exec('n1', ['bash', '-c', `${fixture} ${directory}; echo $?`], { timeoutMs: 100_000 });
   const outside: unknown[][] = []; // parent and session of the root
-  const ask = async (round: number): Promise<{ root: number; others: Record<string, unknown[]> }> => {
+  const queryIds = async (round: number): Promise<{ root: number; others: Record<string, unknown[]> }> => {
     writeFileSync(`${directory}/ask.${round}`, '');
     const names = ['root', 'leader', 'mate', 'session', 'job', 'plain'];
-    const answers = await Promise.all(names.map((name) => appeared(`${directory}/${name}.${round}`)));
+    const answers = await Promise.all(names.map((name) => waitForFileLine(`${directory}/${name}.${round}`)));
     const [root = [], ...others] = answers.map((answer) => answer.split(' ').map(Number));
     const relative = ([pid, ppid, group, session]: number[]): unknown[] => [
       pid,
@@ -86,13 +88,13 @@ test('parents, groups and sessions inside a unit stay as they are from node to n
       others: Object.fromEntries(others.map((answer, index) => [names[index + 1], relative(answer)])),
     };
   };
-  const before = await ask(0);
+  const before = await queryIds(0);
   expect(before.others).toMatchObject({
     plain: [expect.anything(), before.root, 'of the root', 'of the root'],
   });
   for (const [index, node] of ['n2', 'n3', 'n1'].entries()) {
-    await move(lab, before.root, node);
-    expect(await ask(index + 1)).toEqual(before);
+    await migrateTo(lab, before.root, node);
+    expect(await queryIds(index + 1)).toEqual(before);
   }
   const [parent, session] = outside[1] ?? [];
   expect(parent).toBe(outside[0]?.[0]); // programs take their parent for dead when this changes
@@ -122,10 +124,10 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', STOPPED_CHILD, directory], {
     timeoutMs: 100_000,
   });
-  const [root = 0, child = 0] = (await appeared(`${directory}/pids`)).split(' ').map(Number);
-  const count = (): number => readQuietly(`${directory}/count`).length;
+  const [root = 0, child = 0] = (await waitForFileLine(`${directory}/pids`)).split(' ').map(Number);
+  const count = (): number => readFileOrEmpty(`${directory}/count`).length;
   // longer than the home takes to look at its deputies
-  const runsOn = async (): Promise<void> => {
+  const expectKeepsRunning = async (): Promise<void> => {
     const before = count();
     await new Promise((resolve) => setTimeout(resolve, 500));
     await eventually(
@@ -138,18 +140,18 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
       (now) => now > later + 10,
     );
   };
-  const stateHere = (pid: number): Promise<string> =>
+  const stateAtHome = (pid: number): Promise<string> =>
     lab.output('n1', ['ps', '-o', 'stat=', '-p', String(pid)]);
-  const goesOnHere = (pid: number): Promise<string> =>
+  const waitUntilResumedAtHome = (pid: number): Promise<string> =>
     eventually(
-      () => stateHere(pid),
+      () => stateAtHome(pid),
       (state) => !state.startsWith('T'),
     );
   // first its deputy, then, when the agent has seen that, the program
   const stop = async (pid: number): Promise<void> => {
     await lab.output('n1', ['kill', '-STOP', String(pid)]);
     await eventually(
-      () => stateHere(pid),
+      () => stateAtHome(pid),
       (state) => state.startsWith('T'),
     );
     await eventually(
@@ -158,10 +160,10 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
     );
   };
 
-  await move(lab, root, 'n2');
+  await migrateTo(lab, root, 'n2');
   writeFileSync(`${directory}/go`, '');
-  await runsOn();
-  await goesOnHere(child); // or it could not be stopped here
+  await expectKeepsRunning();
+  await waitUntilResumedAtHome(child); // or it could not be stopped here
   // by a stop at home, too, which is said to each node where it runs, and by each agent
   await stop(child);
   await new Promise((resolve) => setTimeout(resolve, 1000));
@@ -169,21 +171,21 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(count()).toBe(stopped);
   writeFileSync(`${directory}/go`, '');
-  await runsOn();
-  await goesOnHere(child); // its deputy too, or its streams would stand still
+  await expectKeepsRunning();
+  await waitUntilResumedAtHome(child); // its deputy too, or its streams would stand still
   await stop(root);
   await new Promise((resolve) => setTimeout(resolve, 1000));
-  expect(await stateHere(root)).toMatch(/^T/);
+  expect(await stateAtHome(root)).toMatch(/^T/);
   writeFileSync(`${directory}/up`, '');
-  await goesOnHere(root);
-  await move(lab, root, 'n3');
-  await runsOn();
+  await waitUntilResumedAtHome(root);
+  await migrateTo(lab, root, 'n3');
+  await expectKeepsRunning();
   await lab.output('n1', ['pkill', '-KILL', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
   await eventually(
     () => lab.exec('n1', ['krgps', '-o', 'node', '-p', String(root)]),
     ({ stdout }) => stdout.includes('n3'),
   );
-  await runsOn();
+  await expectKeepsRunning();
   writeFileSync(`${directory}/end`, '');
   expect((await running).code).toBe(0);
 });

@@ -4,8 +4,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { appeared, eventually, move, scratchDirectory, where } from '../../helpers/migration';
-import { askAgent } from '../../helpers/node-client';
+import {
+  waitForFileLine,
+  eventually,
+  migrateTo,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
+import { callAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 
@@ -29,7 +35,7 @@ const shell = async (
 ): Promise<{ code: number | null; stdout: string; stderr: string }> => lab.exec(node, ['bash', '-c', script]);
 
 // Says who sent which signal, as its handler is told.
-const TOLD = `
+const SIGNAL_REPORTER = `
 import signal, sys, os
 wanted = {signal.SIGUSR1, signal.SIGTERM, signal.SIGRTMIN + 1}
 signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
@@ -40,27 +46,27 @@ while True:
     if told.si_signo == signal.SIGTERM: sys.exit(9)
 `;
 
-async function startTold(node: string): Promise<{ run: ReturnType<Lab['spawn']>; pid: number }> {
-  const run = lab.spawn(node, ['python3', '-c', TOLD], { stdin: '' });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
+async function startSignalReporter(node: string): Promise<{ run: ReturnType<Lab['spawn']>; pid: number }> {
+  const run = lab.spawn(node, ['python3', '-c', SIGNAL_REPORTER], { stdin: '' });
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   return { run, pid };
 }
 
 test('krgkill reaches a process from every node wherever it runs, and it is told who sent the signal', async () => {
-  const { run, pid } = await startTold('n1');
+  const { run, pid } = await startSignalReporter('n1');
   let count = 0;
-  for (const place of ['n1', 'n2', 'n3', 'home']) {
-    if (place !== 'n1') await move(lab, pid, place);
+  for (const location of ['n1', 'n2', 'n3', 'home']) {
+    if (location !== 'n1') await migrateTo(lab, pid, location);
     for (const node of NODES) {
       const sent = await shell(node, `sh -c 'echo $$; exec krgkill -s USR1 ${pid}'`);
       expect(sent).toMatchObject({ code: 0, stderr: '' });
       count += 1;
       const expected = new RegExp(`(?:^10 .*\\n[^]*){${count - 1}}^10 ${sent.stdout.trim()} 0$`, 'm');
-      await run.printed(expected);
+      await run.waitForOutput(expected);
     }
   }
   expect((await shell('n3', `krgkill -RTMIN+1 ${pid}`)).code).toBe(0);
-  await run.printed(/^35 /m); // of two that wait the kernel tells the lower one first
+  await run.waitForOutput(/^35 /m); // of two that wait the kernel tells the lower one first
   expect((await shell('n3', `krgkill ${pid}`)).code).toBe(0);
   expect((await run.result()).stdout).toMatch(/^35 \d+ 0\n15 \d+ 0\n$/m);
 });
@@ -69,8 +75,8 @@ test('krgkill stops, continues and kills a body from a third node, and its shell
   const run = lab.spawn('n1', ['bash', '-c', 'sleep 1000 & echo $!; wait $!; echo "ended $?"'], {
     stdin: '',
   });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
-  await move(lab, pid, 'n2');
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await migrateTo(lab, pid, 'n2');
   const state = async (): Promise<string> =>
     (await shell('n3', `krgps --no-headers -o stat -p ${pid}`)).stdout.trim();
   await shell('n3', `krgkill -STOP ${pid}`);
@@ -91,7 +97,7 @@ test('children born on another node, groups and processes from before krg are re
     ],
     { stdin: '' },
   );
-  const child = Number((await run.printed(/^child (\d+)$/m))[1]);
+  const child = Number((await run.waitForOutput(/^child (\d+)$/m))[1]);
   expect(child >> 16).toBe(2);
   expect((await shell('n3', `krgkill -HUP -- -${child}`)).code).toBe(0);
   expect((await run.result()).stdout).toContain('ended 129\n');
@@ -100,7 +106,7 @@ test('children born on another node, groups and processes from before krg are re
     ['bash', '-c', 'set -m; (sleep 999 & sleep 999) & echo $!; wait $!; echo "ended $?"'],
     { stdin: '' },
   );
-  const leader = Number((await group.printed(/^(\d+)$/m))[1]);
+  const leader = Number((await group.waitForOutput(/^(\d+)$/m))[1]);
   await shell('n1', `krgkill -KILL -- -${leader}`);
   expect((await group.result()).stdout).toContain('ended 137\n'); // its streams are closed by all of them
   // A PID from before krg's ranges, as every daemon has that was there first. The agent may set the cursor
@@ -114,7 +120,7 @@ test('children born on another node, groups and processes from before krg are re
     ],
     { stdin: '' },
   );
-  const older = Number((await old.printed(/^(\d+)$/m))[1]);
+  const older = Number((await old.waitForOutput(/^(\d+)$/m))[1]);
   expect(older).toBe(2001);
   const alias = 2 * 2 ** 22 + older;
   expect((await shell('n3', `krgps --no-headers -o pid,comm -p ${alias}`)).stdout.trim()).toMatch(
@@ -149,13 +155,13 @@ test.each([
 
 test('a user who is to be signalled is nobody, not the process of that number', async () => {
   const targets = [{ kind: 'user', id: 1 }];
-  const reply = await askAgent(lab, 'n1', (agent) => agent.act({ act: 'kill', value: 0, targets }));
+  const reply = await callAgent(lab, 'n1', (agent) => agent.control({ action: 'kill', value: 0, targets }));
   expect(reply).toMatchObject({ ok: true, value: { results: [{ errno: constants.errno.ESRCH }] } });
 });
 
 test('the kernel judges what a user may, wherever the process is', async () => {
-  const { run, pid } = await startTold('n1');
-  await move(lab, pid, 'n2');
+  const { run, pid } = await startSignalReporter('n1');
+  await migrateTo(lab, pid, 'n2');
   const asNobody = (command: string): string =>
     `setpriv --reuid 65534 --regid 65534 --clear-groups ${command}`;
   expect(await shell('n3', asNobody(`krgkill ${pid}`))).toMatchObject({
@@ -188,10 +194,10 @@ test('krgpkill signals what fits, from another node: by name, command line, user
     { stdin: '' },
   );
   const [a, b, c] = await Promise.all(
-    ['a', 'b', 'c'].map(async (name) => Number(await appeared(join(scratch.path, name)))),
+    ['a', 'b', 'c'].map(async (name) => Number(await waitForFileLine(join(scratch.path, name)))),
   );
-  await move(lab, b ?? 0, 'n2');
-  const left = async (): Promise<string> =>
+  await migrateTo(lab, b ?? 0, 'n2');
+  const listRemaining = async (): Promise<string> =>
     (await shell('n2', `krgps --no-headers -o pid,comm | awk '$2 == "krg-picked" { print $1 }'`)).stdout;
   expect(await shell('n3', 'krgpkill -c -0 -x krg-picked')).toMatchObject({ code: 0, stdout: '3\n' });
   expect(await shell('n3', 'krgpkill -c -0 krg-pick.d')).toMatchObject({ code: 0, stdout: '3\n' });
@@ -201,9 +207,9 @@ test('krgpkill signals what fits, from another node: by name, command line, user
     code: 0,
     stdout: `krg-picked killed (pid ${b})\n`,
   });
-  await eventually(left, (pids) => pids === `${a}\n${c}\n`);
+  await eventually(listRemaining, (pids) => pids === `${a}\n${c}\n`);
   expect((await shell('n3', 'krgpkill -9 -n krg-picked')).code).toBe(0);
-  await eventually(left, (pids) => pids === `${a}\n`);
+  await eventually(listRemaining, (pids) => pids === `${a}\n`);
   expect((await shell('n3', 'krgpkill --signal KILL -o -u root krg-picked')).code).toBe(0);
   await run.result();
 });
@@ -225,7 +231,7 @@ test('krgrenice from a third node and plain renice at home change the body, wher
         `for p in $(pgrep -x sleep); do [ "$(awk '/^NSpid/ { print $NF }' /proc/$p/status)" = ${pid} ] && ps -o ni= -p $p; done; true`,
       )
     ).stdout.trim();
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   expect(await shell('n3', `krgrenice 7 ${pid}`)).toMatchObject({
     code: 0,
     stdout: `${pid} (process ID) old priority 0, new priority 7\n`,
@@ -236,11 +242,11 @@ test('krgrenice from a third node and plain renice at home change the body, wher
     () => nice('n2'),
     (value) => value === '11',
   );
-  await move(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n3');
   expect(await nice('n3')).toBe('11');
   expect((await shell('n2', `krgrenice -n 3 -g ${pid} || krgrenice -n 3 ${pid}`)).code).toBe(0);
   expect(await nice('n3')).toBe('3');
-  expect(await where(lab, pid)).toBe('n3');
+  expect(await locateProcess(lab, pid)).toBe('n3');
   await shell('n2', `krgkill -9 ${pid}`);
   await run.result();
 });
@@ -251,15 +257,16 @@ test('krgwait waits from any node for what stayed and what moved, through moves,
     ['bash', '-c', '(read -r _; exit 5) & echo $!; wait; read -r _'].map((word) => word),
   );
   const program = lab.spawn('n1', ['bash', '-c', 'echo $$; read -r line; exit 5']);
-  const pid = Number((await program.printed(/^(\d+)$/m))[1]);
+  const pid = Number((await program.waitForOutput(/^(\d+)$/m))[1]);
   const waiting = NODES.map((node) =>
     lab.spawn(node, ['bash', '-c', `krgwait ${pid}; echo "waited $?"`], { stdin: '' }),
   );
   // asleep they have found the process, and wait for its end
-  const watched = async (): Promise<string> => (await shell('n1', 'pgrep -c -r S -x krg-act')).stdout.trim();
-  await eventually(watched, (count) => count === '3');
-  await move(lab, pid, 'n2');
-  await move(lab, pid, 'n3');
+  const countWaiters = async (): Promise<string> =>
+    (await shell('n1', 'pgrep -c -r S -x krg-act')).stdout.trim();
+  await eventually(countWaiters, (count) => count === '3');
+  await migrateTo(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n3');
   program.stdin.write('go\n');
   expect((await program.result()).code).toBe(5);
   for (const waiter of waiting) expect((await waiter.result()).stdout).toBe('waited 5\n');
@@ -299,7 +306,7 @@ test.each([3000, 812_300])(
       ],
       { stdin: '' },
     );
-    const parent = (await old.printed(/^(\d+)$/m))[1] ?? '';
+    const parent = (await old.waitForOutput(/^(\d+)$/m))[1] ?? '';
     const pid = (
       await eventually(
         () => shell('n3', `krgpgrep -x sleep -P ${parent}`),
@@ -307,7 +314,7 @@ test.each([3000, 812_300])(
       )
     ).stdout.trim();
     expect(Number(pid)).toBeGreaterThan(2 * 2 ** 22);
-    const why = new RegExp(
+    const explanationPattern = new RegExp(
       `^${pid} \\(sleep\\) is on n2, where its PID is ${before / 100}\\d\\d: it was started before krg, so that is not unique in the cluster and it cannot move\\.\n$`,
     );
     const table: readonly (readonly [string, number, RegExp, RegExp?])[] = [
@@ -336,7 +343,7 @@ test.each([3000, 812_300])(
         0,
         new RegExp(`^ *${pid} +1\n$`),
       ],
-      [`krgadm why ${pid}`, 0, why],
+      [`krgadm why ${pid}`, 0, explanationPattern],
       [`migrate ${pid} n1`, 1, /^$/, refusalStderr('migrate', 'started-before-krg', pid)],
     ];
     for (const [command, code, stdout, stderr = /^$/] of table) {
@@ -367,14 +374,14 @@ test('a signal to a thread is one to its process, wherever that has gone; nothin
     ],
     { stdin: '' },
   );
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   const thread = async (): Promise<string> =>
     /^\S+ +\d+ +\d+ +(\d+) /m.exec(
       (await shell('n2', `krgps -eLf --no-headers | awk '$2 == ${pid} && $4 != ${pid}'`)).stdout,
     )?.[1] ?? '';
   const tid = await thread();
   expect((await shell('n3', `krgkill -0 ${tid}`)).stderr).toBe('');
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   expect(await thread()).toBe(tid);
   for (const node of NODES)
     expect(await shell(node, `krgkill -0 ${tid}`)).toMatchObject({ code: 0, stderr: '' });

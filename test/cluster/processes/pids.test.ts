@@ -1,9 +1,15 @@
 // Cluster PIDs under storms of forks on every node at once, and across a reboot.
-import { homeNode, nativeRange, guestRange } from '../../../proto';
+import { homeNode, localRange, guestRange } from '../../../proto';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, scratchDirectory, where } from '../../helpers/migration';
+import {
+  compileFixture,
+  eventually,
+  migrateTo,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
 
-const STORM_LIMIT_MS = 240_000;
+const STORM_TIMEOUT_MS = 240_000;
 const COUNT = 50_000;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };
@@ -21,7 +27,7 @@ afterAll(async () => {
 const shell = async (node: string, script: string): Promise<string> =>
   (await lab.exec(node, ['bash', '-c', script])).stdout.trim();
 
-async function listed(): Promise<readonly { pid: number; node: string }[]> {
+async function listProcesses(): Promise<readonly { pid: number; node: string }[]> {
   const lines = (await shell('n1', 'krgps --no-headers -o pid,node'))
     .split('\n')
     .map((line) => line.trim().split(/\s+/));
@@ -31,37 +37,37 @@ async function listed(): Promise<readonly { pid: number; node: string }[]> {
 test(
   '50,000 PIDs used on every node at once, and in a guest namespace: all in their ranges, the ranges turn round, none is there twice',
   async () => {
-    const forks = compileVictim('forks', scratch.path);
-    const natives = [1, 2, 3].map((id) => ({
+    const forks = compileFixture('forks', scratch.path);
+    const localRuns = [1, 2, 3].map((id) => ({
       node: `n${id}`,
-      command: [forks, String(COUNT), String(nativeRange(id).low), String(nativeRange(id).high)],
+      command: [forks, String(COUNT), String(localRange(id).low), String(localRange(id).high)],
     }));
     const { low, high } = guestRange(3);
-    const inGuest = {
+    const guestRun = {
       node: 'n2',
       command: ['krgrun', '--node', 'n3', forks, String(COUNT), String(low), String(high)],
     };
-    const runs = [...natives, inGuest].map(({ node, command }) => lab.spawn(node, command, { stdin: '' }));
+    const runs = [...localRuns, guestRun].map(({ node, command }) => lab.spawn(node, command, { stdin: '' }));
     for (const run of runs)
-      expect(await run.result(STORM_LIMIT_MS)).toMatchObject({
+      expect(await run.result(STORM_TIMEOUT_MS)).toMatchObject({
         code: 0,
         stdout: '0 outside, turned yes\n',
         stderr: '',
       });
-    const processes = await listed();
+    const processes = await listProcesses();
     expect(new Set(processes.map(({ pid }) => pid)).size).toBe(processes.length);
     expect(processes.filter(({ pid, node }) => homeNode(pid) !== Number(node.slice(1)))).toEqual([]);
   },
-  STORM_LIMIT_MS + 60_000,
+  STORM_TIMEOUT_MS + 60_000,
 );
 
 test("what runs past the end before anybody looks has a number of nobody else's, and the next process is in range again", async () => {
-  const { low, high } = nativeRange(1);
+  const { low, high } = localRange(1);
   // now and then the agent looks in between
   await eventually(
     async () =>
       Number(await shell('n1', `echo ${high} >/proc/sys/kernel/ns_last_pid; sh -c 'echo $$'; true`)),
-    (past) => past >= 300 && past < 65_536,
+    (wrappedPid) => wrappedPid >= 300 && wrappedPid < 65_536,
   );
   await eventually(
     async () => Number(await shell('n1', "sh -c 'echo $$'; true")),
@@ -77,10 +83,10 @@ test("threads of a program keep their numbers where it moves, and those it makes
     '-c',
     `import threading\nend = threading.Event()\nthreading.Thread(target=end.wait, daemon=True).start()\n${program}`,
   ]);
-  const [, pidText = '', before = ''] = await run.printed(/^(\d+) (\[.*\])$/m);
-  await move(lab, Number(pidText), 'n2');
+  const [, pidText = '', before = ''] = await run.waitForOutput(/^(\d+) (\[.*\])$/m);
+  await migrateTo(lab, Number(pidText), 'n2');
   run.stdin.write('go\n');
-  expect((await run.printed(/^ids (.*)\n/m))[1]).toBe(before);
+  expect((await run.waitForOutput(/^ids (.*)\n/m))[1]).toBe(before);
   for (const tid of JSON.parse(before) as number[]) expect(homeNode(tid)).toBe(1);
   run.stdin.end();
   await run.result();
@@ -93,15 +99,15 @@ test('a node that was rebooted does not give out a PID that a program of its pas
     [
       'bash',
       '-c',
-      `echo ${nativeRange(1).low + 200} >/proc/sys/kernel/ns_last_pid; sleep 1000 & until grep -qx sleep /proc/$!/comm; do :; done; echo $!; wait $!`,
+      `echo ${localRange(1).low + 200} >/proc/sys/kernel/ns_last_pid; sleep 1000 & until grep -qx sleep /proc/$!/comm; do :; done; echo $!; wait $!`,
     ],
     { stdin: '' },
   );
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
-  await move(lab, pid, 'n2');
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  await migrateTo(lab, pid, 'n2');
   await lab.kill('n1');
   await run.result();
-  expect(await where(lab, pid, 'n2')).toBe('n2');
+  expect(await locateProcess(lab, pid, 'n2')).toBe('n2');
   await lab.boot('n1');
   await eventually(
     () => shell('n1', 'krgadm log'),
@@ -110,9 +116,9 @@ test('a node that was rebooted does not give out a PID that a program of its pas
       /other nodes still have \d+ programs from before n1 was started/.test(log) ||
       log.includes(`${pid} (sleep) is ended here`),
   );
-  const born = (await shell('n1', 'for i in $(seq 600); do sh -c "echo \\$\\$"; done'))
+  const newPids = (await shell('n1', 'for i in $(seq 600); do sh -c "echo \\$\\$"; done'))
     .split('\n')
     .map(Number);
-  expect(born).not.toContain(pid);
-  expect(born.filter((other) => homeNode(other) !== 1)).toEqual([]);
+  expect(newPids).not.toContain(pid);
+  expect(newPids.filter((other) => homeNode(other) !== 1)).toEqual([]);
 });

@@ -1,6 +1,6 @@
 // Signals for many at once: each process gets its own, once, wherever it runs.
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
@@ -36,11 +36,11 @@ def children(pid): return [int(word) for word in open("/proc/%d/task/%d/children
 def move(pid, node): subprocess.run(["migrate", str(pid), node], check=True)
 `;
 
-async function drive(name: string, driver: string): Promise<string> {
-  const victim = compileVictim('signals', scratch.path);
+async function runDriver(name: string, driver: string): Promise<string> {
+  const fixture = compileFixture('signals', scratch.path);
   const done = await lab.exec(
     'n1',
-    ['/usr/bin/python3', '-c', COMMON + driver, victim, `${scratch.path}/${name}`],
+    ['/usr/bin/python3', '-c', COMMON + driver, fixture, `${scratch.path}/${name}`],
     { timeoutMs: 100_000 },
   );
   expect(done.stderr).toBe('');
@@ -48,7 +48,7 @@ async function drive(name: string, driver: string): Promise<string> {
 }
 
 test('kill -- -GROUP reaches each member of the group once, moved or not', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'group',
     `
 shell = subprocess.Popen(["bash", "-c", "trap : USR1 USR2; " + " & ".join(command(n) for n in "abcd") + " & wait; wait; wait; wait"], process_group=0)
@@ -60,11 +60,11 @@ for pid in (one, two, three, four): os.kill(pid, 40)
 for name in "abcd": print(sorted(numbers(name, 3)), [line.split()[2] == str(os.getpid()) for line in lines(name)])
 stop(*"abcd")`,
   );
-  expect(shown).toBe("['10', '12', '40'] [True, True, True]\n".repeat(4));
+  expect(output).toBe("['10', '12', '40'] [True, True, True]\n".repeat(4));
 });
 
 test('what a moved program has started gets what its group at home gets, and nothing that is for the program alone', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'born-away',
     `
 # 1: born at home, 2: elsewhere, 3: there with a session of its own
@@ -106,11 +106,11 @@ begun = wait(os.getpid(), "2")
 timed.send_signal(14) # as its own timer does when the time is up
 print(begun, timed.wait(), wait(os.getpid(), ""))`,
   );
-  expect(shown).toBe('19 122\n18 \n15 33\n9 33\n-15 123\n15 3\n2 124 \n');
+  expect(output).toBe('19 122\n18 \n15 33\n9 33\n-15 123\n15 3\n2 124 \n');
 });
 
 test('krgrun leaves a program below its cgroup, which is never empty and whose end is that of all; only root gives names that count', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'cgroup',
     `
 import threading
@@ -164,11 +164,11 @@ for user in (0, 1234):
     os.rmdir(path)
 own.kill()`,
   );
-  expect(shown).toBe('1 /job/step\n4 /job/step {False}\n-9 0\n-15 2\n0\n0 True\n1234 False\n');
+  expect(output).toBe('1 /job/step\n4 /job/step {False}\n-9 0\n-15 2\n0\n0 True\n1234 False\n');
 });
 
 test('a cgroup that its user freezes holds up no move, and what is in one stays', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'frozen',
     `
 mount = [line.split()[4] for line in open("/proc/self/mountinfo") if " - cgroup2 " in line][-1]
@@ -191,11 +191,11 @@ print(is_refused != os.readlink("/proc/%d/exe" % shell.pid).endswith("krg-deputy
 shell.kill()
 print(shell.wait())`,
   );
-  expect(shown).toBe('[cgroup-frozen]\nTrue /own\n-9\n');
+  expect(output).toBe('[cgroup-frozen]\nTrue /own\n-9\n');
 });
 
 test('each process of a moved unit gets what was sent to its own number', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'unit',
     `
 shell = subprocess.Popen(["bash", "-c", "exec 2>/dev/null; " + command("a") + " & " + command("b") + " & wait"])
@@ -209,11 +209,11 @@ os.kill(pids[0], 9)
 stop("b")
 print(shell.wait(), os.path.exists("/proc/%d" % pids[0]))`,
   );
-  expect(shown).toBe("['10'] ['12']\n['10', '10'] ['12', '12']\n0 False\n");
+  expect(output).toBe("['10'] ['12']\n['10', '10'] ['12', '12']\n0 False\n");
 });
 
 test('Ctrl-C on the terminal reaches each member of a pipeline once, moved or not', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'terminal',
     `
 names = "abc"
@@ -232,11 +232,11 @@ text = b""
 while b"status" not in text: text += os.read(master, 1000)
 print(text.split(b"status")[1].strip().decode())`,
   );
-  expect(shown).toBe("[['2', '2'], ['2', '2'], ['2', '2']]\n0 0 0\n");
+  expect(output).toBe("[['2', '2'], ['2', '2'], ['2', '2']]\n0 0 0\n");
 });
 
 test('groups, session, terminal and foreground of what has left are those of its shell, and krgkill reaches the group', async () => {
-  const shown = await drive(
+  const output = await runDriver(
     'kinship',
     `
 pid, master = pty.fork()
@@ -270,7 +270,7 @@ while ps("krgps", "n2", "pid,tpgid,stat")[0][1:] != [str(back), "+"] and time.ti
 print(ps("krgps", "n1", "tpgid,stat")[0] == [str(back), "+"])
 stop("c")`,
   );
-  expect(shown).toBe(
+  expect(output).toBe(
     "[True, True, True] ['', '+', '+']\nTrue\nTrue\nTrue\nTrue True\n[['10', '12'], ['10', '12']] []\nTrue\n",
   );
 });

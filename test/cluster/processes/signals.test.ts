@@ -2,7 +2,7 @@
 // with the sender's number and user and the value that came along.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, pidOf, scratchDirectory } from '../../helpers/migration';
+import { compileFixture, pidOf, scratchDirectory } from '../../helpers/migration';
 import { sample } from '../../helpers/sample';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -85,11 +85,11 @@ touch("stop")
 for line in child.stdout: say(line.decode().strip())
 say("status %d" % child.wait())`;
 
-async function linesOf(moves: 'moves' | 'stays', mode: 'open' | 'blocked' | 'stops'): Promise<string[]> {
-  const victim = compileVictim('signals', scratch.path);
+async function linesOf(variant: 'moves' | 'stays', mode: 'open' | 'blocked' | 'stops'): Promise<string[]> {
+  const fixture = compileFixture('signals', scratch.path);
   const directory = `${scratch.path}/${++runs}`;
   mkdirSync(directory);
-  const done = await lab.exec('n1', ['/usr/bin/python3', '-c', DRIVER, victim, directory, moves, mode], {
+  const done = await lab.exec('n1', ['/usr/bin/python3', '-c', DRIVER, fixture, directory, variant, mode], {
     timeoutMs: 60_000,
   });
   expect(done.stderr).toBe('');
@@ -158,28 +158,32 @@ for moment in map(int, sys.argv[1:]):
     except subprocess.TimeoutExpired: print(moment, flush=True); program.kill()`;
 
 test('a program that is continued at any moment of its move is continued where it goes', async () => {
-  const moments = Array.from({ length: 25 }, (_unused, index) => String(5 * index));
-  const done = await lab.exec('n1', ['/usr/bin/python3', '-c', CONTINUER, ...sample(moments, 5)], {
+  const delaysMs = Array.from({ length: 25 }, (_unused, index) => String(5 * index));
+  const done = await lab.exec('n1', ['/usr/bin/python3', '-c', CONTINUER, ...sample(delaysMs, 5)], {
     timeoutMs: 600_000,
   });
   expect(done.stderr + done.stdout).toBe('');
 }, 600_000);
 
 test('a signal at any moment of a move ends the call it finds the program in', async () => {
-  const moments = Array.from({ length: 200 }, (_unused, index) => String(3 * index));
-  const victim = compileVictim('interrupted', scratch.path);
-  const done = await lab.exec('n1', ['/usr/bin/python3', '-c', INTERRUPTER, victim, ...sample(moments, 3)], {
-    timeoutMs: 1_500_000,
-  });
+  const delaysMs = Array.from({ length: 200 }, (_unused, index) => String(3 * index));
+  const fixture = compileFixture('interrupted', scratch.path);
+  const done = await lab.exec(
+    'n1',
+    ['/usr/bin/python3', '-c', INTERRUPTER, fixture, ...sample(delaysMs, 3)],
+    {
+      timeoutMs: 1_500_000,
+    },
+  );
   expect(done.stdout).toBe('');
 }, 1_500_000);
 
 test('a timer that goes off while its program is dumped is heard, once', async () => {
   const stop = `${scratch.path}/timers-end`;
-  const running = lab.exec('n1', [compileVictim('timers', scratch.path), stop], { timeoutMs: 100_000 });
+  const running = lab.exec('n1', [compileFixture('timers', scratch.path), stop], { timeoutMs: 100_000 });
   const pid = await pidOf(lab, 'timers');
-  const hops = `for node in n2 n3 n1; do migrate --mode copy ${pid} $node || exit; done`;
-  expect(await lab.exec('n1', ['sh', '-c', hops], { timeoutMs: 80_000 })).toMatchObject({
+  const script = `for node in n2 n3 n1; do migrate --mode copy ${pid} $node || exit; done`;
+  expect(await lab.exec('n1', ['sh', '-c', script], { timeoutMs: 80_000 })).toMatchObject({
     code: 0,
     stderr: '',
   });

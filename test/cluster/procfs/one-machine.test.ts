@@ -1,12 +1,12 @@
 // The distribution's ps, top and pstree over a cluster of three nodes whose clocks differ, compared with what
 // each node's own kernel says.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, move } from '../../helpers/migration';
+import { eventually, migrateTo } from '../../helpers/migration';
 import { NodeShell } from '../../helpers/node-shell';
 import type { CommandResult } from '../../helpers/running';
 
 const NODES = ['n1', 'n2', 'n3'] as const;
-const MOVED_EACH = 10;
+const MIGRATED_PER_NODE = 10;
 const OFFSET_S = 5000;
 const USER = 1234;
 
@@ -41,21 +41,24 @@ let lab: Lab;
 const shells = new Map<string, NodeShell>();
 /** The shell whose children the processes of a node are. */
 const parents = new Map<string, number>();
-const moved: number[] = [];
+const migratedPids: number[] = [];
 let all: number[] = [];
 
-const at = (node: string): NodeShell => shells.get(node) ?? new NodeShell(lab, node);
+const shellOf = (node: string): NodeShell => shells.get(node) ?? new NodeShell(lab, node);
 
 /** What a tool says when all nodes have answered it: one that is busy for a second is shown as it was. */
-async function said(node: string, command: string): Promise<string> {
+async function runUntilAllReply(node: string, command: string): Promise<string> {
   return eventually(
-    () => at(node).run(`${command} 2>&1`),
+    () => shellOf(node).run(`${command} 2>&1`),
     (text) => !text.includes('did not answer'),
   );
 }
 
-async function listed(node: string): Promise<Row[]> {
-  const text = await said(node, 'krgps -ww -C sleep,awk,mawk -o pid=,ppid=,user=,stat=,times=,etimes=,args=');
+async function listProcesses(node: string): Promise<Row[]> {
+  const text = await runUntilAllReply(
+    node,
+    'krgps -ww -C sleep,awk,mawk -o pid=,ppid=,user=,stat=,times=,etimes=,args=',
+  );
   return text
     .split('\n')
     .map((line) => /^\s*(\d+)\s+(\d+)\s+(\S+)\s+(\S+)\s+(\d+)\s+(\d+)\s+(.*)$/.exec(line) ?? [])
@@ -75,15 +78,15 @@ beforeAll(async () => {
   for (const node of NODES) shells.set(node, new NodeShell(lab, node));
   for (const [index, node] of NODES.entries()) {
     const count = 32 + (index === 0 ? 2 : 0);
-    const started = await at(node).run(
+    const started = await shellOf(node).run(
       `echo $$; for i in $(seq ${count}); do sleep 98765 & echo $!; done; nice -n 19 awk 'BEGIN{for(;;);}' & echo $!; python3 -c 'import os; os.setgid(${USER}); os.setuid(${USER}); os.execvp("sleep", ["sleep", "98766"])' & echo $!; while pgrep -P $$ -x 'bash|nice|python3' >/dev/null; do sleep 0.1; done`,
     );
     const [shell = 0, ...children] = started.split('\n').map(Number);
     parents.set(node, shell);
     const target = NODES[(index + 1) % NODES.length] ?? 'n1';
-    const movers = [...children.slice(0, MOVED_EACH - 1), children.at(-2) ?? 0];
-    for (const pid of movers) await move(lab, pid, target, node);
-    moved.push(...movers);
+    const toMigrate = [...children.slice(0, MIGRATED_PER_NODE - 1), children.at(-2) ?? 0];
+    for (const pid of toMigrate) await migrateTo(lab, pid, target, node);
+    migratedPids.push(...toMigrate);
   }
 }, 300_000);
 
@@ -95,13 +98,13 @@ afterAll(async () => {
 test('from every node the same processes, each once, as the kernels of the nodes have them', async () => {
   const union = await Promise.all(
     NODES.map(async (node) =>
-      (await at(node).run(`python3 -c "${UNION.replaceAll('"', '\\"')}"`)).split('\n'),
+      (await shellOf(node).run(`python3 -c "${UNION.replaceAll('"', '\\"')}"`)).split('\n'),
     ),
   );
   const users = new Map(union.flat().map((line) => line.split(' ').map(Number) as [number, number]));
   all = [...users.keys()].sort((left, right) => left - right);
   expect(all.length).toBe(104);
-  const own = await said('n1', 'krgps --no-headers -o pid,nmigs');
+  const own = await runUntilAllReply('n1', 'krgps --no-headers -o pid,nmigs');
   expect(
     numbers(
       own
@@ -110,9 +113,9 @@ test('from every node the same processes, each once, as the kernels of the nodes
         .filter(([, nmigs]) => nmigs === '1')
         .map(([pid = '']) => pid),
     ),
-  ).toEqual(numbers(moved.map(String)));
+  ).toEqual(numbers(migratedPids.map(String)));
   for (const node of NODES) {
-    const rows = await listed(node);
+    const rows = await listProcesses(node);
     expect(rows.map(({ pid }) => pid).sort((left, right) => left - right)).toEqual(all);
     for (const row of rows) {
       const home = `n${row.pid >> 16}`;
@@ -129,13 +132,13 @@ test('from every node the same processes, each once, as the kernels of the nodes
 
 test('ps -ef, top and pstree show them too, and ps -ef in the words of a single machine', async () => {
   for (const node of NODES) {
-    const top = await said(node, 'krgtop -b -n1 -w 200');
+    const top = await runUntilAllReply(node, 'krgtop -b -n1 -w 200');
     expect(numbers([...top.matchAll(/^ *(\d+) .* (?:sleep|m?awk) *$/gm)].map(([, pid = '']) => pid))).toEqual(
       all,
     );
-    const tree = await said(node, 'krgpstree -p');
+    const tree = await runUntilAllReply(node, 'krgpstree -p');
     expect(numbers([...tree.matchAll(/(?:sleep|awk)\((\d+)\)/g)].map(([, pid = '']) => pid))).toEqual(all);
-    const full = await said(node, 'krgps -ef');
+    const full = await runUntilAllReply(node, 'krgps -ef');
     expect(full).toMatch(/^UID +PID +PPID +C STIME TTY +TIME CMD\n/);
     expect(
       numbers(
@@ -144,38 +147,40 @@ test('ps -ef, top and pstree show them too, and ps -ef in the words of a single 
         ),
       ),
     ).toEqual(all);
-    expect(numbers((await said(node, "krgpgrep -f '^sleep 98766'")).split('\n')).length).toBe(3);
+    expect(numbers((await runUntilAllReply(node, "krgpgrep -f '^sleep 98766'")).split('\n')).length).toBe(3);
   }
 }, 120_000);
 
 test('the CPU time of what moved goes on growing, and the sums are those of three machines', async () => {
   const times = async (): Promise<number[]> =>
-    (await listed('n1')).filter(({ args }) => args.startsWith('awk')).map((row) => row.times);
+    (await listProcesses('n1')).filter(({ args }) => args.startsWith('awk')).map((row) => row.times);
   const before = await times();
   expect(before).toHaveLength(3);
   await eventually(times, (now) => now.every((seconds, index) => seconds > (before[index] ?? 0)), 60_000);
   const count = async (file: string): Promise<number> =>
-    Number(await at('n1').run(`grep -c '^cpu[0-9]' ${file}`));
+    Number(await shellOf('n1').run(`grep -c '^cpu[0-9]' ${file}`));
   expect(await count('/run/krg/proc/stat')).toBe(3 * (await count('/proc/stat')));
   const total = async (file: string): Promise<number> =>
-    Number(await at('n1').run(`awk '/^MemTotal/ {print $2}' ${file}`));
+    Number(await shellOf('n1').run(`awk '/^MemTotal/ {print $2}' ${file}`));
   expect(await total('/run/krg/proc/meminfo')).toBe(3 * (await total('/proc/meminfo')));
-  expect(await at('n1').run('cat /run/krg/proc/nodes/n2/meminfo | head -1')).toBe(
-    await at('n2').run('head -1 /proc/meminfo'),
+  expect(await shellOf('n1').run('cat /run/krg/proc/nodes/n2/meminfo | head -1')).toBe(
+    await shellOf('n2').run('head -1 /proc/meminfo'),
   );
 }, 120_000);
 
 test('columns of krg and of ps stand side by side; SEE_LOCAL_PROC_STAT shows the figures of the node', async () => {
-  const [pid = 0] = moved;
+  const [pid = 0] = migratedPids;
   expect(
-    (await said('n3', `krgps --no-headers -o pid,node,home,ni,wchan -p ${pid}`)).trim().split(/\s+/),
+    (await runUntilAllReply('n3', `krgps --no-headers -o pid,node,home,ni,wchan -p ${pid}`))
+      .trim()
+      .split(/\s+/),
   ).toEqual([String(pid), 'n2', 'n1', '0', 'hrtimer_nanosleep']);
-  expect((await said('n3', 'krgps --no-headers -u 1234 -o home,user,args')).trim()).toMatch(
+  expect((await runUntilAllReply('n3', 'krgps --no-headers -u 1234 -o home,user,args')).trim()).toMatch(
     /^(n\d +\d+ +sleep 98766\n?){3}$/,
   );
   const memory = "krgtop -b -n1 | awk '/^MiB Mem/ {print int($4)}'";
   const [cluster = 0, local = 0] = (
-    await at('n2').run(`(${memory}); (krgcapset -d +SEE_LOCAL_PROC_STAT; ${memory})`)
+    await shellOf('n2').run(`(${memory}); (krgcapset -d +SEE_LOCAL_PROC_STAT; ${memory})`)
   )
     .split('\n')
     .map(Number);
@@ -183,46 +188,46 @@ test('columns of krg and of ps stand side by side; SEE_LOCAL_PROC_STAT shows the
 }, 120_000);
 
 test('what a user may read of a process is what they could read on its node', async () => {
-  const [root = 0] = moved;
+  const [root = 0] = migratedPids;
   const read = (pid: number, file: string): Promise<string> =>
-    at('n1').run(
+    shellOf('n1').run(
       `python3 -c 'import os; os.setgid(${USER}); os.setuid(${USER}); print(len(open("/run/krg/proc/${pid}/${file}").read()) > 0)' || echo refused`,
     );
   expect(await read(root, 'cmdline')).toBe('True');
   expect(await read(root, 'environ')).toBe('refused');
   const own =
-    (await listed('n1')).find(({ user, pid }) => user === String(USER) && pid >> 16 === 3)?.pid ?? 0;
+    (await listProcesses('n1')).find(({ user, pid }) => user === String(USER) && pid >> 16 === 3)?.pid ?? 0;
   expect(await read(own, 'status')).toBe('True');
-  expect(await at('n1').run(`stat -c '%a %u' /run/krg/proc/${own} /run/krg/proc/${root}/environ`)).toBe(
+  expect(await shellOf('n1').run(`stat -c '%a %u' /run/krg/proc/${own} /run/krg/proc/${root}/environ`)).toBe(
     `555 ${USER}\n400 0`,
   );
   expect(
-    await at('n1').run(
+    await shellOf('n1').run(
       'ls /run/krg/proc | grep -x -e kmsg -e kcore -e sysrq-trigger -e kpagecount; echo > /run/krg/proc/x || echo no',
     ),
   ).toBe('no');
 });
 
 test('a node that does not answer is named, what it said last is marked, and nothing hangs', async () => {
-  const toldByN2 = (command: readonly string[]): Promise<CommandResult> =>
+  const runUntilN2Replies = (command: readonly string[]): Promise<CommandResult> =>
     eventually(
       () => lab.exec('n1', command),
       ({ stderr }) => !stderr.includes('node n2'),
     );
-  await said('n1', 'krgps -ef');
-  await lab.cut('n1', 'n3');
-  const shown = await toldByN2(['krgps', '-ef']);
-  expect(shown.stderr).toBe('krgps: node n3 did not answer; what it said last is marked\n');
+  await runUntilAllReply('n1', 'krgps -ef');
+  await lab.partition('n1', 'n3');
+  const output = await runUntilN2Replies(['krgps', '-ef']);
+  expect(output.stderr).toBe('krgps: node n3 did not answer; what it said last is marked\n');
   const marked = numbers(
-    [...shown.stdout.matchAll(/^\S+ +(\d+) .*\[n3\?\] (?:sleep|awk)/gm)].map(([, pid = '']) => pid),
+    [...output.stdout.matchAll(/^\S+ +(\d+) .*\[n3\?\] (?:sleep|awk)/gm)].map(([, pid = '']) => pid),
   );
   expect(marked.length).toBeGreaterThan(30);
   expect(
     numbers(
-      [...shown.stdout.matchAll(/^\S+ +(\d+) .*(?:sleep 9876|awk BEGIN)/gm)].map(([, pid = '']) => pid),
+      [...output.stdout.matchAll(/^\S+ +(\d+) .*(?:sleep 9876|awk BEGIN)/gm)].map(([, pid = '']) => pid),
     ),
   ).toEqual(all);
-  const states = await toldByN2([
+  const states = await runUntilN2Replies([
     'bash',
     '-c',
     `krgps --no-headers -o state -p ${marked[0]}; krgtop -b -n1 | head -3`,

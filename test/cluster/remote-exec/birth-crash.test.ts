@@ -4,18 +4,18 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
 import {
-  appeared,
+  waitForFileLine,
   eventually,
-  move,
-  PLACE,
-  readQuietly,
+  migrateTo,
+  PRINT_NODE,
+  readFileOrEmpty,
   scratchDirectory,
-  where,
+  locateProcess,
 } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import type { TestProcess } from '../../helpers/running';
 import { sample } from '../../helpers/sample';
 
-const MOMENTS = [
+const FAILPOINTS = [
   ['birth-described', 'n1'],
   ['target-prepared', 'n2'],
   ['birth-prepared', 'n1'],
@@ -28,88 +28,96 @@ const MOMENTS = [
   ['target-running', 'n2'],
   ['birth-done', 'n1'],
 ] as const;
-const COMMIT = 7; // the moments from here on come after it
+const COMMIT_INDEX = 7; // the moments from here on come after it
 const SAMPLED = 4; // moments for each agent that is killed
 
 const scratch = scratchDirectory();
-const crash = new CrashLab();
+const crashLab = new CrashLab();
 
 afterAll(async () => {
-  await crash.stop();
+  await crashLab.stop();
   scratch.remove();
 });
 
-interface Victim {
-  readonly child: Running;
+interface Fixture {
+  readonly child: TestProcess;
   readonly directory: string;
 }
 
 /** A program that writes where it began, and goes on when it reads a line. */
-function start(place: string): Victim {
+function start(placement: string): Fixture {
   const directory = mkdtempSync(join(scratch.path, 'birth-'));
-  const program = `${PLACE} >> ${directory}/ran; read -r line; echo "got $line"; exit 7`;
-  const child = crash.lab.spawn('n1', [
+  const program = `${PRINT_NODE} >> ${directory}/ran; read -r line; echo "got $line"; exit 7`;
+  const child = crashLab.lab.spawn('n1', [
     'bash',
     '-c',
-    `krgrun ${place} sh -c '${program}' <&0 & echo $! > ${directory}/pid; wait $!; echo "status $?"`,
+    `krgrun ${placement} sh -c '${program}' <&0 & echo $! > ${directory}/pid; wait $!; echo "status $?"`,
   ]);
   return { child, directory };
 }
 
-async function hold(place: string, [point, node]: readonly [string, string]): Promise<Victim> {
-  await crash.ready();
-  crash.arm(node, point);
-  const victim = start(place);
+async function pauseAt(placement: string, [point, node]: readonly [string, string]): Promise<Fixture> {
+  await crashLab.ensureReady();
+  crashLab.arm(node, point);
+  const fixture = start(placement);
   await eventually(
-    () => Promise.resolve(crash.isReached(node, point)),
-    (is) => is,
+    () => Promise.resolve(crashLab.isReached(node, point)),
+    (isTrue) => isTrue,
   );
-  return victim;
+  return fixture;
 }
 
 async function killAgent(node: string): Promise<void> {
-  const old = await crash.killAgent(node);
-  crash.releaseAll();
-  await crash.agentIsBack(node, old);
+  const oldAgentPid = await crashLab.killAgent(node);
+  crashLab.releaseAll();
+  await crashLab.waitForAgentRestart(node, oldAgentPid);
   await eventually(
-    () => crash.shell('n1').run('krgrun --node n2 true && echo ok'),
+    () => crashLab.shell('n1').run('krgrun --node n2 true && echo ok'),
     (text) => text === 'ok',
   );
 }
 
 /** What became of it: everything its parent saw, and where it began. */
-async function endOf({ child, directory }: Victim): Promise<{ stdout: string; stderr: string; ran: string }> {
+async function collectOutcome({
+  child,
+  directory,
+}: Fixture): Promise<{ stdout: string; stderr: string; ran: string }> {
   await eventually(
-    () => Promise.resolve(child.hasEnded || readQuietly(`${directory}/ran`) !== ''),
-    (is) => is,
+    () => Promise.resolve(child.hasEnded || readFileOrEmpty(`${directory}/ran`) !== ''),
+    (isTrue) => isTrue,
   );
   child.stdin.end('hello\n');
   const { stdout, stderr } = await child.result();
-  return { stdout, stderr: stderr.replace(/bash: line \d+: +/, ''), ran: readQuietly(`${directory}/ran`) };
+  return {
+    stdout,
+    stderr: stderr.replace(/bash: line \d+: +/, ''),
+    ran: readFileOrEmpty(`${directory}/ran`),
+  };
 }
 
 /**
  * Starts programs until one is held on its way to another node: one that does not go, because that is not
  * known to have room yet, is ended.
  */
-async function startBest(): Promise<{ victim: Victim; reached: string }> {
+async function startBest(): Promise<{ fixture: Fixture; reached: string }> {
   return eventually(
     async () => {
-      const victim = start('--best');
-      const heldAt = (): string => ['n2', 'n3'].find((other) => crash.isReached(other, 'target-held')) ?? '';
+      const fixture = start('--best');
+      const pausedOn = (): string =>
+        ['n2', 'n3'].find((other) => crashLab.isReached(other, 'target-held')) ?? '';
       const reached = await eventually(
-        () => Promise.resolve(heldAt()),
-        (other) => other !== '' || readQuietly(`${victim.directory}/ran`) !== '',
+        () => Promise.resolve(pausedOn()),
+        (other) => other !== '' || readFileOrEmpty(`${fixture.directory}/ran`) !== '',
       );
-      if (reached === '') await endOf(victim);
-      return { victim, reached };
+      if (reached === '') await collectOutcome(fixture);
+      return { fixture, reached };
     },
     ({ reached }) => reached !== '',
     40_000,
   );
 }
 
-const WENT = { stdout: 'got hello\nstatus 7\n', stderr: '', ran: 'n2\n' };
+const LAUNCHED = { stdout: 'got hello\nstatus 7\n', stderr: '', ran: 'n2\n' };
 const REFUSED = {
   stdout: 'status 1\n',
   stderr: expect.stringMatching(/^krgrun: [^\n]+\n$/) as string,
@@ -119,75 +127,77 @@ const REFUSED = {
 describe.each([
   ['home', 'n1'],
   ['target', 'n2'],
-])('the agent of its %s is killed', (_of, node) => {
-  const moments = MOMENTS.map((moment, index) => [moment[0], moment, index >= COMMIT] as const);
-  test.each(sample(moments, SAMPLED))(
+])('the agent of its %s is killed', (_role, node) => {
+  const failpoints = FAILPOINTS.map(
+    (failpoint, index) => [failpoint[0], failpoint, index >= COMMIT_INDEX] as const,
+  );
+  test.each(sample(failpoints, SAMPLED))(
     'at %s',
-    async (_point, moment, isCommitted) => {
-      const victim = await hold('--node n2', moment);
+    async (_point, failpoint, isCommitted) => {
+      const fixture = await pauseAt('--node n2', failpoint);
       await killAgent(node);
-      const seen = await endOf(victim);
-      const mayBeEarly = node === 'n2' && moment[0] === 'birth-described'; // it is back before it is asked
-      expect([isCommitted || (mayBeEarly && seen.ran !== '') ? WENT : REFUSED]).toEqual([seen]);
-      expect(await crash.left()).toBe('');
+      const observed = await collectOutcome(fixture);
+      const mayBeEarly = node === 'n2' && failpoint[0] === 'birth-described'; // it is back before it is asked
+      expect([isCommitted || (mayBeEarly && observed.ran !== '') ? LAUNCHED : REFUSED]).toEqual([observed]);
+      expect(await crashLab.findLeftovers()).toBe('');
     },
     120_000,
   );
 });
 
-test.each(MOMENTS.map((moment) => [moment[0], moment] as const))(
+test.each(FAILPOINTS.map((failpoint) => [failpoint[0], failpoint] as const))(
   'krgrun is killed at home at %s',
-  async (_point, moment) => {
-    const victim = await hold('--node n2', moment);
-    await crash.shell('n1').run(`kill -9 ${await appeared(`${victim.directory}/pid`)}`);
-    crash.releaseAll();
-    const { stdout } = await victim.child.result();
+  async (_point, failpoint) => {
+    const fixture = await pauseAt('--node n2', failpoint);
+    await crashLab.shell('n1').run(`kill -9 ${await waitForFileLine(`${fixture.directory}/pid`)}`);
+    crashLab.releaseAll();
+    const { stdout } = await fixture.child.result();
     expect(stdout).toBe('status 137\n');
-    expect(await crash.left()).toBe('');
+    expect(await crashLab.findLeftovers()).toBe('');
   },
   120_000,
 );
 
 test('a signal ends krgrun at once while it waits, and nothing begins anywhere', async () => {
-  const victim = await hold('--node n2', ['birth-held', 'n1']);
-  await crash.shell('n1').run(`kill -TERM ${await appeared(`${victim.directory}/pid`)}`);
-  expect((await victim.child.result()).stdout).toBe('status 143\n');
-  crash.releaseAll();
-  expect(await crash.left()).toBe('');
-  expect(readQuietly(`${victim.directory}/ran`)).toBe('');
+  const fixture = await pauseAt('--node n2', ['birth-held', 'n1']);
+  await crashLab.shell('n1').run(`kill -TERM ${await waitForFileLine(`${fixture.directory}/pid`)}`);
+  expect((await fixture.child.result()).stdout).toBe('status 143\n');
+  crashLab.releaseAll();
+  expect(await crashLab.findLeftovers()).toBe('');
+  expect(readFileOrEmpty(`${fixture.directory}/ran`)).toBe('');
 }, 120_000);
 
 test('a process that comes to be the deputy late, here because it was stopped, is waited for', async () => {
-  const victim = await hold('--node n2', ['birth-committed', 'n1']);
-  const pid = await appeared(`${victim.directory}/pid`);
-  await crash.shell('n1').run(`kill -STOP ${pid}`);
-  crash.releaseAll();
-  await appeared(`${victim.directory}/ran`);
+  const fixture = await pauseAt('--node n2', ['birth-committed', 'n1']);
+  const pid = await waitForFileLine(`${fixture.directory}/pid`);
+  await crashLab.shell('n1').run(`kill -STOP ${pid}`);
+  crashLab.releaseAll();
+  await waitForFileLine(`${fixture.directory}/ran`);
   // a deputy that does not answer is given up after two seconds
   await new Promise((resolve) => setTimeout(resolve, 3000));
-  await crash.shell('n1').run(`kill -CONT ${pid}`);
-  expect(await endOf(victim)).toEqual(WENT);
-  expect(await crash.left()).toBe('');
+  await crashLab.shell('n1').run(`kill -CONT ${pid}`);
+  expect(await collectOutcome(fixture)).toEqual(LAUNCHED);
+  expect(await crashLab.findLeftovers()).toBe('');
 }, 120_000);
 
 test('a node that is slow to make a place is waited for', async () => {
-  const victim = await hold('--node n2', ['target-prepared', 'n2']);
+  const fixture = await pauseAt('--node n2', ['target-prepared', 'n2']);
   // one that is there answers most questions within five seconds
   await new Promise((resolve) => setTimeout(resolve, 6000));
-  crash.releaseAll();
-  expect(await endOf(victim)).toEqual(WENT);
-  expect(await crash.left()).toBe('');
+  crashLab.releaseAll();
+  expect(await collectOutcome(fixture)).toEqual(LAUNCHED);
+  expect(await crashLab.findLeftovers()).toBe('');
 }, 120_000);
 
 test('whoever moves it before its birth is over waits for that', async () => {
-  const victim = await hold('--node n2', ['birth-done', 'n1']);
-  const pid = Number(await appeared(`${victim.directory}/pid`));
-  const moved = move(crash.lab, pid, 'n3');
-  expect(await where(crash.lab, pid)).toBe('n2');
-  crash.releaseAll();
-  await moved;
-  expect(await where(crash.lab, pid)).toBe('n3');
-  expect(await endOf(victim)).toEqual(WENT);
+  const fixture = await pauseAt('--node n2', ['birth-done', 'n1']);
+  const pid = Number(await waitForFileLine(`${fixture.directory}/pid`));
+  const migration = migrateTo(crashLab.lab, pid, 'n3');
+  expect(await locateProcess(crashLab.lab, pid)).toBe('n2');
+  crashLab.releaseAll();
+  await migration;
+  expect(await locateProcess(crashLab.lab, pid)).toBe('n3');
+  expect(await collectOutcome(fixture)).toEqual(LAUNCHED);
 }, 120_000);
 
 test.each([
@@ -196,11 +206,11 @@ test.each([
 ] as const)(
   'its shim is killed at %s',
   async (point, expected) => {
-    const victim = await hold('--node n2', [point, 'n1']);
-    await crash.killMatching('n2', '[k]rg-shim');
-    crash.releaseAll();
-    expect(await endOf(victim)).toMatchObject(expected);
-    expect(await crash.left()).toBe('');
+    const fixture = await pauseAt('--node n2', [point, 'n1']);
+    await crashLab.killMatching('n2', '[k]rg-shim');
+    crashLab.releaseAll();
+    expect(await collectOutcome(fixture)).toMatchObject(expected);
+    expect(await crashLab.findLeftovers()).toBe('');
   },
   120_000,
 );
@@ -210,15 +220,19 @@ test.each([
   ['target', 'n2'],
 ])(
   'with --best it begins at home when the agent of its %s is killed before the commit',
-  async (_of, node) => {
-    await crash.ready();
-    await crash.shell('n1').run("for i in 1 2 3 4; do nice -n 19 awk 'BEGIN{for(;;);}' >&- & done");
-    for (const other of ['n2', 'n3']) crash.arm(other, 'target-held');
-    const { victim, reached } = await startBest();
+  async (_role, node) => {
+    await crashLab.ensureReady();
+    await crashLab.shell('n1').run("for i in 1 2 3 4; do nice -n 19 awk 'BEGIN{for(;;);}' >&- & done");
+    for (const other of ['n2', 'n3']) crashLab.arm(other, 'target-held');
+    const { fixture, reached } = await startBest();
     await killAgent(node === 'n1' ? 'n1' : reached);
-    expect(await endOf(victim)).toEqual({ stdout: 'got hello\nstatus 7\n', stderr: '', ran: 'n1\n' });
-    await crash.shell('n1').run('kill $(jobs -p)');
-    expect(await crash.left()).toBe('');
+    expect(await collectOutcome(fixture)).toEqual({
+      stdout: 'got hello\nstatus 7\n',
+      stderr: '',
+      ran: 'n1\n',
+    });
+    await crashLab.shell('n1').run('kill $(jobs -p)');
+    expect(await crashLab.findLeftovers()).toBe('');
   },
   120_000,
 );

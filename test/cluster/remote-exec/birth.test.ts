@@ -3,7 +3,14 @@
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
-import { appeared, compileVictim, eventually, move, PLACE, scratchDirectory } from '../../helpers/migration';
+import {
+  waitForFileLine,
+  compileFixture,
+  eventually,
+  migrateTo,
+  PRINT_NODE,
+  scratchDirectory,
+} from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
@@ -20,26 +27,27 @@ afterAll(async () => {
   scratch.remove();
 });
 
-interface Ran {
+interface ShellResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-async function shell(script: string, stdin = ''): Promise<Ran> {
+async function shell(script: string, stdin = ''): Promise<ShellResult> {
   return lab.exec('n1', ['bash', '-c', `cd ${scratch.path}; ${script}`], { stdin, timeoutMs: 60_000 });
 }
 
 /** Runs a script at home and away: `RUN` in it is krgrun. Both must show the same. */
-async function alike(script: string): Promise<Ran> {
-  const at = (place: string): Promise<Ran> => shell(script.replaceAll('RUN', `krgrun ${place}`));
-  const home = await at('--home');
-  expect(await at('--node n2')).toEqual(home);
+async function expectSameAsAtHome(script: string): Promise<ShellResult> {
+  const runWith = (placement: string): Promise<ShellResult> =>
+    shell(script.replaceAll('RUN', `krgrun ${placement}`));
+  const home = await runWith('--home');
+  expect(await runWith('--node n2')).toEqual(home);
   return home;
 }
 
 /** Who was born where, by the journal of n1. */
-async function births(): Promise<string> {
+async function listLaunches(): Promise<string> {
   return (await shell('krgadm log')).stdout
     .split('\n')
     .filter((line) => / birth /.test(line))
@@ -51,22 +59,24 @@ test('everything a program inherits is as at home', async () => {
   writeFileSync(join(scratch.path, 'input'), '0123456789');
   writeFileSync(join(scratch.path, 'added'), '');
   chmodSync(join(scratch.path, 'added'), 0o666);
-  const seen = await alike(
+  const observed = await expectSameAsAtHome(
     `ulimit -n 300; ulimit -S -c 0; exec 5< input 6<&5 8>> added 9< /dev/null; read -r -N 3 -u 5; /usr/bin/python3 ${INHERITED} become RUN /usr/bin/python3 ${INHERITED} a 'b  c' 2>&1 < input | cat`,
   );
-  expect(seen).toMatchObject({ code: 0, stderr: '' });
-  expect(seen.stdout).toContain('ids: ((1234, 1234, 1234), (1235, 1235, 1235), [4, 27])\ntimer: [3000');
-  expect(seen.stdout).toMatch(/\nenvironment: 13\d{5} /);
-  expect(seen.stdout).toMatch(/\n5: \S+\/input 100644 100000 at 3\n6: \S+\/input 100644 100000 at 3\n/);
-  expect(seen.stdout).toContain('(6, 5)');
-  expect(await births()).toMatch(/\(python3\) was born on n2: krgrun --node/);
+  expect(observed).toMatchObject({ code: 0, stderr: '' });
+  expect(observed.stdout).toContain('ids: ((1234, 1234, 1234), (1235, 1235, 1235), [4, 27])\ntimer: [3000');
+  expect(observed.stdout).toMatch(/\nenvironment: 13\d{5} /);
+  expect(observed.stdout).toMatch(/\n5: \S+\/input 100644 100000 at 3\n6: \S+\/input 100644 100000 at 3\n/);
+  expect(observed.stdout).toContain('(6, 5)');
+  expect(await listLaunches()).toMatch(/\(python3\) was born on n2: krgrun --node/);
 });
 
 test('as leader of a session with a terminal, of one without, and of a process group', async () => {
-  const look = `/usr/bin/python3 ${INHERITED} | grep -v '^[0-9]*: /dev/pts'`;
-  await alike(`script -qec "RUN /usr/bin/python3 ${INHERITED}" /dev/null < /dev/null | tr -d '\\r'`);
-  await alike(`setsid RUN ${look}`);
-  await alike(`set -m; RUN ${look}`);
+  const probe = `/usr/bin/python3 ${INHERITED} | grep -v '^[0-9]*: /dev/pts'`;
+  await expectSameAsAtHome(
+    `script -qec "RUN /usr/bin/python3 ${INHERITED}" /dev/null < /dev/null | tr -d '\\r'`,
+  );
+  await expectSameAsAtHome(`setsid RUN ${probe}`);
+  await expectSameAsAtHome(`set -m; RUN ${probe}`);
 });
 
 test.each([
@@ -83,7 +93,7 @@ test('a command that cannot be executed: what the shell says, and its status', a
   writeFileSync(join(scratch.path, 'plain'), 'echo plain "$1"\n', { mode: 0o755 });
   writeFileSync(join(scratch.path, 'bad'), '#!/nonexistent\n', { mode: 0o755 });
   for (const command of ['nosuchcommand', './nosuchfile', '/etc/passwd', '.', './plain one', './bad'])
-    await alike(`RUN ${command}`);
+    await expectSameAsAtHome(`RUN ${command}`);
   expect(await shell('krgrun --node n2 nosuchcommand')).toMatchObject({
     code: 127,
     stdout: '',
@@ -98,16 +108,16 @@ test('a command that cannot be executed: what the shell says, and its status', a
 test('with any of its standard streams closed', async () => {
   const list = "sh -c 'cd /proc/self/fd; for i in 0 1 2; do [ -e $i ] && echo $i >> '$PWD'/open; done; true'";
   for (const closed of ['0<&-', '1>&-', '2>&-', '0<&- 1>&- 2>&-'])
-    await alike(`: > open; RUN ${list} ${closed}; cat open`);
+    await expectSameAsAtHome(`: > open; RUN ${list} ${closed}; cat open`);
 });
 
 test('64 MiB through its standard input and output, byte for byte', async () => {
   const done = await shell(
     'head -c 67108864 /dev/urandom > big; krgrun --node n2 cat < <(cat big) | cmp - big && krgrun --node n2 md5sum < big; md5sum < big; rm big',
   );
-  const [away = '', home] = done.stdout.split('\n');
+  const [remote = '', home] = done.stdout.split('\n');
   expect(done).toMatchObject({ code: 0, stderr: '' });
-  expect(away).toBe(home);
+  expect(remote).toBe(home);
   expect(
     (
       await shell(
@@ -118,25 +128,27 @@ test('64 MiB through its standard input and output, byte for byte', async () => 
 });
 
 test('files, offsets and locks that it has in common with others', async () => {
-  await alike(
+  await expectSameAsAtHome(
     'rm -f log; (echo 1; RUN sh -c "echo 2; echo 3 >&2; echo 4"; echo 5) > log 2>&1; (echo 6; RUN echo 7; echo 8) >> log; cat log',
   );
-  await alike('seq 5 > lines; (read a; RUN sh -c "read b; echo b=\\$b"; read c; echo a=$a c=$c) < lines');
-  await alike('flock lock RUN sh -c "flock -n lock true; echo \\$?"; flock -n lock echo free');
+  await expectSameAsAtHome(
+    'seq 5 > lines; (read a; RUN sh -c "read b; echo b=\\$b"; read c; echo a=$a c=$c) < lines',
+  );
+  await expectSameAsAtHome('flock lock RUN sh -c "flock -n lock true; echo \\$?"; flock -n lock echo free');
 });
 
 test('it moves on and comes home like any other, and its parent hears of its end', async () => {
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `krgrun --node n2 ${compileVictim('counter', scratch.path)} ${scratch.path}/count & echo $! > ${scratch.path}/counter.pid; wait $!; echo status $?`,
+    `krgrun --node n2 ${compileFixture('counter', scratch.path)} ${scratch.path}/count & echo $! > ${scratch.path}/counter.pid; wait $!; echo status $?`,
   ]);
-  const pid = Number(await appeared(`${scratch.path}/counter.pid`));
-  const shown = async (): Promise<string> =>
+  const pid = Number(await waitForFileLine(`${scratch.path}/counter.pid`));
+  const listProcess = async (): Promise<string> =>
     (await shell(`krgps --no-headers -o node,home,nmigs,comm -p ${pid}`)).stdout.replace(/ +/g, ' ').trim();
-  await eventually(shown, (text) => text === 'n2 n1 0 counter');
-  for (const node of ['n3', 'n1', 'n2']) await move(lab, pid, node);
-  expect(await shown()).toBe('n2 n1 3 counter');
+  await eventually(listProcess, (text) => text === 'n2 n1 0 counter');
+  for (const node of ['n3', 'n1', 'n2']) await migrateTo(lab, pid, node);
+  expect(await listProcess()).toBe('n2 n1 3 counter');
   await lab.exec('n1', ['kill', String(pid)]);
   const { stdout } = await running;
   const lines = readFileSync(`${scratch.path}/count`, 'utf8').trim().split('\n');
@@ -147,7 +159,7 @@ test('it moves on and comes home like any other, and its parent hears of its end
 
 test('what only a restore can carry begins there all the same; --lock and the filter go with it', async () => {
   expect(
-    await shell(`krgrun --node n2 --ipc ${PLACE}; (sleep 1 & exec krgrun --node n2 ${PLACE})`),
+    await shell(`krgrun --node n2 --ipc ${PRINT_NODE}; (sleep 1 & exec krgrun --node n2 ${PRINT_NODE})`),
   ).toMatchObject({ code: 0, stdout: 'n2\nn2\n', stderr: '' });
   const locked = lab.exec('n1', [
     'krgrun',
@@ -158,7 +170,7 @@ test('what only a restore can carry begins there all the same; --lock and the fi
     '-c',
     `echo $$ > ${scratch.path}/locked; exec sleep 5432`,
   ]);
-  const pid = Number(await appeared(`${scratch.path}/locked`));
+  const pid = Number(await waitForFileLine(`${scratch.path}/locked`));
   expect((await lab.exec('n1', ['migrate', String(pid), 'n3'])).stderr).toMatch(
     refusalText('locked-by-user', `krgcapset --unlock --pid ${pid}`),
   );
@@ -167,10 +179,10 @@ test('what only a restore can carry begins there all the same; --lock and the fi
 });
 
 test('krgrun under krgrun: the filter that is inherited at home is in force there, too', async () => {
-  const look = 'grep ^Seccomp /proc/self/status';
-  const home = await shell(`krgrun --home ${look}`);
+  const probe = 'grep ^Seccomp /proc/self/status';
+  const home = await shell(`krgrun --home ${probe}`);
   expect(home.stdout).toMatch(/^Seccomp:\t2\nSeccomp_filters:\t1\n$/);
-  expect(await shell(`krgrun --home sh -c 'exec krgrun --node n2 ${look}'`)).toEqual(home);
+  expect(await shell(`krgrun --home sh -c 'exec krgrun --node n2 ${probe}'`)).toEqual(home);
 });
 
 test('an alarm that was set before goes off there', async () => {
@@ -200,11 +212,11 @@ test.each([
     '--best',
     'a command is missing: krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...',
   ],
-])('krgrun %s is refused', async (options, sentence) => {
+])('krgrun %s is refused', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,
     stdout: '',
-    stderr: `krgrun: ${sentence}\n`,
+    stderr: `krgrun: ${message}\n`,
   });
 });
 
@@ -227,16 +239,16 @@ test('--best leaves a busy node and stays on an idle one; without an option the 
     ],
     { timeoutMs: 120_000 },
   );
-  const best = async (): Promise<string> => (await shell(`krgrun --best ${PLACE}`)).stdout.trim();
+  const best = async (): Promise<string> => (await shell(`krgrun --best ${PRINT_NODE}`)).stdout.trim();
   await eventually(best, (node) => node !== 'n1' && node !== '');
   // nothing is moved automatically here
-  expect((await shell(`krgrun ${PLACE}; krgrun --home ${PLACE}`)).stdout).toBe('n1\nn1\n');
+  expect((await shell(`krgrun ${PRINT_NODE}; krgrun --home ${PRINT_NODE}`)).stdout).toBe('n1\nn1\n');
   await shell('krgadm cluster start');
   await eventually(
-    async () => (await shell(`krgrun ${PLACE}`)).stdout.trim(),
+    async () => (await shell(`krgrun ${PRINT_NODE}`)).stdout.trim(),
     (node) => node !== 'n1' && node !== '',
   );
-  expect((await shell(`krgrun --home ${PLACE}`)).stdout).toBe('n1\n');
+  expect((await shell(`krgrun --home ${PRINT_NODE}`)).stdout).toBe('n1\n');
   await shell('krgadm cluster stop --stay');
   writeFileSync(`${scratch.path}/busy`, '');
   await loops;

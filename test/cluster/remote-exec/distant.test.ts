@@ -2,26 +2,26 @@
 // stays; whoever dies, every command runs.
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ATTACKER, rightsOf } from '../../helpers/attacker';
+import { ATTACKER, setprivFor } from '../../helpers/attacker';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, PLACE, scratchDirectory } from '../../helpers/migration';
-import { askAgent } from '../../helpers/node-client';
-import type { CommandResult, Running } from '../../helpers/running';
+import { compileFixture, eventually, PRINT_NODE, scratchDirectory } from '../../helpers/migration';
+import { callAgent } from '../../helpers/node-client';
+import type { CommandResult, TestProcess } from '../../helpers/running';
 
 const scratch = scratchDirectory();
 const INHERITED = join(__dirname, '../../victims/inherited.py');
-const GIVE = 'krgcapset -d +CAN_MIGRATE,DISTANT_FORK';
+const GRANT_CAPABILITIES = 'krgcapset -d +CAN_MIGRATE,DISTANT_FORK';
 let lab: Lab;
 let busy: string;
-const load: Running[] = [];
+const load: TestProcess[] = [];
 
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
-  busy = compileVictim('busy', scratch.path);
+  busy = compileFixture('busy', scratch.path);
   lab = await startLab({ nodes: 2, balance: true });
   for (let count = 0; count < 2; count++) load.push(lab.spawn('n1', ['sh', '-c', 'while :; do :; done']));
   await eventually(
-    async () => (await shell(`krgrun ${PLACE}`)).stdout,
+    async () => (await shell(`krgrun ${PRINT_NODE}`)).stdout,
     (name) => name === 'n2\n',
     60_000,
   ); // n1 is known to be busy
@@ -37,17 +37,17 @@ async function shell(script: string, timeoutMs = 60_000): Promise<CommandResult>
 }
 
 /** How many programs of that name n1 has had born elsewhere. */
-async function births(comm: string): Promise<number> {
-  const log = await askAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
-  if (!log.ok) throw new Error(log.error.sentence);
+async function countLaunches(comm: string): Promise<number> {
+  const log = await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
+  if (!log.ok) throw new Error(log.error.message);
   return log.value.entries.filter(({ kind, text }) => kind === 'birth' && text.includes(`(${comm})`)).length;
 }
 
 /** Lets n1 learn that a program of that name computes for long: runs it until one is born elsewhere. */
-async function teach(command: string, comm: string): Promise<void> {
-  const before = await births(comm);
+async function trainPlacement(command: string, comm: string): Promise<void> {
+  const before = await countLaunches(comm);
   await eventually(
-    async () => (await shell(`${GIVE}; ${command}; true`), await births(comm)),
+    async () => (await shell(`${GRANT_CAPABILITIES}; ${command}; true`), await countLaunches(comm)),
     (count) => count > before,
     60_000,
   );
@@ -57,52 +57,65 @@ async function teach(command: string, comm: string): Promise<void> {
  * Runs a script until all `count` programs of that name in it are born elsewhere: who is not answered within
  * a second begins at home. Each time it has to end as `home` did.
  */
-async function allBorn(script: string, comm: string, count: number, home: CommandResult): Promise<void> {
+async function expectAllLaunchedRemotely(
+  script: string,
+  comm: string,
+  count: number,
+  home: CommandResult,
+): Promise<void> {
   await eventually(
     async () => {
-      const before = await births(comm);
-      expect(await shell(`${GIVE}; ${script}`)).toEqual(home);
-      return (await births(comm)) - before;
+      const before = await countLaunches(comm);
+      expect(await shell(`${GRANT_CAPABILITIES}; ${script}`)).toEqual(home);
+      return (await countLaunches(comm)) - before;
     },
-    (born) => born === count,
+    (launched) => launched === count,
   );
 }
 
 /** Six at once, each with a pipe before it, a file behind it and a status of its own. */
-const SIX =
+const SIX_JOBS =
   'for i in 1 2 3 4 5 6; do (seq $i | ./busy 250 $i > out.$i; echo $i ${PIPESTATUS[1]} $(md5sum < out.$i) >> ended) & done; wait; sort ended; rm ended out.*';
 
-async function right(): Promise<string> {
+async function expectedOutput(): Promise<string> {
   return (
     await lab.exec('n2', ['bash', '-c', 'for i in 1 2 3 4 5 6; do echo $i $i $(seq $i | md5sum); done'])
   ).stdout;
 }
 
 test('commands of a shell with it are born on the node that is free; pipes, files and statuses are theirs', async () => {
-  await teach('./busy 400 0 < /dev/null', 'busy');
-  const before = await births('busy');
-  expect(await shell(`${GIVE}; ${SIX}`)).toMatchObject({ code: 0, stderr: '', stdout: await right() });
-  expect(await births('busy')).toBeGreaterThan(before);
+  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  const before = await countLaunches('busy');
+  expect(await shell(`${GRANT_CAPABILITIES}; ${SIX_JOBS}`)).toMatchObject({
+    code: 0,
+    stderr: '',
+    stdout: await expectedOutput(),
+  });
+  expect(await countLaunches('busy')).toBeGreaterThan(before);
 }, 120_000);
 
 test('what make 4.4 starts is, though all of it may take part in its job server', async () => {
-  await teach('MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ./busy 400 0 < /dev/null', 'busy');
+  await trainPlacement('MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ./busy 400 0 < /dev/null', 'busy');
 }, 120_000);
 
 test('what lives for milliseconds stays', async () => {
-  const before = await births('date');
+  const before = await countLaunches('date');
   expect(
-    (await shell(`${GIVE}; for i in $(seq 30); do date > /dev/null || echo failed; done; echo done`)).stdout,
+    (
+      await shell(
+        `${GRANT_CAPABILITIES}; for i in $(seq 30); do date > /dev/null || echo failed; done; echo done`,
+      )
+    ).stdout,
   ).toBe('done\n');
-  expect(await births('date')).toBe(before);
+  expect(await countLaunches('date')).toBe(before);
 });
 
 test('everything a program inherits is as at home', async () => {
   mkdirSync(join(scratch.path, 'same'), { recursive: true });
   writeFileSync(join(scratch.path, 'same/inherited.py'), 'sum(range(100_000_000))\n');
-  await teach('/usr/bin/python3 same/inherited.py', 'python3');
-  const look = `/usr/bin/python3 ${INHERITED} a 'b  c' 2>&1 5< ${busy} 8>> added < /dev/null | cat`;
-  await allBorn(look, 'python3', 1, await shell(look));
+  await trainPlacement('/usr/bin/python3 same/inherited.py', 'python3');
+  const probe = `/usr/bin/python3 ${INHERITED} a 'b  c' 2>&1 5< ${busy} 8>> added < /dev/null | cat`;
+  await expectAllLaunchedRemotely(probe, 'python3', 1, await shell(probe));
 }, 120_000);
 
 test('a script and a program by another name see the names they were called by', async () => {
@@ -114,12 +127,12 @@ test('a script and a program by another name see the names they were called by',
   writeFileSync(join(scratch.path, 'interpreter'), '#!./tool x\n', { mode: 0o755 });
   copyFileSync('/usr/bin/perl', join(scratch.path, 'named'));
   await shell('chmod +x named');
-  await teach('./tool warm', 'tool');
+  await trainPlacement('./tool warm', 'tool');
   const call = "./tool one 'two  three'; PATH=$PATH:.; tool four five; echo $?";
-  await allBorn(call, 'tool', 2, await shell(call));
+  await expectAllLaunchedRemotely(call, 'tool', 2, await shell(call));
   const renamed = `(exec -a funny ./named -e 'for (1..$ENV{LOOPS}) {} open(F, "/proc/self/cmdline"); print "$^X ", join(" ", @ARGV, <F>), "\\n"; exit 9' a b); echo $?`;
-  await teach(`export LOOPS=40000000; ${renamed}`, 'named'); // a birth is dear on a busy node, and must pay
-  expect(await shell(`${GIVE}; ${renamed}`)).toMatchObject({
+  await trainPlacement(`export LOOPS=40000000; ${renamed}`, 'named'); // a birth is dear on a busy node, and must pay
+  expect(await shell(`${GRANT_CAPABILITIES}; ${renamed}`)).toMatchObject({
     code: 0,
     stderr: '',
     stdout: (await shell(renamed)).stdout,
@@ -134,46 +147,47 @@ test('krgrun make -j of an ordinary user spreads with no other word', async () =
     'all: $(foreach i,1 2 3 4 5 6,made.$i)\nmade.%:\n\t../busy $(MS) 0 < Makefile > $@\n',
   );
   // make starts the program, or the shell that it is a line of
-  const made = async (): Promise<number> => (await births('busy')) + (await births('sh'));
-  const before = await made();
+  const countMakeLaunches = async (): Promise<number> =>
+    (await countLaunches('busy')) + (await countLaunches('sh'));
+  const before = await countMakeLaunches();
   let workMs = 125; // on a busy machine a birth costs more than these compute at first
   await eventually(
     async () => {
       workMs *= 2;
       expect(
         await shell(
-          `cd made; ${rightsOf(ATTACKER).join(' ')} krgrun make -s -j6 MS=${workMs} && cat made.* | md5sum; for i in 1 2 3 4 5 6; do cat Makefile; done | md5sum; rm made.*`,
+          `cd made; ${setprivFor(ATTACKER).join(' ')} krgrun make -s -j6 MS=${workMs} && cat made.* | md5sum; for i in 1 2 3 4 5 6; do cat Makefile; done | md5sum; rm made.*`,
         ),
       ).toMatchObject({ code: 0, stderr: '', stdout: expect.stringMatching(/^(\S+  -\n)\1$/) as string });
-      return made();
+      return countMakeLaunches();
     },
     (count) => count > before,
     60_000,
   );
-  expect(await births('make')).toBe(0);
+  expect(await countLaunches('make')).toBe(0);
 }, 120_000);
 
 // While some of it ran elsewhere it could not be saved.
 test('what a job starts is neither born elsewhere nor moved by itself', async () => {
-  await teach('./busy 400 0 < /dev/null', 'busy');
-  const before = await births('busy');
+  await trainPlacement('./busy 400 0 < /dev/null', 'busy');
+  const before = await countLaunches('busy');
   const { stdout } = await shell(`
-    ${GIVE}; krgcapset -k $$ -e +SURVIVE; ${SIX}; krgrun ${PLACE}
+    ${GRANT_CAPABILITIES}; krgcapset -k $$ -e +SURVIVE; ${SIX_JOBS}; krgrun ${PRINT_NODE}
     ./busy 60000 0 < /dev/null > /dev/null &
     for try in $(seq 60); do krgadm why $! | grep -o 'saved as one with' && break; sleep 0.5; done; kill $!`);
-  expect(stdout).toBe(`${await right()}n1\nsaved as one with\n`);
-  expect(await births('busy')).toBe(before);
+  expect(stdout).toBe(`${await expectedOutput()}n1\nsaved as one with\n`);
+  expect(await countLaunches('busy')).toBe(before);
 }, 120_000);
 
 test('memory that never answers who reads it holds up nobody else', async () => {
-  const far = join(scratch.path, 'far');
-  writeFileSync(far, '');
+  const hungFile = join(scratch.path, 'far');
+  writeFileSync(hungFile, '');
   writeFileSync(
     join(scratch.path, 'hang.py'),
     `import ctypes, os
 libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
-file = os.open('${far}', os.O_RDONLY)
+file = os.open('${hungFile}', os.O_RDONLY)
 os.fstat(file) # the kernel asks for its size
 page = ctypes.c_void_p(libc.mmap(None, 4096, 1, 2, file, 0))
 print('hangs', flush=True)
@@ -186,31 +200,31 @@ libc.execve(b'/usr/bin/tac', page, page)
     '-c',
     'echo $$; exec "$@"',
     '-',
-    compileVictim('silent-fs', scratch.path),
-    far,
+    compileFixture('silent-fs', scratch.path),
+    hungFile,
   ]);
-  const [, pid = ''] = await server.printed(/^(\d+)\nready$/m);
+  const [, pid = ''] = await server.waitForOutput(/^(\d+)\nready$/m);
   const hanging = lab.spawn(
     'n1',
-    [...rightsOf(ATTACKER), 'krgrun', '--home', '/usr/bin/python3', join(scratch.path, 'hang.py')],
+    [...setprivFor(ATTACKER), 'krgrun', '--home', '/usr/bin/python3', join(scratch.path, 'hang.py')],
     { cwd: '/' },
   );
-  await hanging.printed(/^(hangs)$/m);
-  const watcher = await helper();
+  await hanging.waitForOutput(/^(hangs)$/m);
+  const watcher = await execMonitorPid();
   await lab.output('n1', ['kill', '-STOP', pid]);
   hanging.stdin.write('\n');
-  expect(await shell(`${GIVE}; sleep 3; ${SIX}`)).toMatchObject({
+  expect(await shell(`${GRANT_CAPABILITIES}; sleep 3; ${SIX_JOBS}`)).toMatchObject({
     code: 0,
     stderr: '',
-    stdout: await right(),
+    stdout: await expectedOutput(),
   });
-  expect(await helper()).toBe(watcher);
+  expect(await execMonitorPid()).toBe(watcher);
   await lab.output('n1', ['kill', '-KILL', pid]);
   hanging.kill('SIGKILL');
-  await lab.output('n1', ['umount', '--lazy', far]);
+  await lab.output('n1', ['umount', '--lazy', hungFile]);
 }, 120_000);
 
-async function helper(): Promise<string> {
+async function execMonitorPid(): Promise<string> {
   return await eventually(
     async () => (await lab.exec('n1', ['pgrep', '-x', 'krg-exec'])).stdout.trim(),
     (pid) => pid !== '',
@@ -218,45 +232,45 @@ async function helper(): Promise<string> {
 }
 
 test('krg-exec is killed while commands are on their way: all run, and it is back', async () => {
-  const keeper = lab.spawn('n1', ['bash', '-c', `${GIVE}; sleep 300; true`]); // somebody has the capability
-  const victim = await helper();
-  const running = shell(`${GIVE}; echo begun >> begun; ${SIX}`);
+  const capabilityHolder = lab.spawn('n1', ['bash', '-c', `${GRANT_CAPABILITIES}; sleep 300; true`]); // somebody has the capability
+  const killedPid = await execMonitorPid();
+  const running = shell(`${GRANT_CAPABILITIES}; echo begun >> begun; ${SIX_JOBS}`);
   await eventually(
     () => lab.exec('n1', ['cat', join(scratch.path, 'begun')]),
     ({ code }) => code === 0,
   );
-  await lab.exec('n1', ['kill', '-9', victim]);
-  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await right() });
-  await eventually(helper, (pid) => pid !== victim); // it is listed until the agent has heard of its end
-  keeper.kill('SIGTERM');
+  await lab.exec('n1', ['kill', '-9', killedPid]);
+  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
+  await eventually(execMonitorPid, (pid) => pid !== killedPid); // it is listed until the agent has heard of its end
+  capabilityHolder.kill('SIGTERM');
 }, 120_000);
 
 test('krg-exec that does not answer holds nobody for long', async () => {
   const running = shell(
-    `${GIVE}; for i in 1 2 3 4; do sleep 0.5; done; krgkill -0 $$ & kill -STOP $(pgrep -x krg-exec); ${SIX}`,
+    `${GRANT_CAPABILITIES}; for i in 1 2 3 4; do sleep 0.5; done; krgkill -0 $$ & kill -STOP $(pgrep -x krg-exec); ${SIX_JOBS}`,
     100_000,
   ); // krgkill has the agent execute something meanwhile
-  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await right() });
+  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
 }, 150_000);
 
 test('the agent is killed while commands are on their way: all run', async () => {
   const agent = (
     await lab.exec('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
   ).stdout.trim();
-  const running = shell(`${GIVE}; echo begun >> again; ${SIX}`);
+  const running = shell(`${GRANT_CAPABILITIES}; echo begun >> again; ${SIX_JOBS}`);
   await eventually(
     () => lab.exec('n1', ['cat', join(scratch.path, 'again')]),
     ({ code }) => code === 0,
   );
   await lab.exec('n1', ['kill', '-9', agent]);
-  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await right() });
+  expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
 }, 120_000);
 
 test('krgrun --home is no command that could go', async () => {
-  const before = await births('busy');
+  const before = await countLaunches('busy');
   const done = await shell(
-    `${GIVE}; for i in 1 2 3; do krgrun --home ./busy 250 0 < /dev/null > /dev/null; done`,
+    `${GRANT_CAPABILITIES}; for i in 1 2 3; do krgrun --home ./busy 250 0 < /dev/null > /dev/null; done`,
   );
   expect(done).toMatchObject({ code: 0, stderr: '' });
-  expect(await births('busy')).toBe(before);
+  expect(await countLaunches('busy')).toBe(before);
 }, 120_000);

@@ -3,13 +3,13 @@
 import { chownSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, move, scratchDirectory, where } from '../../helpers/migration';
-import { Running } from '../../helpers/running';
+import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { TestProcess } from '../../helpers/running';
 
 const BOB = '51001';
 const HOME = '/srv/bob';
 const scratch = scratchDirectory();
-const servers: Running[] = [];
+const servers: TestProcess[] = [];
 const bob = ['setpriv', '--reuid', BOB, '--regid', BOB, '--clear-groups', 'bash', '-c'];
 let lab: Lab;
 
@@ -17,13 +17,13 @@ beforeAll(async () => {
   const directory = join(scratch.path, 'bob');
   mkdirSync(directory, { mode: 0o700 });
   chownSync(directory, Number(BOB), Number(BOB));
-  const program = compileVictim('closed-home', scratch.path);
+  const program = compileFixture('closed-home', scratch.path);
   lab = await startLab({ nodes: 3, disks: 'own' });
   for (const node of ['n1', 'n2']) {
     await lab.output(node, ['mkdir', HOME]);
-    const server = new Running(program, [`${lab.initPid(node)}`, HOME, directory, BOB]);
+    const server = new TestProcess(program, [`${lab.initPid(node)}`, HOME, directory, BOB]);
     servers.push(server);
-    await server.printed(/ready/);
+    await server.waitForOutput(/ready/);
   }
 });
 afterAll(async () => {
@@ -32,11 +32,11 @@ afterAll(async () => {
   scratch.remove();
 });
 
-const begin = (node: string): string =>
+const launchCommand = (node: string): string =>
   `krgrun --node ${node} sh -c 'pwd >>seen; grep -c nas:/homes /proc/self/mountinfo'`;
 
 test('its user finds it on every node, directly where it is mounted', async () => {
-  const script = `cd ${HOME}; ${begin('n2')}; ${begin('n3')}; cat seen`;
+  const script = `cd ${HOME}; ${launchCommand('n2')}; ${launchCommand('n3')}; cat seen`;
   expect(await lab.exec('n1', [...bob, script], { cwd: '/' })).toMatchObject({
     stdout: `1\n0\n${HOME}\n${HOME}\n`,
     stderr: '',
@@ -55,10 +55,10 @@ test('others may not enter it, and their programs find the rest', async () => {
 test('his program writes into it wherever it moves', async () => {
   const script = `cd ${HOME}; krgrun sh -c 'until [ -e go ]; do sleep 0.1; done; pwd' >out & echo $!; wait $!`;
   const run = lab.spawn('n1', [...bob, script], { cwd: '/' });
-  const pid = Number(await run.printed(/\d+/));
+  const pid = Number(await run.waitForOutput(/\d+/));
   for (const node of ['n2', 'n3', 'n1']) {
-    await move(lab, pid, node);
-    expect(await where(lab, pid)).toBe(node);
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
   }
   expect(
     await lab.exec('n1', [...bob, `cd ${HOME}; touch go; while [ ! -s out ]; do sleep 0.1; done; cat out`], {

@@ -1,7 +1,7 @@
 // A program has its home's network wherever it runs ([rooms] network = true): its addresses, its services on localhost,
 // its ports.
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, tryMove } from '../../helpers/migration';
+import { eventually, migrateTo, tryMigrate } from '../../helpers/migration';
 import { withTun } from '../../helpers/tun';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalLike } from '../../helpers/refusal-matchers';
@@ -24,22 +24,23 @@ is_six = ':' in sys.argv[1]
 made = socket.create_server((sys.argv[1], 7000), family=socket.AF_INET6 if is_six else socket.AF_INET, dualstack_ipv6=is_six)
 while True:
     other, who = made.accept(); other.sendall(who[0].removeprefix('::ffff:').encode()); other.close()`;
-const ASK = 'import socket, sys; print(socket.create_connection((sys.argv[1], 7000), 10).recv(99).decode())';
-const python = (script: string, ...words: string[]): string[] => ['/usr/bin/python3', '-c', script, ...words];
+const CLIENT =
+  'import socket, sys; print(socket.create_connection((sys.argv[1], 7000), 10).recv(99).decode())';
+const python = (script: string, ...args: string[]): string[] => ['/usr/bin/python3', '-c', script, ...args];
 
 withTun('what begins elsewhere reaches what its home reaches, and looks like it', async () => {
-  for (const own of ['127.0.0.1', '::1']) lab.spawn('n1', python(SERVICE, own));
+  for (const address of ['127.0.0.1', '::1']) lab.spawn('n1', python(SERVICE, address));
   lab.spawn('n3', python(SERVICE, '::'));
-  for (const [place, seen] of [
+  for (const [address, expectedSource] of [
     ['127.0.0.1', '127.0.0.1'],
     ['::1', '::1'],
     ['10.77.0.3', '10.77.0.1'],
     ['fd6b:7267::3', 'fd6b:7267::1'],
   ] as const) {
-    const ask = ['krgrun', '--node', 'n2', ...python(ASK, place)];
+    const client = ['krgrun', '--node', 'n2', ...python(CLIENT, address)];
     await eventually(
-      () => lab.exec('n1', ask),
-      ({ stdout }) => stdout.trim() === seen,
+      () => lab.exec('n1', client),
+      ({ stdout }) => stdout.trim() === expectedSource,
     );
   }
 });
@@ -51,9 +52,9 @@ withTun('a server elsewhere answers at its home', async () => {
     'n2',
     ...python(SERVICE.replace('7000', '7001'), '0.0.0.0'),
   ]);
-  const ask = python(ASK.replace('7000', '7001'), '10.77.0.1');
+  const client = python(CLIENT.replace('7000', '7001'), '10.77.0.1');
   await eventually(
-    () => lab.exec('n3', ask),
+    () => lab.exec('n3', client),
     ({ stdout }) => stdout.trim() === '10.77.0.3',
   );
   expect(await lab.output('n1', ['ss', '-ltnH', 'sport = :7001'])).toContain('0.0.0.0:7001');
@@ -68,7 +69,7 @@ made = socket.socket(type=socket.SOCK_DGRAM); made.bind(('0.0.0.0', 7004))
 threading.Thread(target=echo, args=(made,)).start()
 print(os.getpid(), flush=True)`;
   const server = lab.spawn('n1', python(`${echoes}${SERVICE.replace('7000', '7004')}`, '::'));
-  const [pid = ''] = await server.printed(/^\d+/);
+  const [pid = ''] = await server.waitForOutput(/^\d+/);
   const listen = `
 import socket, time
 for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
@@ -78,9 +79,9 @@ for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
         except OSError as error: print(error.errno, flush=True); break
 time.sleep(60)`;
   const other = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(listen)]);
-  await other.printed(/^98\n98\n/);
-  await move(lab, Number(pid), 'n2');
-  expect(await lab.output('n3', python(ASK.replace('7000', '7004'), '10.77.0.1'))).toContain('10.77.0.3');
+  await other.waitForOutput(/^98\n98\n/);
+  await migrateTo(lab, Number(pid), 'n2');
+  expect(await lab.output('n3', python(CLIENT.replace('7000', '7004'), '10.77.0.1'))).toContain('10.77.0.3');
   const send = `
 import socket
 made = socket.socket(type=socket.SOCK_DGRAM); made.connect(('10.77.0.1', 7004)); made.settimeout(10)
@@ -91,7 +92,7 @@ for _ in range(9): made.send(b'hello'); print(made.recv(99).decode())`;
 });
 
 withTun('a port that is free again at home is free elsewhere at once', async () => {
-  const look = `
+  const probe = `
 import socket, time
 def is_free():
     with socket.socket() as made:
@@ -102,7 +103,7 @@ while True:
     for wanted in (False, True):
         while is_free() != wanted: time.sleep(0.01)
         print(wanted, flush=True)`;
-  const begin = `
+  const driver = `
 import socket, subprocess, sys, time
 there = subprocess.Popen(['krgrun', '--node', 'n2', 'python3', '-c', sys.argv[1]], stdout=subprocess.PIPE)
 waited = []
@@ -110,7 +111,7 @@ for _ in range(5):
     with socket.create_server(('127.0.0.1', 7006)): there.stdout.readline()
     since = time.monotonic(); there.stdout.readline(); waited.append(time.monotonic() - since)
 there.kill(); print(sorted(waited)[2])`;
-  expect(Number(await lab.output('n1', python(begin, look)))).toBeLessThan(1); // 2 by a list every 2 s
+  expect(Number(await lab.output('n1', python(driver, probe)))).toBeLessThan(1); // 2 by a list every 2 s
 });
 
 /** Asks by one socket, and by one that has its destination from the start; says whether their numbers are as at first. */
@@ -140,19 +141,19 @@ for place in sys.argv[1:]:
     made = socket.socket(family, socket.SOCK_DGRAM, protocol); made.settimeout(10)
     made.sendto(bytes([128 if is_six else 8, 0, 0, 0, 0, 0, 0, 7]) + b'hello', (place, 0))
     heard, who = made.recvfrom(99); print(who[0], heard[0], heard[7:])`;
-  const places = ['10.77.0.3', '127.0.0.1', 'fd6b:7267::3'];
-  const run = [...python(ping), ...places];
-  const there = await lab.output('n1', ['krgrun', '--node', 'n2', ...run]);
-  expect(there).toContain("10.77.0.3 0 b'\\x07hello'");
-  expect(there).toBe(await lab.output('n1', run));
-  const asker = lab.spawn('n1', python(PINGER));
-  await asker.printed(/n1 same\n$/);
-  const pid = Number(asker.stdout.split('\n')[0]);
+  const locations = ['10.77.0.3', '127.0.0.1', 'fd6b:7267::3'];
+  const run = [...python(ping), ...locations];
+  const remoteOutput = await lab.output('n1', ['krgrun', '--node', 'n2', ...run]);
+  expect(remoteOutput).toContain("10.77.0.3 0 b'\\x07hello'");
+  expect(remoteOutput).toBe(await lab.output('n1', run));
+  const pinger = lab.spawn('n1', python(PINGER));
+  await pinger.waitForOutput(/n1 same\n$/);
+  const pid = Number(pinger.stdout.split('\n')[0]);
   for (const node of ['n2', 'n3', 'n1']) {
-    await move(lab, pid, node);
-    await asker.printed(new RegExp(`${node} same\n$`));
+    await migrateTo(lab, pid, node);
+    await pinger.waitForOutput(new RegExp(`${node} same\n$`));
   }
-  asker.kill();
+  pinger.kill();
   await allow('1 0'); // as the kernel has it
   const refused = python(ping.replace('made.sendto', 'made.setsockopt(0, 11, 1); made.sendto'), '10.77.0.3');
   const { stderr } = await lab.exec('n1', ['krgrun', '--node', 'n2', ...refused]);
@@ -165,7 +166,7 @@ one, other = socket.create_server(('127.0.0.1', 0)), socket.socket()
 other.connect(one.getsockname()); end = one.accept()[0]; print(os.getpid(), flush=True)
 while end.send(b'ping'): other.recv(9)`;
   const run = lab.spawn('n1', ['krgrun', '--home', ...python(talk)]);
-  const [pid = ''] = await run.printed(/^\d+/);
+  const [pid = ''] = await run.waitForOutput(/^\d+/);
   await lab.output('n1', ['krgadm', 'cluster', 'start']);
   await eventually(
     () => lab.output('n1', ['krgadm', 'why', pid]),
@@ -176,18 +177,18 @@ while end.send(b'ping'): other.recv(9)`;
 });
 
 withTun('a program that moves goes on asking its home, from every node', async () => {
-  const loop = `${ASK.split('; ')[0]}, time, os
+  const loop = `${CLIENT.split('; ')[0]}, time, os
 print(os.getpid(), flush=True)
 while True:
     there = os.readlink('/run/krg/node')
     asked = socket.create_connection(('127.0.0.1', 7000), 10); said = asked.recv(99).decode(); asked.close()
     print(there, said, flush=True); time.sleep(0.2)`;
   const run = lab.spawn('n1', python(loop));
-  await run.printed(/^\d+\nn1 127/);
+  await run.waitForOutput(/^\d+\nn1 127/);
   const pid = Number(run.stdout.split('\n')[0]);
   for (const node of ['n2', 'n3', 'n1']) {
-    await move(lab, pid, node);
-    await run.printed(new RegExp(`${node} 127\\.0\\.0\\.1\\n$`));
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} 127\\.0\\.0\\.1\\n$`));
   }
   run.kill();
 });
@@ -224,11 +225,11 @@ withTun('connections go along, from node to node', async () => {
     ({ stdout }) => stdout.includes('7002'),
   );
   const run = lab.spawn('n1', python(PUMP, '10.77.0.3', 'fd6b:7267::3'));
-  await run.printed(/n1 \d+/);
+  await run.waitForOutput(/n1 \d+/);
   const pid = Number(run.stdout.split('\n')[0]);
   for (const node of ['n2', 'n3', 'n1', 'n2']) {
-    await move(lab, pid, node);
-    await run.printed(new RegExp(`${node} \\d+\\n$`));
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} \\d+\\n$`));
   }
   run.kill();
 });
@@ -248,16 +249,16 @@ while True:
 
 withTun('a server greets who calls it, also while it moves', async () => {
   const server = lab.spawn('n1', ['sh', '-c', 'echo $$; exec /usr/bin/python3 -c "$0"', GREET]);
-  await server.printed(/\d+\n/);
+  await server.waitForOutput(/\d+\n/);
   await eventually(
     () => lab.exec('n1', ['ss', '-ltnH', 'sport = :7009']),
     ({ stdout }) => stdout.includes('7009'),
   );
   const caller = lab.spawn('n3', python(CALL));
   for (const node of ['n2', 'n3', 'n2', 'n3', 'n1']) {
-    await move(lab, Number(server.stdout), node);
+    await migrateTo(lab, Number(server.stdout), node);
     const before = Number(caller.stdout.trim().split('\n').at(-1));
-    await caller.printed(new RegExp(`^${before + 3}\\n`, 'm'));
+    await caller.waitForOutput(new RegExp(`^${before + 3}\\n`, 'm'));
   }
   expect(caller.stdout).not.toContain('silence');
   expect(caller.stderr).toBe('');
@@ -283,10 +284,10 @@ connect(); print('anew', flush=True)`;
     ({ stdout }) => stdout.includes('7010'),
   );
   const run = lab.spawn('n1', python(wait));
-  await run.printed(/^\d+\n/);
-  await move(lab, Number(run.stdout), 'n2');
+  await run.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(run.stdout), 'n2');
   await lab.output('n1', ['pkill', '-KILL', '-x', 'krg-network']);
-  await run.printed(/lost 104\nanew\n$/);
+  await run.waitForOutput(/lost 104\nanew\n$/);
   server.kill();
 });
 
@@ -305,11 +306,11 @@ while True:
     if number % 20 == 0: print(os.readlink('/run/krg/node'), number, flush=True)
     time.sleep(0.001)`;
   const run = lab.spawn('n1', python(talk));
-  await run.printed(/n1 \d+/);
+  await run.waitForOutput(/n1 \d+/);
   const pid = Number(run.stdout.split('\n')[0]);
   for (const node of ['n2', 'n3', 'n1']) {
-    await move(lab, pid, node);
-    await run.printed(new RegExp(`${node} \\d+\n$`));
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} \\d+\n$`));
   }
   run.kill();
 });
@@ -327,10 +328,10 @@ idle[0].connect(('10.77.0.3', 7000)); idle[1].sendto(b'x', ('10.77.0.3', 9))
 print(idle[0].recv(99).decode(), idle[2].getsockname()[1], idle[1].getsockopt(0, IP_RECVERR), flush=True)
 print('begun', begun.connect_ex(('10.77.0.3', 7000)), begun.connect_ex(('10.77.0.3', 7000)), flush=True)`;
   const run = lab.spawn('n1', python(open));
-  await run.printed(/^\d+\n/);
-  await move(lab, Number(run.stdout), 'n2');
-  await run.printed(/\n10\.77\.0\.1 1 1\n/);
-  await run.printed(/begun 0 106\n$/); // connected; then EISCONN
+  await run.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(run.stdout), 'n2');
+  await run.waitForOutput(/\n10\.77\.0\.1 1 1\n/);
+  await run.waitForOutput(/begun 0 106\n$/); // connected; then EISCONN
 });
 
 withTun('a connection with a service in /run goes along, wherever it was made', async () => {
@@ -343,7 +344,7 @@ def answer(other):
     other.sendall(b'bye')
 while True: threading.Thread(target=answer, args=(made.accept()[0],), daemon=True).start()`;
   const service = lab.spawn('n1', python(echo));
-  await service.printed(/ready/);
+  await service.waitForOutput(/ready/);
   // Elsewhere first, then at home; what it has sent last is never read before it moves.
   const talk = `
 import os, socket, time
@@ -362,7 +363,7 @@ while True:
     time.sleep(0.001)
 for made in all: made.settimeout(None); made.shutdown(socket.SHUT_WR); print(made.recv(99, socket.MSG_WAITALL)[6:].decode(), flush=True)`;
   const run = lab.spawn('n1', python(talk));
-  await run.printed(/^\d+\n/);
+  await run.waitForOutput(/^\d+\n/);
   const pid = Number(run.stdout.split('\n')[0]);
   for (const [node, count] of [
     ['n2', 1],
@@ -370,8 +371,8 @@ for made in all: made.settimeout(None); made.shutdown(socket.SHUT_WR); print(mad
     ['n1', 2],
     ['n2', 2],
   ]) {
-    await move(lab, pid, String(node));
-    await run.printed(new RegExp(`${node} ${count}\n$`));
+    await migrateTo(lab, pid, String(node));
+    await run.waitForOutput(new RegExp(`${node} ${count}\n$`));
   }
   await lab.output('n1', ['touch', '/var/tmp/enough']);
   expect((await run.result()).stdout).toMatch(/bye\nbye\n$/);
@@ -399,7 +400,7 @@ withTun("services in the home's /run are there, and so is its log, over every mo
     () => lab.exec('n1', ['ls', '/run/systemd/journal/dev-log']),
     ({ code }) => code === 0,
   );
-  const ask = `
+  const client = `
 import socket
 for name in '/run/db/closed', '/var/run/db/open':
     made = socket.socket(socket.AF_UNIX)
@@ -410,7 +411,7 @@ try: made.connect(name); socket.send_fds(made, [b'descriptor'], [1]); print(made
 except OSError: print(b'')`;
   // Services that have just begun are there after a moment.
   await eventually(
-    () => lab.exec('n1', ['krgrun', '--node', 'n2', ...python(ask)]),
+    () => lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]),
     ({ stdout }) => stdout === "No such file or directory\nb'hello you'\nb''\n", // descriptors are refused
   );
   const open = `
@@ -418,24 +419,24 @@ import os, socket, time
 log = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM); log.connect('/run/systemd/journal/dev-log')
 print(os.getpid(), flush=True); time.sleep(600)`;
   const writer = lab.spawn('n1', python(open));
-  await writer.printed(/^\d+\n/);
-  await move(lab, Number(writer.stdout), 'n2');
+  await writer.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(writer.stdout), 'n2');
   writer.kill();
   const many = "import syslog\nfor number in range(2000): syslog.syslog(f'line {number}.')";
   await lab.output('n1', ['krgrun', '--node', 'n2', ...python(many)]);
-  await services.printed(/line 1999\.\n$/);
+  await services.waitForOutput(/line 1999\.\n$/);
   expect(services.stdout.match(/line \d+\./g)).toHaveLength(2000);
   const write = `
 import os, syslog, time
 print(os.getpid(), flush=True)
 while True: syslog.syslog('from ' + os.readlink('/run/krg/node')); time.sleep(0.05)`;
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(write)]);
-  await run.printed(/^\d+\n/);
-  await services.printed(/from n2\n$/);
+  await run.waitForOutput(/^\d+\n/);
+  await services.waitForOutput(/from n2\n$/);
   // The nodes of a lab have no /dev/log of their own.
   for (const node of ['n3', 'n1', 'n2']) {
-    await move(lab, Number(run.stdout), node);
-    if (node !== 'n1') await services.printed(new RegExp(`from ${node}\n$`));
+    await migrateTo(lab, Number(run.stdout), node);
+    if (node !== 'n1') await services.waitForOutput(new RegExp(`from ${node}\n$`));
   }
   run.kill();
   const last = `
@@ -443,12 +444,12 @@ import syslog, time
 print('begun', flush=True); time.sleep(2)
 for number in range(2000): syslog.syslog('nobody hears it')
 print('ended', flush=True)`;
-  const alone = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
-  await alone.printed(/begun\n$/);
+  const orphaned = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
+  await orphaned.waitForOutput(/begun\n$/);
   await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-network home'], { cwd: '/' });
-  const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(ask)]);
+  const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
   expect(next.stdout).toContain("b'hello you'"); // by another one
-  await alone.printed(/ended\n$/);
+  await orphaned.waitForOutput(/ended\n$/);
   services.kill();
 });
 
@@ -463,25 +464,25 @@ while True:
     print('closed', flush=True)
     while os.readlink('/run/krg/node') == there: time.sleep(0.05)`;
   await lab.output('n1', ['sh', '-c', 'printf "file of n1" >/var/tmp/whose']);
-  const ask = (address: string): string[] => python(ASK.replace('7000', '7003'), address);
+  const client = (address: string): string[] => python(CLIENT.replace('7000', '7003'), address);
   const run = lab.spawn('n1', ['krgrun', '--network', 'node', '--node', 'n2', ...python(answerOnce)]);
-  await run.printed(/^\d+\n/);
+  await run.waitForOutput(/^\d+\n/);
   const pid = Number(run.stdout);
   await eventually(
     () => lab.output('n2', ['ss', '-ltnH', 'sport = :7003']),
     (listening) => listening !== '',
   );
-  expect(await tryMove(lab, pid, 'n3')).toMatchObject({
+  expect(await tryMigrate(lab, pid, 'n3')).toMatchObject({
     error: refusalLike('socket-not-migratable', '0.0.0.0:7003'),
   });
   expect(await lab.output('n1', ['krgadm', 'why', String(pid)])).toContain(
     'It has the files of n1 and the network of n2',
   );
-  expect(await lab.output('n1', ask('10.77.0.2'))).toBe('10.77.0.2 file of n1');
-  await run.printed(/closed\n/); // with its connection open it would stay there
-  await move(lab, pid, 'n3');
+  expect(await lab.output('n1', client('10.77.0.2'))).toBe('10.77.0.2 file of n1');
+  await run.waitForOutput(/closed\n/); // with its connection open it would stay there
+  await migrateTo(lab, pid, 'n3');
   await eventually(
-    () => lab.exec('n1', ask('10.77.0.3')),
+    () => lab.exec('n1', client('10.77.0.3')),
     ({ stdout }) => stdout.trim() === '10.77.0.3 file of n1',
   );
   run.kill();

@@ -1,6 +1,6 @@
 // Locks on files belong to the home, wherever who holds them runs: nobody there gets one that a program away has,
 // not for an instant, on any of its moves.
-import { compare } from '../../helpers/compare';
+import { compareWithMigration } from '../../helpers/compare';
 import type { Lab } from '../../helpers/lab';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -45,7 +45,7 @@ for line in sys.stdin:
 `;
 
 test('nobody at home gets a lock that a program has taken there or away, until it lets go', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
     `mkdir -p ~/locks; cd ~/locks; rm -f *
 cat >holder.py <<'END'
@@ -60,8 +60,8 @@ tries 'flock ofd posix' & hop $pid n3; hop $pid n2; echo >stop; wait $!
 echo >here; until_file left; tries 'flock ofd' & hop $pid n1; hop $pid n3; echo >stop; wait $!
 echo >free; until_file freed; echo flock ofd posix | python3 intruder.py; echo >end; wait $pid; echo $?`,
   );
-  expect(alone).toBe('got flock\ngot ofd\ngot posix\n\n0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('got flock\ngot ofd\ngot posix\n\n0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 // As SQLite does when it writes: it has the file locked for reading and wants it for itself.

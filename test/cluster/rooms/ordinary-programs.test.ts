@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, scratchDirectory, tryMove } from '../../helpers/migration';
-import type { CommandResult, Running } from '../../helpers/running';
+import { compileFixture, eventually, migrateTo, scratchDirectory, tryMigrate } from '../../helpers/migration';
+import type { CommandResult, TestProcess } from '../../helpers/running';
 import { refusalLike } from '../../helpers/refusal-matchers';
 
 const ALICE = '51000';
@@ -19,11 +19,11 @@ beforeAll(async () => {
   mkdirSync(server);
   execFileSync('mount', ['-t', 'tmpfs', '-o', `mode=700,uid=${ALICE},gid=${ALICE}`, 'server', server]);
   process.env.KRG_FAILPOINTS = '1';
-  const farHome = compileVictim('far-home', scratch.path);
+  const remoteHome = compileFixture('far-home', scratch.path);
   lab = await startLab({ nodes: 3, disks: 'own' });
   for (const node of ['n1', 'n2']) {
     await lab.output(node, ['mkdir', '-p', HOME], { cwd: '/' });
-    await lab.spawn(node, [farHome, server, HOME], { cwd: '/' }).printed(/ready/);
+    await lab.spawn(node, [remoteHome, server, HOME], { cwd: '/' }).waitForOutput(/ready/);
   }
 });
 afterAll(async () => {
@@ -105,58 +105,65 @@ while not os.path.exists('go'):
 print(codes)`;
 
 const PROGRAMS = {
-  'a temporary directory': { command: ['sh', '-c', SHELL], said: '1000' },
-  "a JVM's counters, and an open file": { command: ['python3', '-c', JAVA], said: 'before before pt' },
+  'a temporary directory': { command: ['sh', '-c', SHELL], expectedOutput: '1000' },
+  "a JVM's counters, and an open file": {
+    command: ['python3', '-c', JAVA],
+    expectedOutput: 'before before pt',
+  },
   "memory and locks of Python's spawn": {
     command: ['python3', 'program.py'],
     program: SPAWN,
-    said: "200 ['kept', 'kept'] kept [0, 0]",
+    expectedOutput: "200 ['kept', 'kept'] kept [0, 0]",
   },
   "sockets of Python's forkserver": {
     command: ['python3', 'program.py'],
     program: FORKSERVER,
-    said: '{0} True',
+    expectedOutput: '{0} True',
   },
   'an LMDB database': {
     command: ['python3', 'program.py'],
     program: LMDB,
-    said: '{0}',
+    expectedOutput: '{0}',
     place: '/var/tmp/lmdb',
   },
 };
 
-const inHome = (...words: readonly string[]): Promise<CommandResult> =>
-  lab.exec('n1', [...AS_ALICE, ...words], { cwd: '/' });
+const runAsAlice = (...args: readonly string[]): Promise<CommandResult> =>
+  lab.exec('n1', [...AS_ALICE, ...args], { cwd: '/' });
 
 /** Runs a program of alice's in a directory of its own. Resolves with its PID when it has said that. */
-async function begin(command: readonly string[], program: string, directory: string): Promise<Begun> {
+async function startProgram(
+  command: readonly string[],
+  program: string,
+  directory: string,
+): Promise<StartedProgram> {
   const script = 'mkdir $0; cd $0; cat >program.py; exec "$@" </dev/null';
   const krgrun = [join(__dirname, '../../../bin/krgrun'), '--node', 'n1'];
-  const words = [...AS_ALICE, 'sh', '-c', script, directory, ...krgrun, ...command];
-  const run = lab.spawn('n1', words, { cwd: '/', stdin: program });
+  const args = [...AS_ALICE, 'sh', '-c', script, directory, ...krgrun, ...command];
+  const run = lab.spawn('n1', args, { cwd: '/', stdin: program });
   const { stdout } = await eventually(
-    () => inHome('cat', `${directory}/pid`),
+    () => runAsAlice('cat', `${directory}/pid`),
     (answer) => answer.stdout.trim() !== '',
   );
   return { run, pid: Number(stdout), directory };
 }
 
-interface Begun {
-  readonly run: Running;
+interface StartedProgram {
+  readonly run: TestProcess;
   readonly pid: number;
   readonly directory: string;
 }
 
 /** Has a move fail when the program is there already, but for its home's word. */
-async function callOff(pid: number, node: string): Promise<void> {
+async function abortMigration(pid: number, node: string): Promise<void> {
   const failpoint = '/run/krg/failpoints/home-restored';
   await lab.output('n1', ['sh', '-c', `echo fail >${failpoint}`], { cwd: '/' });
-  expect(await tryMove(lab, pid, node)).toMatchObject({ ok: false });
+  expect(await tryMigrate(lab, pid, node)).toMatchObject({ ok: false });
   await lab.output('n1', ['rm', failpoint], { cwd: '/' });
 }
 
 // As LMDB locks a database that it opens (mdb_env_setup_locks), until its input ends.
-const ENVIRONMENT = `
+const LMDB_LOCKER = `
 import fcntl, sys
 lock = open('/var/tmp/lock.mdb', 'a+b')
 try: fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0)
@@ -164,28 +171,28 @@ except OSError: pass
 fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0); print('open', flush=True); sys.stdin.read()`;
 
 test('a database whose programs share memory is open on one node at a time', async () => {
-  const python = ['python3', '-c', ENVIRONMENT];
-  const away = [join(__dirname, '../../../bin/krgrun'), '--node', 'n2', ...python];
+  const python = ['python3', '-c', LMDB_LOCKER];
+  const remoteCommand = [join(__dirname, '../../../bin/krgrun'), '--node', 'n2', ...python];
   const atHome = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
-  await atHome.printed(/open/);
+  await atHome.waitForOutput(/open/);
   const other = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
-  await other.printed(/open/);
+  await other.waitForOutput(/open/);
   const pid = Number(await lab.output('n1', ['pgrep', '-nf', 'lock.mdb'], { cwd: '/' }));
-  expect(await tryMove(lab, pid, 'n2')).toMatchObject({
+  expect(await tryMigrate(lab, pid, 'n2')).toMatchObject({
     error: refusalLike('shared-lmdb-database', /process [1-9]\d*/, 'lock.mdb'),
   });
   other.stdin.end();
   await other.result();
-  const refused = await lab.exec('n1', [...AS_ALICE, ...away], { cwd: '/' });
+  const refused = await lab.exec('n1', [...AS_ALICE, ...remoteCommand], { cwd: '/' });
   expect(refused.stderr).toContain('Resource deadlock avoided');
   atHome.stdin.end();
   await atHome.result();
-  expect(await lab.output('n1', [...AS_ALICE, ...away], { cwd: '/' })).toBe('open');
+  expect(await lab.output('n1', [...AS_ALICE, ...remoteCommand], { cwd: '/' })).toBe('open');
 });
 
 test('a program of a user goes on with the files that root has opened for it', async () => {
   const directory = `${HOME}/closed`; // root does not come there
-  await inHome('mkdir', directory);
+  await runAsAlice('mkdir', directory);
   const program =
     'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat; echo err >&2';
   const krgrun = [join(__dirname, '../../../bin/krgrun'), '--node', 'n1', 'sh', '-c', program];
@@ -193,11 +200,11 @@ test('a program of a user goes on with the files that root has opened for it', a
   const opened = 'umask 77; seq 3 >/root/in; exec "$@" </root/in >>/root/log 2<>/root/errors';
   const run = lab.spawn('n1', ['sh', '-c', opened, 'sh', ...inDirectory, ...krgrun], { cwd: '/' });
   const { stdout: pid } = await eventually(
-    () => inHome('cat', `${directory}/pid`),
+    () => runAsAlice('cat', `${directory}/pid`),
     (answer) => answer.stdout.trim() !== '',
   );
-  for (const node of ['n2', 'n3', 'n1']) await move(lab, Number(pid), node);
-  await inHome('mkdir', `${directory}/go`);
+  for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, Number(pid), node);
+  await runAsAlice('mkdir', `${directory}/go`);
   expect((await run.result()).code).toBe(0);
   expect(await lab.output('n1', ['cat', '/root/log', '/root/errors'], { cwd: '/' })).toBe('1\n2\n3\nerr');
 });
@@ -208,41 +215,41 @@ test("the CRIU that is started for a user's program in advance waits for its ima
   const run = lab.spawn('n1', [...AS_ALICE, 'sh', '-c', 'echo $$; while :; do sleep 0.1; done'], {
     cwd: '/',
   });
-  const pid = Number((await run.printed(/^(\d+)$/m))[1]);
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   const failpoint = '/run/krg/failpoints/target-arrived';
   await lab.output('n2', ['sh', '-c', `echo pause >${failpoint}`], { cwd: '/' });
-  const moved = move(lab, pid, 'n2');
+  const migration = migrateTo(lab, pid, 'n2');
   const criu = `[ -e ${failpoint}.reached ] && cat /proc/$(pgrep -P $(pgrep -f "^[^ ]*krg-shim ${pid} "))/syscall`;
   await eventually(
     () => lab.exec('n2', ['sh', '-c', criu], { cwd: '/' }),
     ({ stdout }) => WAITS_FOR_REQUEST.test(stdout),
   );
   await lab.output('n2', ['rm', failpoint], { cwd: '/' });
-  await moved;
+  await migration;
   await lab.output('n1', ['kill', String(pid)], { cwd: '/' });
   await run.result();
 });
 
 test('programs go on with what they had, from node to node and home', async () => {
   const all = Object.entries(PROGRAMS);
-  const begun = await Promise.all(
-    all.map(([, { command, ...more }], index) =>
-      begin(
+  const started = await Promise.all(
+    all.map(([, { command, ...options }], index) =>
+      startProgram(
         command,
-        'program' in more ? more.program : '',
-        'place' in more ? more.place : `${HOME}/${index}`,
+        'program' in options ? options.program : '',
+        'place' in options ? options.place : `${HOME}/${index}`,
       ),
     ),
   );
   for (const node of ['n2', 'n3', 'n1'])
-    for (const { pid } of begun) {
-      if (begun.slice(-2).some((one) => one.pid === pid)) await callOff(pid, node);
-      await move(lab, pid, node);
+    for (const { pid } of started) {
+      if (started.slice(-2).some((item) => item.pid === pid)) await abortMigration(pid, node);
+      await migrateTo(lab, pid, node);
     }
-  await inHome('mkdir', ...begun.map(({ directory }) => `${directory}/go`));
-  const results = await Promise.all(begun.map(({ run }) => run.result()));
+  await runAsAlice('mkdir', ...started.map(({ directory }) => `${directory}/go`));
+  const results = await Promise.all(started.map(({ run }) => run.result()));
   expect(results.map(({ stdout, stderr }, index) => [all[index]?.[0], stdout + stderr])).toEqual(
-    all.map(([name, { said }]) => [name, `${said}\n`]),
+    all.map(([name, { expectedOutput }]) => [name, `${expectedOutput}\n`]),
   );
   expect(await lab.output('n1', ['ls', '/dev/shm'], { cwd: '/' })).toBe('');
 });

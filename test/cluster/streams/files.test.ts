@@ -1,7 +1,7 @@
 // Regular files that a moved program shares with others at home: what each writes is there once, what is read
 // is read once.
 import type { Lab } from '../../helpers/lab';
-import { compare } from '../../helpers/compare';
+import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -21,7 +21,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-const FRESH = `rm -f ${GO} ${GO}.moved ${PID} ${LOG}; seq 1000 > ${ROWS}
+const SETUP = `rm -f ${GO} ${GO}.moved ${PID} ${LOG}; seq 1000 > ${ROWS}
 append() { python3 -c 'import fcntl, sys; print("append", bool(fcntl.fcntl(int(sys.argv[1]), fcntl.F_GETFL) & 1024))' $1; }
 `;
 // Prints 150 lines with its own letter, the last ones after it was moved.
@@ -32,9 +32,9 @@ for i in range(150):
 `;
 
 test('two writers of one open file, one moved: no line is overwritten, and the flag is put back', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}${WRITER}
+    `${SETUP}${WRITER}
 exec 8> ${LOG}; echo first >&8
 (writer a) >&8 & a=$!
 (writer b) >&8 & b=$!
@@ -42,14 +42,14 @@ hop $a n2 n3; echo > ${GO}.moved
 wait $a; echo $?; wait $b; append 8; echo last >&8
 head -1 ${LOG}; tail -1 ${LOG}; sort ${LOG} | md5sum`,
   );
-  expect(alone).toMatch(/^0\nappend False\nfirst\nlast\n[0-9a-f]{32} {2}-\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^0\nappend False\nfirst\nlast\n[0-9a-f]{32} {2}-\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('both writers moved, any descriptor number: the first that ends does not take the other its end of the file', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}${WRITER}
+    `${SETUP}${WRITER}
 exec 8> ${LOG}
 (writer a >&8) & a=$!
 (exec 9>&8 8>&-; until_file ${GO}; echo b >&9; until_file ${PID}; echo b again >&9) & b=$!
@@ -57,54 +57,54 @@ hop $a n2; hop $b n3; echo > ${GO}.moved
 wait $a; echo shell >&8; echo > ${GO}; sleep 0.2; echo shell again >&8; echo > ${PID}; wait $b; append 8; echo last >&8
 sort ${LOG} | md5sum; tail -1 ${LOG}`,
   );
-  expect(alone).toMatch(/^append False\n[0-9a-f]{32} {2}-\nlast\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^append False\n[0-9a-f]{32} {2}-\nlast\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a reader moved and its shell: the place in the file goes there and comes back', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 7< ${ROWS}; read -r line <&7; echo $line
 bash -c 'read -r l; echo $$ > ${PID}; while [ ! -s ${GO} ]; do sleep 0.02; done; read -r m; echo $l $m' <&7 & pid=$!
 until_file ${PID}; hop $pid n2 n3; echo > ${GO}; wait $pid; read -r line <&7; echo $line`,
   );
-  expect(alone).toBe('1\n2 3\n4\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('1\n2 3\n4\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('a file that is deleted, as a shell keeps a long here-document', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 7< ${ROWS}; rm ${ROWS}; read -r line <&7
 bash -c 'read -r l; echo $$ > ${PID}; while [ ! -s ${GO} ]; do sleep 0.02; done; read -r m; echo $l $m' <&7 & pid=$!
 until_file ${PID}; hop $pid n2; echo > ${GO}; wait $pid; read -r line <&7; echo $line`,
   );
-  expect(alone).toBe('2 3\n4\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('2 3\n4\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('output into a file without a name, as GNU parallel and make -O keep that of their jobs', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}${WRITER}
+    `${SETUP}${WRITER}
 exec 7<> ${LOG}; rm ${LOG}; echo first >&7
 (writer a) >&7 2>&7 & a=$!
 hop $a n2 n3 home n2; echo > ${GO}.moved
 wait $a; echo $?; echo last >&7; head -2 /proc/$$/fd/7; tail -1 /proc/$$/fd/7; md5sum < /proc/$$/fd/7`,
   );
-  expect(alone).toMatch(/^0\nfirst\na 0\nlast\n[0-9a-f]{32} {2}-\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^0\nfirst\na 0\nlast\n[0-9a-f]{32} {2}-\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
   // what is born elsewhere has its input so, too; reading its own output it is told that it cannot
-  const born = await lab.exec('n1', [
+  const launched = await lab.exec('n1', [
     'bash',
     '-c',
     `printf 'one\\ntwo\\n' > ${ROWS}; exec 6<> ${ROWS} 7<> ${LOG}; rm ${ROWS} ${LOG}
 krgrun --node n2 bash -c 'read -r line; echo got $line; python3 -c "import os; os.read(1, 1)" 2>&1 | tail -1; exit 4' <&6 >&7 2>&7
 echo $?; read -r line <&6; echo $line; cat /proc/$$/fd/7`,
   ]);
-  expect(born.stdout).toBe('4\ntwo\ngot one\nOSError: [Errno 9] Bad file descriptor\n');
+  expect(launched.stdout).toBe('4\ntwo\ngot one\nOSError: [Errno 9] Bad file descriptor\n');
 });
 
 test('programs that are born elsewhere at once, all with one output: no line is overwritten', async () => {
@@ -120,7 +120,7 @@ test('a move that fails leaves the flag as it was', async () => {
   const result = await lab.exec('n1', [
     'bash',
     '-c',
-    `${FRESH}${WRITER}
+    `${SETUP}${WRITER}
 exec 8> ${LOG} 9> /run/only-here; (writer a >&8) & a=$!
 migrate $a n2; echo $?; until [ "$(append 8)" = "append False" ]; do sleep 0.05; done; echo as before; kill $a`,
   ]);

@@ -1,7 +1,7 @@
 // Full-screen programs and job control in a real terminal (tmux), moved while they are used.
 import { rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -22,69 +22,71 @@ afterAll(async () => {
 
 test('vim goes on editing on three nodes, follows the window, and writes its file', async () => {
   await terminal.run(`vim.tiny -n -u NONE ${FILE}`);
-  await terminal.shows(/\n~\s/);
+  await terminal.waitForScreen(/\n~\s/);
   const pid = await pidOf(lab, 'vim.tiny');
   terminal.type('i', 'one line', 'Enter');
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   terminal.type('second line', 'Enter');
-  await terminal.shows(/one line\nsecond line\n/);
+  await terminal.waitForScreen(/one line\nsecond line\n/);
   terminal.resize(70, 14);
-  await terminal.shows((text) => text.split('\n').filter((line) => line.startsWith('~')).length === 10);
-  await move(lab, pid, 'n3');
+  await terminal.waitForScreen(
+    (text) => text.split('\n').filter((line) => line.startsWith('~')).length === 10,
+  );
+  await migrateTo(lab, pid, 'n3');
   terminal.type('third line', 'Escape');
   terminal.type(':set columns? lines?', 'Enter');
-  await terminal.shows(/columns=70\s*\n?\s*lines=14/);
+  await terminal.waitForScreen(/columns=70\s*\n?\s*lines=14/);
   terminal.type('Enter', 'Enter');
   terminal.resize(90, 24);
-  await move(lab, pid, 'n1');
+  await migrateTo(lab, pid, 'n1');
   terminal.type(':wq', 'Enter');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
   await terminal.run(`cat ${FILE}; jobs; stty -a | grep -o " icanon\\| echo "`);
-  expect(await terminal.shows(/one line\nsecond line\nthird line\n/)).not.toMatch(/Stopped/);
-  await terminal.shows(/icanon\n echo/);
+  expect(await terminal.waitForScreen(/one line\nsecond line\nthird line\n/)).not.toMatch(/Stopped/);
+  await terminal.waitForScreen(/icanon\n echo/);
 });
 
 test('htop goes on drawing, answers keys, and puts the terminal back', async () => {
   await terminal.run('HTOPRC=/dev/null htop -d 5');
-  await terminal.shows(/F10/);
-  await move(lab, await pidOf(lab, 'htop'), 'n2');
+  await terminal.waitForScreen(/F10/);
+  await migrateTo(lab, await pidOf(lab, 'htop'), 'n2');
   terminal.type('F5'); // tree view: the bar below then offers the list
-  await terminal.shows(/F5List/);
+  await terminal.waitForScreen(/F5List/);
   terminal.resize(100, 30);
-  await terminal.shows((text) => /F10/.test(text.split('\n')[29] ?? ''));
+  await terminal.waitForScreen((text) => /F10/.test(text.split('\n')[29] ?? ''));
   terminal.type('q');
   terminal.resize(90, 24);
-  await terminal.prompt();
+  await terminal.waitForPrompt();
   await terminal.run('stty -a | grep -o " icanon\\| echo "; jobs');
-  expect(await terminal.shows(/icanon\n echo/)).not.toMatch(/Stopped/);
+  expect(await terminal.waitForScreen(/icanon\n echo/)).not.toMatch(/Stopped/);
 });
 
 test('jobs, bg, fg and kill %n of moved programs are what they are without krg', async () => {
   await terminal.run('sleep 5001 & sleep 5002 & sleep 5003 & clear');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
   // the shell may have its prompt before they are sleep
   const pids = await eventually(
     async () =>
       (await lab.exec('n1', ['pgrep', '-f', '^sleep 500'])).stdout.split('\n').filter(Boolean).map(Number),
     ({ length }) => length === 3,
   );
-  await move(lab, pids[0] ?? 0, 'n2');
-  await move(lab, pids[1] ?? 0, 'n3');
+  await migrateTo(lab, pids[0] ?? 0, 'n2');
+  await migrateTo(lab, pids[1] ?? 0, 'n3');
   await terminal.run('jobs');
-  expect(await terminal.shows(/\[3\]\+ +Running +sleep 5003/)).toMatch(
+  expect(await terminal.waitForScreen(/\[3\]\+ +Running +sleep 5003/)).toMatch(
     /\[1\] +Running +sleep 5001 &\n\[2\]- +Running +sleep 5002 &/,
   );
   // bash names the job before it gives it the terminal
-  const hasTerminal = (pid: number): Promise<string> =>
+  const waitForForeground = (pid: number): Promise<string> =>
     eventually(
       async () => (await lab.exec('n1', ['ps', '-o', 'stat=', '-p', String(pid)])).stdout,
       (text) => text.includes('+'),
     );
   await terminal.run('fg %2');
-  await terminal.shows(/^sleep 5002\n/m);
-  await hasTerminal(pids[1] ?? 0);
+  await terminal.waitForScreen(/^sleep 5002\n/m);
+  await waitForForeground(pids[1] ?? 0);
   terminal.type('C-z');
-  await terminal.shows(/\[2\]\+ +Stopped +sleep 5002/);
+  await terminal.waitForScreen(/\[2\]\+ +Stopped +sleep 5002/);
   const state = async (pid: number): Promise<string> =>
     (await lab.exec('n1', ['krgps', '--no-headers', '-o', 'node,stat', '-p', String(pid)])).stdout.trim();
   await eventually(
@@ -92,23 +94,23 @@ test('jobs, bg, fg and kill %n of moved programs are what they are without krg',
     (text) => /^n3 T/.test(text),
   );
   await terminal.run('bg %2; jobs');
-  await terminal.shows(/\[2\][-+] +Running +sleep 5002/);
+  await terminal.waitForScreen(/\[2\][-+] +Running +sleep 5002/);
   await eventually(
     () => state(pids[1] ?? 0),
     (text) => /^n3 S/.test(text),
   );
   await terminal.run('kill %1; wait %1; echo status $?');
-  await terminal.shows(/status 143\n/);
+  await terminal.waitForScreen(/status 143\n/);
   await terminal.run('kill -INT %2');
   await eventually(
     () => state(pids[1] ?? 0),
     (text) => text === '',
   );
   await terminal.run('fg %3');
-  await terminal.shows(/^sleep 5003\n/m);
-  await hasTerminal(pids[2] ?? 0);
+  await terminal.waitForScreen(/^sleep 5003\n/m);
+  await waitForForeground(pids[2] ?? 0);
   terminal.type('C-c');
-  await terminal.prompt();
+  await terminal.waitForPrompt();
   terminal.type('echo status $?; jobs; echo none', 'Enter');
-  expect(await terminal.shows(/status 130\nnone\n/)).not.toMatch(/Stopped/);
+  expect(await terminal.waitForScreen(/status 130\nnone\n/)).not.toMatch(/Stopped/);
 });

@@ -1,9 +1,9 @@
 // Locks of open files that a moved program has in common with a process at home: nobody else gets them before
 // both have let go. One of its own keeps it.
 import { startLab, type Lab } from '../../helpers/lab';
-import { compare } from '../../helpers/compare';
-import { move, scratchDirectory } from '../../helpers/migration';
-import { endVictim, startVictim } from '../../helpers/refused';
+import { compareWithMigration } from '../../helpers/compare';
+import { migrateTo, scratchDirectory } from '../../helpers/migration';
+import { killFixture, startFixture } from '../../helpers/refused';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
@@ -27,7 +27,7 @@ afterAll(async () => {
 
 // An intruder tries all the time. `tried` returns when one attempt has begun and ended since, `stop` prints
 // how many came through.
-const FRESH = `rm -rf ${LOCK} ${GO} ${LEFT} ${STOP} ${PID}; : > ${TRIES}
+const SETUP = `rm -rf ${LOCK} ${GO} ${LEFT} ${STOP} ${PID}; : > ${TRIES}
 trap '[ -e ${STOP} ] || kill $loop' EXIT
 child() { exec ${PYTHON} -c 'import os, time
 open("${PID}", "w").write(str(os.getpid()))
@@ -40,42 +40,42 @@ stop() { tried; echo > ${STOP}; wait $loop; grep -c got ${TRIES}; }
 `;
 
 test('flock FILE COMMAND with the command moved around: nobody gets the lock before it has ended', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 flock ${LOCK} bash -c 'echo $$ > ${PID}; until [ -e ${GO} ]; do sleep 0.01; done; exit 7' & holder=$!
 begin; for node in n2 n3 n1; do hop $pid $node; tried; done; stop
 echo > ${GO}; wait $holder; echo $?; try; echo $?`,
   );
-  expect(alone).toBe('0\n7\n0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('0\n7\n0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test.each(['9>', '9>>', '9<'])(
   'a shell that has locked with exec %sFILE closes it while its child is away: it is locked until that ends',
   async (open) => {
-    const { alone, moved } = await compare(
+    const { baseline, migrated } = await compareWithMigration(
       lab,
-      `${FRESH}
+      `${SETUP}
 ${open === '9<' ? 'mkdir' : ': >'} ${LOCK}; exec ${open}${LOCK}; flock 9
 child & begin; hop $pid n2; exec 9>&-; tried; hop $pid n3; stop
 echo > ${GO}; wait $pid; echo $?; try; echo $?`,
     );
-    expect(alone).toBe('0\n0\n0\nexit 0\n');
-    expect(moved).toBe(alone);
+    expect(baseline).toBe('0\n0\n0\nexit 0\n');
+    expect(migrated).toBe(baseline);
   },
 );
 
 test('the command leaves a child behind, which has the lock as well: it is locked until that has ended, too', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}export -f child
+    `${SETUP}export -f child
 flock ${LOCK} bash -c 'child < /dev/null > /dev/null 2>&1 & until [ -s ${PID} ]; do sleep 0.01; done; echo $$ > ${LOCK}; until [ -e ${LEFT} ]; do sleep 0.01; done' & holder=$!
 begin; until_file ${LOCK}; hop $(cat ${LOCK}) n2; tried; echo > ${LEFT}; wait $holder; echo $?; stop
 echo > ${GO}; while kill -0 $pid; do sleep 0.01; done 2> ${TRIES}; try; echo $?`,
   );
-  expect(alone).toBe('0\n0\n0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('0\n0\n0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 const SET_LOCK = `import fcntl, os, struct, sys, time
@@ -84,9 +84,9 @@ def ofd(): fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRL
 `;
 
 test('an OFD lock on a descriptor that exec closes, and its taker ends first: it is locked until the child ends', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 try() { ${PYTHON} -c '${SET_LOCK}ofd()' 2> ${scratch.path}/said; }
 ${PYTHON} -c '${SET_LOCK}ofd()
 mine, child = "${LEFT}", os.fork()
@@ -97,11 +97,11 @@ os._exit(0)' & holder=$!
 begin; hop $pid n2; tried; echo > ${LEFT}; wait $holder; echo $?; tried; hop $pid n3; stop; grep -o BlockingIOError ${scratch.path}/said
 echo > ${GO}; while kill -0 $pid; do sleep 0.01; done 2> ${TRIES}; try; echo $?`,
   );
-  expect(alone).toBe('0\n0\nBlockingIOError\n0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('0\n0\nBlockingIOError\n0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
-const SENTENCE = (kind: string, pid: number): RegExp =>
+const refusalPattern = (kind: string, pid: number): RegExp =>
   refusalText('holds-file-lock', pid, kind, LOCK, /descriptor \d+/);
 
 test.each([
@@ -130,16 +130,16 @@ fcntl.lockf(9, fcntl.LOCK_EX); print("ready", os.getpid(), flush=True); time.sle
     ],
   ],
 ])('%s is a reason to stay', async (_name, kind, argv) => {
-  const victim = await startVictim(lab, argv);
+  const fixture = await startFixture(lab, argv);
   // krgps cannot say it: another node may have its home's files from there
-  expect((await lab.exec('n1', ['migrate', String(victim.pid), 'n2'])).stderr).toMatch(
-    SENTENCE(kind, victim.pid),
+  expect((await lab.exec('n1', ['migrate', String(fixture.pid), 'n2'])).stderr).toMatch(
+    refusalPattern(kind, fixture.pid),
   );
-  await endVictim(lab, victim);
+  await killFixture(lab, fixture);
 });
 
 test('a lock that was taken elsewhere, on a file shared with home, is a reason to stay there', async () => {
-  const victim = await startVictim(lab, [
+  const fixture = await startFixture(lab, [
     'bash',
     '-c',
     `rm -f ${LOCK} ${GO} ${LEFT}; exec 9> ${LOCK}; ${PYTHON} -c 'import fcntl, os, time
@@ -147,10 +147,10 @@ print("ready", os.getpid(), flush=True)
 while not os.path.exists("${GO}"): time.sleep(0.01)
 fcntl.flock(9, fcntl.LOCK_EX); open("${LEFT}", "w"); time.sleep(600)'; true`,
   ]);
-  await move(lab, victim.pid, 'n2');
+  await migrateTo(lab, fixture.pid, 'n2');
   await lab.output('n1', ['bash', '-c', `echo > ${GO}; until [ -e ${LEFT} ]; do sleep 0.01; done`]);
-  expect((await lab.exec('n1', ['migrate', String(victim.pid), 'home'])).stderr).toMatch(
-    SENTENCE('FLOCK', victim.pid),
+  expect((await lab.exec('n1', ['migrate', String(fixture.pid), 'home'])).stderr).toMatch(
+    refusalPattern('FLOCK', fixture.pid),
   );
-  await endVictim(lab, victim);
+  await killFixture(lab, fixture);
 });

@@ -1,14 +1,14 @@
 // Terminals whose masters are members of the unit: all its processes keep them, with their sessions, groups
 // and sizes, wherever it goes.
 import type { Lab } from '../../helpers/lab';
-import { compileVictim, eventually, move, scratchDirectory } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 let lab: Lab;
-let last = 0;
+let lastPid = 0;
 
 beforeAll(async () => {
   lab = await sharedLab();
@@ -16,8 +16,8 @@ beforeAll(async () => {
 
 // So that the next one's terminal has the lowest number again, whatever became of this one.
 afterEach(async () => {
-  await lab.exec('n1', ['kill', '-9', String(last)]);
-  for (const node of ['n1', 'n2', 'n3']) await hasNoTerminals(node);
+  await lab.exec('n1', ['kill', '-9', String(lastPid)]);
+  for (const node of ['n1', 'n2', 'n3']) await waitForNoTerminals(node);
 });
 
 afterAll(async () => {
@@ -25,22 +25,25 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function start(argv: readonly string[], begun: RegExp): Promise<{ running: Running; pid: number }> {
+async function start(
+  argv: readonly string[],
+  readyPattern: RegExp,
+): Promise<{ running: TestProcess; pid: number }> {
   // script(1) starts sh then, and sh the shell: so that is no leader
   const { SHELL: _shell, ...env } = process.env;
   const running = lab.spawn('n1', ['bash', '-c', 'echo $$; exec "$@"', 'bash', ...argv], {
     env: { ...env, TERM: 'dumb' },
   });
-  last = Number((await running.printed(/^(\d+)\n/))[1]);
-  await running.printed(begun);
-  return { running, pid: last };
+  lastPid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
+  await running.waitForOutput(readyPattern);
+  return { running, pid: lastPid };
 }
 
 const NESTED = ['script', '-qfc', 'bash --norc --noprofile -i; true', '/dev/null'];
 const FORMAT = 'pid=,ppid=,pgid=,sid=,tpgid=,tty=,args=';
 
 // A node where nothing was left open.
-async function hasNoTerminals(node: string): Promise<void> {
+async function waitForNoTerminals(node: string): Promise<void> {
   await eventually(
     () => lab.output(node, ['ls', '/dev/pts']),
     (names) => names === 'ptmx',
@@ -49,7 +52,7 @@ async function hasNoTerminals(node: string): Promise<void> {
 
 // The processes below `root`, with the PIDs they have in the cluster: at home those of the node, elsewhere
 // those of its guests.
-async function family(node: string, root: number): Promise<string[]> {
+async function listDescendants(node: string, root: number): Promise<string[]> {
   const guests =
     node === 'n1'
       ? []
@@ -63,7 +66,7 @@ async function family(node: string, root: number): Promise<string[]> {
 }
 
 test('sessions, groups, sizes, a process that has let go, a side that nobody opened: as they were, in every mode', async () => {
-  const { running, pid } = await start([compileVictim('terminals', scratch.path)], /ready\n/);
+  const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   for (const [node, mode] of [
     ['n2', 'copy'],
     ['n3', 'postcopy'],
@@ -80,16 +83,16 @@ test('sessions, groups, sizes, a process that has let go, a side that nobody ope
 });
 
 test('a move that fails in the middle leaves everything as it was, and nothing at the target', async () => {
-  const { running, pid } = await start([compileVictim('terminals', scratch.path)], /ready\n/);
+  const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   const migrate = async (): Promise<string> => (await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr;
   await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-held']);
   expect(await migrate()).toContain('failpoint target-held');
-  await hasNoTerminals('n2');
+  await waitForNoTerminals('n2');
   await lab.output('n2', ['rm', '/run/krg/failpoints/target-held']);
   // the first process is killed when it is made
   await lab.output('n2', ['sh', '-c', 'echo CRIU_FAULT=2 > /run/krg/failpoints/criu-restore']);
   expect(await migrate()).toMatch(refusalText('criu-restore-failed'));
-  await hasNoTerminals('n2');
+  await waitForNoTerminals('n2');
   await lab.output('n2', ['rm', '/run/krg/failpoints/criu-restore']);
   expect(await migrate()).toBe('');
   await lab.exec('n1', ['kill', String(pid)]);
@@ -98,28 +101,28 @@ test('a move that fails in the middle leaves everything as it was, and nothing a
 
 test('a shell that is not the first one in its terminal keeps job control', async () => {
   const { running, pid } = await start(NESTED, /[#$] $/);
-  const say = (text: string): void => void running.stdin.write(text);
-  say('sleep 1000\n');
+  const send = (text: string): void => void running.stdin.write(text);
+  send('sleep 1000\n');
   await eventually(
-    () => family('n1', pid),
+    () => listDescendants('n1', pid),
     (rows) => rows.some((row) => row.endsWith(' sleep 1000')),
   );
-  const before = await family('n1', pid);
+  const before = await listDescendants('n1', pid);
   expect(before.map((row) => row.split(' ')[5])).toEqual(['pts/0', 'pts/0', 'pts/0']);
-  await move(lab, pid, 'n2');
-  expect(await family('n2', pid)).toEqual(before);
-  await move(lab, pid, 'n3');
-  expect(await family('n3', pid)).toEqual(before);
-  say('\x1a');
-  await running.printed(/\[1\]\+ {2}Stopped {17}sleep 1000/);
-  say('bg; jobs -r; (exec 3</dev/tty) && echo op"ened"\n');
-  await running.printed(/\[1\]\+ {2}Running.*opened\r\n/s);
-  await move(lab, pid, 'n1');
-  say('fg\n');
-  await running.printed(/fg\r\nsleep 1000\r\n/);
-  say('\x03');
-  say('echo "status $?"; exit 6\n');
-  await running.printed(/status 130\r\n/);
+  await migrateTo(lab, pid, 'n2');
+  expect(await listDescendants('n2', pid)).toEqual(before);
+  await migrateTo(lab, pid, 'n3');
+  expect(await listDescendants('n3', pid)).toEqual(before);
+  send('\x1a');
+  await running.waitForOutput(/\[1\]\+ {2}Stopped {17}sleep 1000/);
+  send('bg; jobs -r; (exec 3</dev/tty) && echo op"ened"\n');
+  await running.waitForOutput(/\[1\]\+ {2}Running.*opened\r\n/s);
+  await migrateTo(lab, pid, 'n1');
+  send('fg\n');
+  await running.waitForOutput(/fg\r\nsleep 1000\r\n/);
+  send('\x03');
+  send('echo "status $?"; exit 6\n');
+  await running.waitForOutput(/status 130\r\n/);
   running.stdin.end();
   expect((await running.result()).code).toBe(0);
 });
@@ -129,16 +132,16 @@ test('a terminal in whose foreground nobody is any more', async () => {
     ['script', '-qfc', 'bash --norc --noprofile -i; sleep 1000', '/dev/null'],
     /[#$] $/,
   );
-  const shell = (await family('n1', pid)).find((row) => row.endsWith(' -i'))?.split(' ')[0] ?? '';
+  const shell = (await listDescendants('n1', pid)).find((row) => row.endsWith(' -i'))?.split(' ')[0] ?? '';
   await lab.output('n1', ['kill', '-9', shell]);
   await eventually(
-    () => family('n1', pid),
+    () => listDescendants('n1', pid),
     (rows) => rows.some((row) => / pts\/\d+ sleep 1000$/.test(row)),
   );
-  const before = await family('n1', pid);
+  const before = await listDescendants('n1', pid);
   expect(before.map((row) => row.split(' ')[4])).toEqual([shell, shell]);
-  await move(lab, pid, 'n2');
-  expect(await family('n2', pid)).toEqual(before);
+  await migrateTo(lab, pid, 'n2');
+  expect(await listDescendants('n2', pid)).toEqual(before);
   // which script(1) waits for; the end of its input would be its own
   await lab.output('n1', ['kill', before.at(-1)?.split(' ')[0] ?? '']);
   expect((await running.result()).code).toBe(0);
@@ -161,15 +164,15 @@ test('a number that is taken on the target is said before anything is frozen', a
     ) as string,
   });
   expect(await lab.output('n1', ['sh', '-c', state])).toBe(before);
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   expect(await lab.exec('n1', ['migrate', String(pid), 'n3'])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalText('shim-start-failed', '/dev/pts/0 is in use')) as string,
   });
   other.kill('SIGTERM');
   await other.result();
-  await move(lab, pid, 'n3');
-  expect(await family('n3', pid)).toHaveLength(2);
+  await migrateTo(lab, pid, 'n3');
+  expect(await listDescendants('n3', pid)).toHaveLength(2);
   running.stdin.write('exit\n');
   running.stdin.end();
   expect((await running.result()).code).toBe(0);

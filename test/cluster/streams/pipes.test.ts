@@ -1,6 +1,6 @@
 // Named pipes, and pipes held at both ends: what is in them stays at home, and the program cannot tell.
 import type { Lab } from '../../helpers/lab';
-import { compare } from '../../helpers/compare';
+import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -18,26 +18,26 @@ afterAll(async () => {
   scratch.remove();
 });
 
-const FRESH = `rm -f ${FIFO} ${OUT}; mkfifo ${FIFO}\n`;
+const SETUP = `rm -f ${FIFO} ${OUT}; mkfifo ${FIFO}\n`;
 
 test('a named pipe read by the program', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 cat < ${FIFO} > ${OUT} & pid=$!
 exec 3> ${FIFO}; echo one >&3; until_file ${OUT}
 hop $pid n2
 echo two >&3; hop $pid n3 n1; seq 100000 >&3
 exec 3>&-; wait $pid; echo $?; md5sum < ${OUT}`,
   );
-  expect(alone).toMatch(/^0\n[0-9a-f]{32} {2}-\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^0\n[0-9a-f]{32} {2}-\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a named pipe written by the program: what nobody has read yet is there once', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 4<> ${FIFO}
 python3 -u -c 'import sys
 print("unread")
@@ -46,26 +46,26 @@ exec 3< ${FIFO} 4<&-
 hop $pid n2 n3
 echo > ${OUT}; cat <&3; wait $pid; echo $?`,
   );
-  expect(alone).toBe('unread\ngot before\ngot after\n0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('unread\ngot before\ngot after\n0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('a writer whose reader goes away gets SIGPIPE', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 yes > ${FIFO} & pid=$!
 exec 3< ${FIFO}; hop $pid n2; head -c 100000 <&3 | md5sum; exec 3<&-
 wait $pid; echo $?`,
   );
-  expect(alone).toMatch(/- *\n141\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/- *\n141\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a writer without a reader and a reader without a writer yet: they find each other later', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 mkfifo ${FIFO}2; exec 4<> ${FIFO}
 python3 -c 'import os, select
 fd = os.open("${FIFO}2", os.O_RDONLY | os.O_NONBLOCK)
@@ -82,14 +82,14 @@ cat < ${FIFO} & : > ${FIFO}; echo > ${OUT}3; until_file ${OUT}; hop $pid n3
 echo from the late writer > ${FIFO}2; wait $pid; status=$?; wait; echo $status; rm ${FIFO}2 ${OUT}1 ${OUT}3`,
   );
   // standard error comes last
-  expect(alone).toBe('to the late reader\n0\nfrom the late writer\nend 0\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('to the late reader\n0\nfrom the late writer\nend 0\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('both ends of a pipe whose other holder is the parent', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 5<> ${FIFO} 6< ${FIFO} 7> ${FIFO} 5<&-; rm ${FIFO}
 python3 -u -c 'import os, sys
 for line in sys.stdin:
@@ -100,14 +100,14 @@ printf abcd >&7
 hop $pid n2; echo > ${OUT}; hop $pid n3; echo > ${OUT}2
 wait $pid; echo $?; rm ${OUT}2; head -c 4 <&6`,
   );
-  expect(alone).toMatch(/token b'a'\ntoken b'b'\ntoken b'c'\n0\ndABCexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/token b'a'\ntoken b'b'\ntoken b'c'\n0\ndABCexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a named pipe open for both, by which a program takes orders, also from itself', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 python3 -uc '
 import os, select
 fifo = os.open("${FIFO}", os.O_RDWR)
@@ -121,16 +121,16 @@ echo one > ${FIFO}; hop $pid n2; echo own 2 > ${FIFO}; until_file ${OUT}; rm ${O
 hop $pid n3; echo own 3 > ${FIFO}; until_file ${OUT}; rm ${OUT}
 hop $pid n1; echo end > ${FIFO}; wait $pid; echo $?`,
   );
-  expect(alone).toMatch(
+  expect(baseline).toMatch(
     /^got one\ngot own 2\ngot again own 2\ngot own 3\ngot again own 3\ngot end\n3\nexit 0\n$/,
   );
-  expect(moved).toBe(alone);
+  expect(migrated).toBe(baseline);
 });
 
 test('orders in a pipe that others read too, of which each is one read', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 5<> ${FIFO}; mkfifo ${OUT}.in; exec 6<> ${OUT}.in
 python3 -uc '
 import os, select
@@ -142,26 +142,26 @@ order() { printf "$1" >&$2; until_file ${OUT}; rm ${OUT}; }
 order 'first order\n' 5; hop $pid n2; order 'another order\n' 5; order 'a third\n' 6
 hop $pid n3; order 'end\n' 6; wait $pid; echo $?; rm ${OUT}.in`,
   );
-  expect(alone).toContain("b'first order\\n'\nb'another order\\n'\nb'a third\\n'\n");
-  expect(moved).toBe(alone);
+  expect(baseline).toContain("b'first order\\n'\nb'another order\\n'\nb'a third\\n'\n");
+  expect(migrated).toBe(baseline);
 });
 
 test('tokens in a pipe without a name any more, of which each job takes one and gives it back', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 exec 5<> ${FIFO}; rm ${FIFO}; printf ab >&5
 (read -rn 1 -u 5 one; until_file ${OUT}; read -rn 1 -u 5 other; echo "has $one$other"; printf yz >&5) & pid=$!
 hop $pid n2; echo > ${OUT}; wait $pid; echo $?; head -c 2 <&5`,
   );
-  expect(alone).toBe('has ab\n0\nyzexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('has ab\n0\nyzexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('pipes that never had a name, open for both by way of /proc', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 python3 -uc '
 import os, time
 reader, writer = os.pipe(); both = os.open(f"/proc/self/fd/{reader}", os.O_RDWR)
@@ -171,14 +171,14 @@ while not os.path.exists("${OUT}"): time.sleep(0.02)
 for fd in both, alone: said = os.read(fd, 9); os.write(fd, said + b"!"); print(said, os.read(fd, 9))' & pid=$!
 hop $pid n2 n3 n1; echo > ${OUT}; wait $pid; echo $?`,
   );
-  expect(alone).toBe("b'one' b'one!'\nb'two' b'two!'\n0\nexit 0\n");
-  expect(moved).toBe(alone);
+  expect(baseline).toBe("b'one' b'one!'\nb'two' b'two!'\n0\nexit 0\n");
+  expect(migrated).toBe(baseline);
 });
 
 test('a make below a make: the tokens of its job server are neither lost nor more', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 cat > ${OUT}.mk <<'END'
 all: sub other
 other: ; @sleep 0.2; echo other >> ${OUT}
@@ -195,20 +195,20 @@ hop $(cat ${OUT}.pid) n2 n3 n2; echo > ${OUT}.go
 wait $all; echo $?; rm ${OUT}.*
 awk '/start/ { if (++now > most) most = now } /end/ { now-- ; ended++ } END { print most, ended }' ${OUT}`,
   );
-  expect(alone).toBe('0\n3 7\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('0\n3 7\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });
 
 test('one pipe held by several members, and a pipe among them', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 bash -c 'echo $$ > ${OUT}.pid
 (until [ -s ${OUT}.go ]; do sleep 0.02; done; seq 3) | { while read -r line; do echo "got $line"; done; echo > ${OUT}.read; } &
 (until [ -s ${OUT}.read ]; do sleep 0.02; done; echo second) & wait; echo root' | cat & all=$!
 until_file ${OUT}.pid; hop $(cat ${OUT}.pid) n2 n3; echo > ${OUT}.go
 wait $all; rm ${OUT}.*`,
   );
-  expect(alone).toBe('got 1\ngot 2\ngot 3\nsecond\nroot\nexit 0\n');
-  expect(moved).toBe(alone);
+  expect(baseline).toBe('got 1\ngot 2\ngot 3\nsecond\nroot\nexit 0\n');
+  expect(migrated).toBe(baseline);
 });

@@ -2,7 +2,7 @@
 // whoever reads next.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, scratchDirectory } from '../../helpers/migration';
+import { eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
@@ -18,7 +18,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function pidIn(file: string): Promise<number> {
+async function readPidFile(file: string): Promise<number> {
   return Number(
     await eventually(
       () => Promise.resolve(existsSync(file) ? readFileSync(file, 'utf8') : ''),
@@ -32,17 +32,17 @@ async function pidIn(file: string): Promise<number> {
  * sent.
  */
 async function readThenRest(reader: string, input: string, nodes: readonly string[]): Promise<string> {
-  const mark = `${scratch.path}/${++runs}`;
+  const filePrefix = `${scratch.path}/${++runs}`;
   // By one write: bash itself would write line by line, and what the reader finds there would be chance.
-  const feed = `until [ -e ${mark}.go ]; do sleep 0.05; done; env printf '${input}'; touch ${mark}.fed`;
+  const feed = `until [ -e ${filePrefix}.go ]; do sleep 0.05; done; env printf '${input}'; touch ${filePrefix}.fed`;
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `(${feed}) | (sh -c 'echo $$ > ${mark}.pid; exec ${reader.replace('FED', `${mark}.fed`)}'; echo "[$?]"; cat)`,
+    `(${feed}) | (sh -c 'echo $$ > ${filePrefix}.pid; exec ${reader.replace('FED', `${filePrefix}.fed`)}'; echo "[$?]"; cat)`,
   ]);
-  const pid = await pidIn(`${mark}.pid`);
-  for (const node of nodes) await move(lab, pid, node);
-  writeFileSync(`${mark}.go`, '');
+  const pid = await readPidFile(`${filePrefix}.pid`);
+  for (const node of nodes) await migrateTo(lab, pid, node);
+  writeFileSync(`${filePrefix}.go`, '');
   return (await running).stdout;
 }
 
@@ -78,52 +78,56 @@ test.each([
 });
 
 test('ten bytes in three reads with a move before each: the second reader gets the eleventh', async () => {
-  const mark = `${scratch.path}/hops`;
-  const steps = `for n in 3 3 4; do until [ -e ${mark}.$n.$i ]; do sleep 0.05; done; i=x$i; head -c $n; done`;
+  const filePrefix = `${scratch.path}/hops`;
+  const steps = `for n in 3 3 4; do until [ -e ${filePrefix}.$n.$i ]; do sleep 0.05; done; i=x$i; head -c $n; done`;
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `printf 0123456789abcdef | (bash -c 'echo $$ > ${mark}.pid; ${steps}'; echo; cat)`,
+    `printf 0123456789abcdef | (bash -c 'echo $$ > ${filePrefix}.pid; ${steps}'; echo; cat)`,
   ]);
-  const pid = await pidIn(`${mark}.pid`);
+  const pid = await readPidFile(`${filePrefix}.pid`);
   for (const [node, gate] of [
     ['n2', '3.'],
     ['n3', '3.x'],
     ['n1', '4.xx'],
   ] as const) {
-    await move(lab, pid, node);
-    writeFileSync(`${mark}.${gate}`, '');
+    await migrateTo(lab, pid, node);
+    writeFileSync(`${filePrefix}.${gate}`, '');
   }
   expect((await running).stdout).toBe('0123456789\nabcdef');
 });
 
 test('a program that polls a shared pipe is soon asked for more than a byte at a time', async () => {
-  const mark = `${scratch.path}/loop`;
+  const filePrefix = `${scratch.path}/loop`;
   const loop =
     'import os, select, sys\nwhile True:\n  select.select([0], [], [])\n  data = os.read(0, 65536)\n  if not data: break\n  os.write(1, data)';
-  writeFileSync(`${mark}.py`, loop);
-  const reader = `sh -c 'echo $$ > ${mark}.pid; exec /usr/bin/python3 ${mark}.py'`;
+  writeFileSync(`${filePrefix}.py`, loop);
+  const reader = `sh -c 'echo $$ > ${filePrefix}.pid; exec /usr/bin/python3 ${filePrefix}.py'`;
   const running = lab.exec(
     'n1',
-    ['bash', '-c', `(until [ -e ${mark}.go ]; do sleep 0.05; done; seq 500000) | (${reader}; true) | md5sum`],
+    [
+      'bash',
+      '-c',
+      `(until [ -e ${filePrefix}.go ]; do sleep 0.05; done; seq 500000) | (${reader}; true) | md5sum`,
+    ],
     { timeoutMs: 60_000 },
   );
-  await move(lab, await pidIn(`${mark}.pid`), 'n2');
-  writeFileSync(`${mark}.go`, '');
+  await migrateTo(lab, await readPidFile(`${filePrefix}.pid`), 'n2');
+  writeFileSync(`${filePrefix}.go`, '');
   expect((await running).stdout).toBe((await lab.exec('n1', ['bash', '-c', 'seq 500000 | md5sum'])).stdout);
 });
 
 test('every byte once through a shared pipe while the reader moves, the network breaks and an agent starts again', async () => {
-  const mark = `${scratch.path}/bulk`;
-  const feed = `for ((i = 1;; i++)); do seq $i 20000; [ -e ${mark}.go ] && break; sleep 0.05; done; echo $i > ${mark}.rounds`;
+  const filePrefix = `${scratch.path}/bulk`;
+  const feed = `for ((i = 1;; i++)); do seq $i 20000; [ -e ${filePrefix}.go ] && break; sleep 0.05; done; echo $i > ${filePrefix}.rounds`;
   const running = lab.exec(
     'n1',
-    ['bash', '-c', `(${feed}) | (sh -c 'echo $$ > ${mark}.pid; exec cat'; true) | md5sum`],
+    ['bash', '-c', `(${feed}) | (sh -c 'echo $$ > ${filePrefix}.pid; exec cat'; true) | md5sum`],
     { timeoutMs: 80_000 },
   );
-  const pid = await pidIn(`${mark}.pid`);
-  await move(lab, pid, 'n2');
-  await lab.cut('n1', 'n2');
+  const pid = await readPidFile(`${filePrefix}.pid`);
+  await migrateTo(lab, pid, 'n2');
+  await lab.partition('n1', 'n2');
   await lab.heal();
   await lab.exec('n2', ['bash', '-c', "kill -9 $(pgrep -of '^[^ ]*node .*agent/main.js')"]);
   await eventually(
@@ -131,39 +135,43 @@ test('every byte once through a shared pipe while the reader moves, the network 
     (done) => done.code === 0,
     40_000, // an agent takes a while to start on a busy machine
   );
-  writeFileSync(`${mark}.go`, '');
+  writeFileSync(`${filePrefix}.go`, '');
   const received = (await running).stdout;
   const expected = await lab.exec('n1', [
     'bash',
     '-c',
-    `for i in $(seq $(cat ${mark}.rounds)); do seq $i 20000; done | md5sum`,
+    `for i in $(seq $(cat ${filePrefix}.rounds)); do seq $i 20000; done | md5sum`,
   ]);
   expect(received).toBe(expected.stdout);
 });
 
 test('a Unix socket that a shell and its child read in turn', async () => {
-  const mark = `${scratch.path}/socket`;
+  const filePrefix = `${scratch.path}/socket`;
   const parent = `
 const { spawn } = require('node:child_process');
 const { existsSync } = require('node:fs');
-const child = spawn('bash', ['-c', 'sh -c "echo \\$\\$ > ${mark}.pid; exec head -c 10"; echo; cat'], { stdio: ['pipe', 'inherit', 'inherit'] });
-const timer = setInterval(() => { if (existsSync('${mark}.go')) { clearInterval(timer); child.stdin.end('0123456789abcdef'); } }, 20);`;
+const child = spawn('bash', ['-c', 'sh -c "echo \\$\\$ > ${filePrefix}.pid; exec head -c 10"; echo; cat'], { stdio: ['pipe', 'inherit', 'inherit'] });
+const timer = setInterval(() => { if (existsSync('${filePrefix}.go')) { clearInterval(timer); child.stdin.end('0123456789abcdef'); } }, 20);`;
   const running = lab.exec('n1', ['node', '-e', parent]);
-  const pid = await pidIn(`${mark}.pid`);
-  await move(lab, pid, 'n2');
-  writeFileSync(`${mark}.go`, '');
+  const pid = await readPidFile(`${filePrefix}.pid`);
+  await migrateTo(lab, pid, 'n2');
+  writeFileSync(`${filePrefix}.go`, '');
   expect((await running).stdout).toBe('0123456789\nabcdef');
 });
 
 test('lines of several writers do not mix', async () => {
-  const mark = `${scratch.path}/lines`;
+  const filePrefix = `${scratch.path}/lines`;
   const writer = (letter: string): string =>
-    `until [ -e ${mark}.go ]; do sleep 0.05; done; exec awk "BEGIN { for (i = 0; i < 20000; i++) { print \\"${letter.repeat(61)}\\"; fflush() } }"`;
-  const moved = `bash -c 'echo $$ > ${mark}.pid; ${writer('a')}'`;
-  const here = writer('b');
-  const running = lab.exec('n1', ['bash', '-c', `(${moved} & (${here}) & wait) | sort | uniq -c`]);
-  const pid = await pidIn(`${mark}.pid`);
-  await move(lab, pid, 'n2');
-  writeFileSync(`${mark}.go`, '');
+    `until [ -e ${filePrefix}.go ]; do sleep 0.05; done; exec awk "BEGIN { for (i = 0; i < 20000; i++) { print \\"${letter.repeat(61)}\\"; fflush() } }"`;
+  const migratedWriter = `bash -c 'echo $$ > ${filePrefix}.pid; ${writer('a')}'`;
+  const localWriter = writer('b');
+  const running = lab.exec('n1', [
+    'bash',
+    '-c',
+    `(${migratedWriter} & (${localWriter}) & wait) | sort | uniq -c`,
+  ]);
+  const pid = await readPidFile(`${filePrefix}.pid`);
+  await migrateTo(lab, pid, 'n2');
+  writeFileSync(`${filePrefix}.go`, '');
   expect((await running).stdout).toBe(`  20000 ${'a'.repeat(61)}\n  20000 ${'b'.repeat(61)}\n`);
 });

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf, scratchDirectory } from '../../helpers/migration';
+import { eventually, migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const MIB = 1 << 20;
@@ -20,7 +20,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function pidIn(file: string): Promise<number> {
+async function readPidFile(file: string): Promise<number> {
   return Number(
     await eventually(
       () => Promise.resolve(existsSync(file) ? readFileSync(file, 'utf8') : ''),
@@ -32,8 +32,8 @@ async function pidIn(file: string): Promise<number> {
 /** Resident bytes of the process whose command line matches, or that has this PID. */
 async function residentBytes(node: string, process: string | number): Promise<number> {
   const pid = typeof process === 'number' ? String(process) : `$(pgrep -of '^${process}')`;
-  const shown = await lab.exec(node, ['bash', '-c', `grep VmRSS /proc/${pid}/status`]);
-  return 1024 * Number(/(\d+) kB/.exec(shown.stdout)?.[1]);
+  const output = await lab.exec(node, ['bash', '-c', `grep VmRSS /proc/${pid}/status`]);
+  return 1024 * Number(/(\d+) kB/.exec(output.stdout)?.[1]);
 }
 
 /** Bytes written so far, once they have stayed the same for a while. */
@@ -54,27 +54,27 @@ async function settledBytes(pid: number): Promise<number> {
 }
 
 test('a reader that sleeps blocks the writer two nodes away, and what is under way is bounded', async () => {
-  const mark = `${scratch.path}/sleeper`;
+  const filePrefix = `${scratch.path}/sleeper`;
   const running = lab.exec(
     'n1',
     [
       'bash',
       '-c',
-      `yes | bash -c 'echo $$ > ${mark}.pid; exec cat' | (until [ -e ${mark}.go ]; do sleep 0.05; done; head -c ${20 * MIB} | md5sum); echo \${PIPESTATUS[*]}`,
+      `yes | bash -c 'echo $$ > ${filePrefix}.pid; exec cat' | (until [ -e ${filePrefix}.go ]; do sleep 0.05; done; head -c ${20 * MIB} | md5sum); echo \${PIPESTATUS[*]}`,
     ],
     { timeoutMs: 60_000 },
   );
-  const pid = await pidIn(`${mark}.pid`);
+  const pid = await readPidFile(`${filePrefix}.pid`);
   const writer = await pidOf(lab, 'yes');
   const agents = async (): Promise<number[]> =>
     Promise.all(['n1', 'n2'].map((node) => residentBytes(node, '[^ ]*node .*agent/main.js')));
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   const before = await agents();
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);
   (await agents()).forEach((bytes, index) => expect(bytes - (before[index] ?? 0)).toBeLessThan(64 * MIB));
   expect(await residentBytes('n1', pid)).toBeLessThan(2 * MIB);
   expect(await residentBytes('n2', `[^ ]*krg-shim ${pid} `)).toBeLessThan(2 * MIB);
-  writeFileSync(`${mark}.go`, '');
+  writeFileSync(`${filePrefix}.go`, '');
   const expected = createHash('md5')
     .update('y\n'.repeat(10 * MIB))
     .digest('hex');
@@ -88,14 +88,14 @@ open(sys.argv[1], "w").write("%d\\n" % pid)
 os.waitpid(pid, 0)`;
 
 test('a terminal that nobody reads costs no CPU where its program writes', async () => {
-  const mark = `${scratch.path}/terminal`;
-  const running = lab.exec('n1', ['/usr/bin/python3', '-c', UNREAD_TERMINAL, mark]);
-  const pid = await pidIn(mark);
-  await move(lab, pid, 'n2');
+  const filePrefix = `${scratch.path}/terminal`;
+  const running = lab.exec('n1', ['/usr/bin/python3', '-c', UNREAD_TERMINAL, filePrefix]);
+  const pid = await readPidFile(filePrefix);
+  await migrateTo(lab, pid, 'n2');
   // what yes has written by now and a second later, and the ticks of its shim in between
-  const second = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -of 'krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
+  const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -of 'krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
   const [, from, , to] = await eventually(
-    async () => (await lab.output('n2', ['bash', '-c', second])).split('\n'),
+    async () => (await lab.output('n2', ['bash', '-c', sampleScript])).split('\n'),
     ([before, , after]) => before === after, // everything is full
   );
   expect(Number(to) - Number(from)).toBeLessThan(15); // of 100
@@ -107,26 +107,26 @@ test.each([
   ['a moved writer whose reader goes away gets SIGPIPE', 'yes', '141'],
   ['one that ignores SIGPIPE gets EPIPE', 'trap "" PIPE; yes', '1 yes: standard output: Broken pipe'],
 ])('%s', async (_name, command, status) => {
-  const mark = `${scratch.path}/${++runs}`;
+  const filePrefix = `${scratch.path}/${++runs}`;
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `bash -c 'echo $$ > ${mark}.pid; ${command.replace('yes', 'exec yes')}' 2> ${mark}.err | (until [ -e ${mark}.go ]; do sleep 0.05; done; head -c 10); echo \${PIPESTATUS[0]} $(cat ${mark}.err)`,
+    `bash -c 'echo $$ > ${filePrefix}.pid; ${command.replace('yes', 'exec yes')}' 2> ${filePrefix}.err | (until [ -e ${filePrefix}.go ]; do sleep 0.05; done; head -c 10); echo \${PIPESTATUS[0]} $(cat ${filePrefix}.err)`,
   ]);
-  await move(lab, await pidIn(`${mark}.pid`), 'n2');
-  writeFileSync(`${mark}.go`, '');
+  await migrateTo(lab, await readPidFile(`${filePrefix}.pid`), 'n2');
+  writeFileSync(`${filePrefix}.go`, '');
   expect((await running).stdout).toBe(`y\ny\ny\ny\ny\n${status}\n`);
 });
 
 test('a moved reader whose writer goes away reads all and the end', async () => {
-  const mark = `${scratch.path}/end`;
+  const filePrefix = `${scratch.path}/end`;
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `(until [ -e ${mark}.go ]; do sleep 0.05; done; seq 200000) | bash -c 'echo $$ > ${mark}.pid; exec md5sum'`,
+    `(until [ -e ${filePrefix}.go ]; do sleep 0.05; done; seq 200000) | bash -c 'echo $$ > ${filePrefix}.pid; exec md5sum'`,
   ]);
-  await move(lab, await pidIn(`${mark}.pid`), 'n2');
-  writeFileSync(`${mark}.go`, '');
+  await migrateTo(lab, await readPidFile(`${filePrefix}.pid`), 'n2');
+  writeFileSync(`${filePrefix}.go`, '');
   const numbers = Array.from({ length: 200_000 }, (_unused, index) => `${index + 1}\n`).join('');
   expect((await running).stdout).toBe(`${createHash('md5').update(numbers).digest('hex')}  -\n`);
 });

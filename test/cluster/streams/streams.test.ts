@@ -1,7 +1,14 @@
 // Each kind of standard stream a program can have, with the program moved away and on while it is in use.
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
-import { appeared, compileVictim, eventually, move, pidOf, scratchDirectory } from '../../helpers/migration';
+import {
+  waitForFileLine,
+  compileFixture,
+  eventually,
+  migrateTo,
+  pidOf,
+  scratchDirectory,
+} from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
@@ -21,9 +28,9 @@ const count = (gate: string): string =>
   `awk 'BEGIN{for(i=0;i<40;i++){for(j=0;j<1e6;j++);print i;while(i==20&&(getline x<"${gate}")<0)for(j=0;j<1e6;j++);}}'`;
 const NUMBERS = Array.from({ length: 40 }, (_unused, index) => `${index}\n`).join('');
 
-async function hop(comm = 'awk'): Promise<void> {
+async function migrateTwice(comm = 'awk'): Promise<void> {
   const pid = await pidOf(lab, comm);
-  for (const node of ['n2', 'n3']) await move(lab, pid, node);
+  for (const node of ['n2', 'n3']) await migrateTo(lab, pid, node);
 }
 
 test('a regular file: offset kept, and shared with what the shell writes after it', async () => {
@@ -33,7 +40,7 @@ test('a regular file: offset kept, and shared with what the shell writes after i
     '-c',
     `(echo before; ${count(gate)}; echo after) > ${scratch.path}/out; echo $?`,
   ]);
-  await hop();
+  await migrateTwice();
   writeFileSync(gate, 'everywhere\n');
   expect((await running).stdout).toBe('0\n');
   expect(readFileSync(`${scratch.path}/out`, 'utf8')).toBe(`before\n${NUMBERS}after\n`);
@@ -42,7 +49,7 @@ test('a regular file: offset kept, and shared with what the shell writes after i
 test('/dev/null as input and output', async () => {
   const gate = `${scratch.path}/null-moved`;
   const running = lab.exec('n1', ['bash', '-c', `${count(gate)} < /dev/null > /dev/null; echo $?`]);
-  await hop();
+  await migrateTwice();
   writeFileSync(gate, 'everywhere\n');
   expect((await running).stdout).toBe('0\n');
 });
@@ -57,7 +64,7 @@ let i = 0;
 const timer = setInterval(() => { if (i === 75 && !require('node:fs').existsSync('${scratch.path}/moved')) return; child.stdin.write(++i + '\\n'); if (i === 150) { clearInterval(timer); child.stdin.end(); } }, 20);
 child.on('close', (code) => { console.log(out.split('\\n').length, out.trim().split('\\n').at(-1), code); });`;
   const running = lab.exec('n1', ['node', '-e', parent]);
-  await hop();
+  await migrateTwice();
   writeFileSync(`${scratch.path}/moved`, '');
   expect((await running).stdout).toBe('152 lines 150 9\n');
 });
@@ -88,8 +95,8 @@ child = subprocess.Popen([sys.executable, "-c", sys.argv[1], sys.argv[2]], stdin
 theirs.close()
 ours.recv(9); ours.sendall(b"as many as it waits for"); child.wait()`;
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', parent, child, scratch.path]);
-  const pid = Number(await appeared(`${scratch.path}/socket.pid`));
-  for (const node of ['n2', 'n3']) await move(lab, pid, node);
+  const pid = Number(await waitForFileLine(`${scratch.path}/socket.pid`));
+  for (const node of ['n2', 'n3']) await migrateTo(lab, pid, node);
   writeFileSync(`${scratch.path}/socket.go`, '');
   expect(await running).toMatchObject({
     stdout: 'True\nEAGAIN\npeer is root: False\nwriter is root: False\n',
@@ -104,7 +111,7 @@ test('a reader that ends early ends the writer with SIGPIPE', async () => {
     '-c',
     `awk 'BEGIN{for(;;){for(j=0;j<1e4;j++);print i++}}' | (until [ -e ${gate} ]; do sleep 0.05; done; head -5 | md5sum); echo \${PIPESTATUS[0]}`,
   ]);
-  await hop();
+  await migrateTwice();
   writeFileSync(gate, '');
   // mawk reports a write error with 2
   expect((await running).stdout).toMatch(/^[0-9a-f]{32} {2}-\n(141|2)\n$/);
@@ -125,11 +132,11 @@ test.each([
   ]);
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readQuietly(`${go}.pid`)),
+      () => Promise.resolve(readFileOrEmpty(`${go}.pid`)),
       (text) => text.endsWith('\n'),
     ),
   );
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   await lab.exec('n1', ['touch', go]);
   expect((await running).stdout.trim().split('\n').at(-1)).toBe(status);
 });
@@ -151,22 +158,22 @@ os.execvp("sleep", ["sleep", "54321"])' ${file} & wait $!; echo $?`,
   ]);
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readQuietly(file)),
+      () => Promise.resolve(readFileOrEmpty(file)),
       (text) => text.endsWith('\n'),
     ),
   );
-  await move(lab, pid, 'n2');
+  await migrateTo(lab, pid, 'n2');
   await lab.exec('n1', ['kill', `-${signal}`, String(pid)]);
   expect((await running).stdout).toBe(`${status}\n`);
 });
 
 test('a program in raw mode on a terminal: keys, answers, mode, window size, and the mode put back', async () => {
-  const victim = compileVictim('terminal', scratch.path);
+  const fixture = compileFixture('terminal', scratch.path);
   const driver = `
 import os, pty, sys, time, fcntl, termios, struct, subprocess, re
 pid, master = pty.fork()
 if pid == 0:
-    os.execv(${JSON.stringify(victim)}, ["terminal"])
+    os.execv(${JSON.stringify(fixture)}, ["terminal"])
 fcntl.ioctl(master, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
 text = b""
 def until(wanted):
@@ -198,7 +205,7 @@ print("status", os.waitstatus_to_exitcode(status), "icanon", bool(lflag & termio
   expect(done.stdout).toBe('status 7 icanon True echo True\n');
 });
 
-function readQuietly(path: string): string {
+function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {

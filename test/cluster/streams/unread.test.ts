@@ -1,7 +1,7 @@
 // Bytes on their way when the program moves, three hops in a row: written and not yet read, in each
 // direction, of each kind.
 import type { Lab } from '../../helpers/lab';
-import { compare } from '../../helpers/compare';
+import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
@@ -20,52 +20,55 @@ afterAll(async () => {
   scratch.remove();
 });
 
-const FRESH = `rm -f ${GO} ${READY} ${FIFO}; mkfifo ${FIFO}\n`;
+const SETUP = `rm -f ${GO} ${READY} ${FIFO}; mkfifo ${FIFO}\n`;
 // Tells its PID, reads nothing before it is told to, then everything.
-const LATE = `import hashlib, os, sys, time
+const DELAYED_READER = `import hashlib, os, sys, time
 open("${READY}", "w").write("%d\\n" % os.getpid())
 while not os.path.exists("${GO}"): time.sleep(0.02)
 `;
 const SUM = `data = b"".join(iter(lambda: os.read(0, 65536), b""))
 print(len(data), hashlib.md5(data).hexdigest())`;
-const AWAY = `until_file ${READY}; pid=$(cat ${READY}); hop $pid n2 n3 n1; echo > ${GO}`;
+const MIGRATE_SCRIPT = `until_file ${READY}; pid=$(cat ${READY}); hop $pid n2 n3 n1; echo > ${GO}`;
 
 test.each([
-  ['a pipe', `seq 200000 | python3 -c '${LATE}${SUM}' & ${AWAY}; wait $!`],
-  ['a pipe with little in it, closed', `(echo a; echo b) | python3 -c '${LATE}${SUM}' & ${AWAY}; wait $!`],
+  ['a pipe', `seq 200000 | python3 -c '${DELAYED_READER}${SUM}' & ${MIGRATE_SCRIPT}; wait $!`],
+  [
+    'a pipe with little in it, closed',
+    `(echo a; echo b) | python3 -c '${DELAYED_READER}${SUM}' & ${MIGRATE_SCRIPT}; wait $!`,
+  ],
   [
     'a named pipe',
-    `python3 -c '${LATE}${SUM}' < ${FIFO} & exec 3> ${FIFO}; seq 9000 >&3; ${AWAY}; echo end >&3; exec 3>&-; wait $!`,
+    `python3 -c '${DELAYED_READER}${SUM}' < ${FIFO} & exec 3> ${FIFO}; seq 9000 >&3; ${MIGRATE_SCRIPT}; echo end >&3; exec 3>&-; wait $!`,
   ],
   [
     'a named pipe whose writer has gone',
-    `python3 -c '${LATE}${SUM}' < ${FIFO} & seq 9000 > ${FIFO}; ${AWAY}; wait $!`,
+    `python3 -c '${DELAYED_READER}${SUM}' < ${FIFO} & seq 9000 > ${FIFO}; ${MIGRATE_SCRIPT}; wait $!`,
   ],
   [
     'a named pipe with only its end unread',
     `python3 -c 'import os
 os.read(0, 100)
-${LATE}${SUM}' < ${FIFO} & echo > ${FIFO}; ${AWAY}; wait $!`,
+${DELAYED_READER}${SUM}' < ${FIFO} & echo > ${FIFO}; ${MIGRATE_SCRIPT}; wait $!`,
   ],
-  ['a file of its own', `python3 -c '${LATE}${SUM}' < /usr/bin/bash & ${AWAY}; wait $!`],
+  ['a file of its own', `python3 -c '${DELAYED_READER}${SUM}' < /usr/bin/bash & ${MIGRATE_SCRIPT}; wait $!`],
 ])('%s', async (_name, script) => {
-  const { alone, moved } = await compare(lab, FRESH + script);
-  expect(alone).toMatch(/^\d+ [0-9a-f]{32}\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  const { baseline, migrated } = await compareWithMigration(lab, SETUP + script);
+  expect(baseline).toMatch(/^\d+ [0-9a-f]{32}\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('output that nobody has read yet, more than a pipe holds', async () => {
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 seq 400000 > ${READY}.rows
-python3 -c '${LATE}
+python3 -c '${DELAYED_READER}
 os.execvp("cat", ["cat", "${READY}.rows"])' | (until_file ${GO}; until_file ${GO}2; md5sum) & all=$!
 until_file ${READY}; pid=$(cat ${READY}); echo > ${GO}; hop $pid n2; hop $pid n3 n2; echo > ${GO}2
 wait $all; rm ${GO}2`,
   );
-  expect(alone).toMatch(/^[0-9a-f]{32} {2}-\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^[0-9a-f]{32} {2}-\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a socket that is both input and output, unread in both directions', async () => {
@@ -81,20 +84,20 @@ data = b"".join(iter(lambda: ours.recv(65536), b""))
 print(len(data), hashlib.md5(data).hexdigest(), data[-40:], child.wait())`;
   const child = `import os
 os.write(1, b"answer " * 5000)
-${LATE}${SUM}`;
-  const { alone, moved } = await compare(
+${DELAYED_READER}${SUM}`;
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 python3 -c '${parent}' '${child}' ${FIFO} & all=$!
 until_file ${READY}; pid=$(cat ${READY}); hop $pid n2 n3 n1; echo > ${GO}; echo go > ${FIFO}
 wait $all`,
   );
-  expect(alone).toMatch(/^g\n35039 [0-9a-f]{32} b'.*45004 [0-9a-f]{32}\\n' 0\nexit 0\n$/);
-  expect(moved).toBe(alone);
+  expect(baseline).toMatch(/^g\n35039 [0-9a-f]{32} b'.*45004 [0-9a-f]{32}\\n' 0\nexit 0\n$/);
+  expect(migrated).toBe(baseline);
 });
 
 test('a terminal: complete lines, an end of input and half a line that is finished later', async () => {
-  const child = `${LATE}
+  const child = `${DELAYED_READER}
 for _ in range(5): print(os.read(0, 100))`;
   // what it got is found wherever the echo was when it wrote
   const driver = `
@@ -111,15 +114,15 @@ try:
     while True: data += os.read(master, 4096)
 except OSError: pass
 print(re.findall(b"b\\x27.*?\\x27", data), os.waitpid(pid, 0)[1])`;
-  const { alone, moved } = await compare(
+  const { baseline, migrated } = await compareWithMigration(
     lab,
-    `${FRESH}
+    `${SETUP}
 python3 -c '${driver}' '${child}' & all=$!
 until_file ${READY}; pid=$(cat ${READY}); hop $pid n2 n3 n2; echo go > ${FIFO}; echo > ${GO}
 wait $all`,
   );
-  expect(alone).toBe(
+  expect(baseline).toBe(
     `[b"b'one\\\\n'", b"b'two\\\\n'", b"b''", b"b'half a line\\\\n'", b"b'last\\\\n'"] 0\nexit 0\n`,
   );
-  expect(moved).toBe(alone);
+  expect(migrated).toBe(baseline);
 });

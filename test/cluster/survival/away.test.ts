@@ -1,16 +1,16 @@
 // Jobs that run on another node are saved there all the same, and outlive that node as well as their home.
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, move, where } from '../../helpers/migration';
+import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 
 const COUNT = 400;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 interface Job {
   readonly pid: number;
   readonly node: number;
-  readonly savedMs: number;
+  readonly checkpointAgeMs: number;
 }
 
 // Its child is born on that node, and has a PID of it. Of its memory little changes from save to save.
@@ -26,12 +26,12 @@ same = make()
 for i in range(1, ${COUNT} + 1): same[i * 4096] = 7
 print('counted', sum(map(int, open('log'))), data == same)" > result 2>&1`;
 
-const savedFailpoints = process.env.KRG_FAILPOINTS;
+const previousFailpoints = process.env.KRG_FAILPOINTS;
 
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1';
-  lab = await startLab({ nodes: 2, lostAfterS: 5 });
-  await inNode(`
+  lab = await startLab({ nodes: 2, deadAfterS: 5 });
+  await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
     kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
     useradd -m anna; mkdir -m 777 /srv/jobs`);
@@ -39,16 +39,16 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await lab.stop();
-  if (savedFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
-  else process.env.KRG_FAILPOINTS = savedFailpoints;
+  if (previousFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
 test('what is away already is a job as soon as it is given SURVIVE there', async () => {
-  const pid = Number(await inNode('sleep 1000 > /dev/null & migrate $! n2 && echo $!'));
+  const pid = Number(await runInNode('sleep 1000 > /dev/null & migrate $! n2 && echo $!'));
   await lab.output('n2', ['krgcapset', '-k', String(pid), '-e', '+SURVIVE']);
-  const jobs = async (): Promise<Job[]> => JSON.parse(await inNode('krgadm jobs --json')) as Job[];
+  const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
   await eventually(jobs, (all) => all.some((job) => job.pid === pid && job.node === 2));
-  await inNode(`krgkill -9 ${pid}`);
+  await runInNode(`krgkill -9 ${pid}`);
   await eventually(jobs, (all) => all.length === 0);
 }, 60_000);
 
@@ -58,15 +58,15 @@ test.each(['n2', 'n1'])(
     const after = (span: string): string =>
       `sed -i 's/^after = .*/after = "${span}"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
     const pid = Number(
-      await inNode(
+      await runInNode(
         "krgrun --node n2 sh -c 'echo $$; exec > /dev/null; while :; do :; done' < /dev/null > /srv/jobs/pid 2> /dev/null & until [ -s /srv/jobs/pid ]; do sleep 0.1; done; cat /srv/jobs/pid; rm /srv/jobs/pid",
       ),
     );
-    if (node === 'n1') await move(lab, pid, node);
-    await inNode(after('1s'));
-    const jobs = async (): Promise<Job[]> => JSON.parse(await inNode('krgadm jobs --json')) as Job[];
-    await eventually(jobs, (all) => all.some((job) => job.pid === pid && job.savedMs > 0), 30_000);
-    await inNode(`${after('never')}; krgkill -9 ${pid}`);
+    if (node === 'n1') await migrateTo(lab, pid, node);
+    await runInNode(after('1s'));
+    const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
+    await eventually(jobs, (all) => all.some((job) => job.pid === pid && job.checkpointAgeMs > 0), 30_000);
+    await runInNode(`${after('never')}; krgkill -9 ${pid}`);
     await eventually(jobs, (all) => all.length === 0);
   },
   60_000,
@@ -74,26 +74,26 @@ test.each(['n2', 'n1'])(
 
 test('what a program starts after it has moved runs, and is said not to be saved', async () => {
   const script = 'krgrun --survive echo runs; krgcapset -d +SURVIVE 2>&1; exit';
-  expect(await inNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(/^runs\n.*is saved only with that/);
-  expect(await inNode('krgadm log')).toContain('is not saved: what has started it has been moved');
+  expect(await runInNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(/^runs\n.*is saved only with that/);
+  expect(await runInNode('krgadm log')).toContain('is not saved: what has started it has been moved');
 }, 60_000);
 
 test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {
-  const point = '/run/krg/failpoints/save-arrived';
+  const failpoint = '/run/krg/failpoints/save-arrived';
   const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';
-  await inNode(`krgrun --node n2 --survive sh -c '${job}' > /dev/null 2>&1 &`);
+  await runInNode(`krgrun --node n2 --survive sh -c '${job}' > /dev/null 2>&1 &`);
   const numbers = async (): Promise<number[]> =>
-    (await inNode('cat /srv/jobs/anew || :')).split('\n').map(Number);
+    (await runInNode('cat /srv/jobs/anew || :')).split('\n').map(Number);
   await eventually(numbers, ({ length }) => length > 10);
-  await inNode(`echo pause > ${point}; until [ -e ${point}.reached ]; do sleep 0.1; done`);
-  const saved = await numbers();
-  await eventually(numbers, ({ length }) => length > saved.length + 10);
+  await runInNode(`echo pause > ${failpoint}; until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);
+  const checkpointed = await numbers();
+  await eventually(numbers, ({ length }) => length > checkpointed.length + 10);
   await lab.kill('n2');
-  await inNode(`sleep 3; rm ${point}`);
+  await runInNode(`sleep 3; rm ${failpoint}`);
   const before = await numbers();
   const after = await eventually(numbers, ({ length }) => length > before.length + 10, 90_000);
   expect(after).toEqual(after.map((_number, index) => index + 1));
-  await inNode('krgkill -9 $(krgadm jobs --json | grep -oP \'"pid": *\\K\\d+\')');
+  await runInNode('krgkill -9 $(krgadm jobs --json | grep -oP \'"pid": *\\K\\d+\')');
   await lab.boot('n2');
 }, 180_000);
 
@@ -101,43 +101,44 @@ test('first its host loses power, then its home, and it ends as if nothing had b
   const script = `cd /srv/jobs; krgrun --node n2 --survive ${PROGRAM} &`;
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
   // by a save that was made there
-  const savedOn = async (node: number): Promise<number> => {
+  const waitForCheckpointOn = async (node: number): Promise<number> => {
     const sinceMs = Date.now();
-    const jobs = async (): Promise<Job[]> => JSON.parse(await inNode('krgadm jobs --json')) as Job[];
+    const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
     const [job] = await eventually(
       jobs,
-      ([found]) => found?.node === node && found.savedMs > 0 && found.savedMs < Date.now() - sinceMs,
+      ([found]) =>
+        found?.node === node && found.checkpointAgeMs > 0 && found.checkpointAgeMs < Date.now() - sinceMs,
       60_000,
     );
     return job?.pid ?? 0;
   };
-  const pid = await savedOn(2);
-  const buildsOnOthers = async (): Promise<void> =>
+  const pid = await waitForCheckpointOn(2);
+  const waitForIncrementalCheckpoint = async (): Promise<void> =>
     void (await eventually(
-      () => inNode(`ls -d /run/krg/lib/jobs/*/${pid}/v*/parent || :`),
+      () => runInNode(`ls -d /run/krg/lib/jobs/*/${pid}/v*/parent || :`),
       (found) => found !== '',
       30_000,
     ));
-  await buildsOnOthers();
+  await waitForIncrementalCheckpoint();
   await lab.kill('n2');
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n1',
     60_000,
   );
   await lab.boot('n2');
-  await move(lab, pid, 'n2');
-  await savedOn(2);
-  await buildsOnOthers();
+  await migrateTo(lab, pid, 'n2');
+  await waitForCheckpointOn(2);
+  await waitForIncrementalCheckpoint();
   await lab.kill('n1');
   await lab.boot('n1');
-  await inNode('touch /srv/jobs/lost');
+  await runInNode('touch /srv/jobs/lost');
   await eventually(
-    () => inNode('cat /srv/jobs/result'),
+    () => runInNode('cat /srv/jobs/result'),
     (text) => text !== '',
     90_000,
   );
-  expect(await inNode('cat /srv/jobs/result')).toBe(`counted ${(COUNT * (COUNT + 1)) / 2} True`);
+  expect(await runInNode('cat /srv/jobs/result')).toBe(`counted ${(COUNT * (COUNT + 1)) / 2} True`);
   const numbers = Array.from({ length: COUNT }, (_, index) => String(index + 1));
-  expect((await inNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
+  expect((await runInNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
 }, 240_000);

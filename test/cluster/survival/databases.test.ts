@@ -3,10 +3,10 @@
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
-const LIMIT_MS = 90_000;
+const TIMEOUT_MS = 90_000;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 const asUser = (user: string, script: string): Promise<string> =>
   lab.output('n1', ['su', user, '-s', '/bin/bash', '-c', `umask 022; cd /srv/jobs; ${script}`], { cwd: '/' });
 
@@ -37,7 +37,7 @@ base.execute('commit')
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*), sum(length(text)) from rows').fetchone())`;
 const ALL_ROWS = `ok 200 ${200 * 903}`;
 
-const LOGGED = `${STEPS}
+const WAL_PROGRAM = `${STEPS}
 base = sqlite3.connect(path, isolation_level=None)
 base.execute('pragma journal_mode = wal')
 base.execute('create table rows (number)')
@@ -84,36 +84,36 @@ const JOBS = [
   { name: 'later', user: 'bob', node: 'n1', program: 'counter.py', file: 'later' },
 ] as const;
 
-const written = (name: string): Promise<string> =>
+const waitForFile = (name: string): Promise<string> =>
   eventually(
-    () => inNode(`cat /srv/jobs/${name} 2> /dev/null || :`),
+    () => runInNode(`cat /srv/jobs/${name} 2> /dev/null || :`),
     (text) => text !== '',
-    LIMIT_MS,
+    TIMEOUT_MS,
   );
 
 /** The line of the log that says that this job goes on, or these words. */
-async function toldOf(name: string, words = 'goes on from'): Promise<string> {
-  const line = new RegExp(`\\b${await written(`${name}.ready`)} \\(python3\\) ${words}.*`);
+async function waitForLogLine(name: string, phrase = 'goes on from'): Promise<string> {
+  const line = new RegExp(`\\b${await waitForFile(`${name}.ready`)} \\(python3\\) ${phrase}.*`);
   const log = await eventually(
-    () => inNode('krgadm log'),
+    () => runInNode('krgadm log'),
     (text) => line.test(text),
-    LIMIT_MS,
+    TIMEOUT_MS,
   );
   return line.exec(log)?.[0] ?? '';
 }
 
-const savedFailpoints = process.env.KRG_FAILPOINTS;
+const previousFailpoints = process.env.KRG_FAILPOINTS;
 
 beforeAll(async () => {
   process.env.KRG_FAILPOINTS = '1';
-  lab = await startLab({ nodes: 2, lostAfterS: 5 });
-  await inNode(`
+  lab = await startLab({ nodes: 2, deadAfterS: 5 });
+  await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
     kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
     useradd -m anna; useradd -m bob; mkdir -m 777 /srv/jobs`);
   await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });
-  await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: LOGGED });
+  await lab.output('n1', ['tee', '/srv/jobs/logged.py'], { cwd: '/', stdin: WAL_PROGRAM });
   await lab.output('n1', ['tee', '/srv/jobs/steps.py'], { cwd: '/', stdin: STEPPING });
   await lab.output('n1', ['tee', '/srv/jobs/renaming.py'], { cwd: '/', stdin: RENAMING });
   await asUser('anna', 'echo 0 | tee shared > large; truncate -s 65M large');
@@ -126,48 +126,48 @@ beforeAll(async () => {
       `mkdir ~/${name}; TMPDIR=~/${name} ${start} python3 ${program} ${name} ${file} < /dev/null > ${name}.out 2>&1 &`,
     );
   }
-  await inNode(`migrate ${await written('returned.ready')} n1`);
+  await runInNode(`migrate ${await waitForFile('returned.ready')} n1`);
   for (const { name, node } of JOBS)
-    await lab.output(node, ['krgcapset', '-k', await written(`${name}.ready`), '-e', '+SURVIVE']);
+    await lab.output(node, ['krgcapset', '-k', await waitForFile(`${name}.ready`), '-e', '+SURVIVE']);
   await eventually(
-    async () => JSON.parse(await inNode('krgadm jobs --json')) as { readonly savedMs: number }[],
-    (all) => all.length === JOBS.length && all.every(({ savedMs }) => savedMs > 0),
-    LIMIT_MS,
+    async () => JSON.parse(await runInNode('krgadm jobs --json')) as { readonly checkpointAgeMs: number }[],
+    (all) => all.length === JOBS.length && all.every(({ checkpointAgeMs }) => checkpointAgeMs > 0),
+    TIMEOUT_MS,
   );
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['sh', '-c', 'echo fail > /run/krg/failpoints/source-frozen']);
-  const taken = await inNode('echo ~bob/steps-taken/*');
-  await inNode('touch /srv/jobs/saved');
-  for (const { name } of JOBS) await written(`${name}.changed`);
-  await inNode(`install -d -o anna ${taken}`);
-  await inNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
+  const taken = await runInNode('echo ~bob/steps-taken/*');
+  await runInNode('touch /srv/jobs/saved');
+  for (const { name } of JOBS) await waitForFile(`${name}.changed`);
+  await runInNode(`install -d -o anna ${taken}`);
+  await runInNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
   await lab.kill('n1');
   await lab.boot('n1');
-  await toldOf('later', 'is not begun again');
-  await inNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later');
+  await waitForLogLine('later', 'is not begun again');
+  await runInNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later');
   await lab.kill('n1'); // the next start is later than that
   await lab.boot('n1');
-  await inNode('chage -E -1 anna; chage -E -1 bob');
+  await runInNode('chage -E -1 anna; chage -E -1 bob');
 }, 300_000);
 
 afterAll(async () => {
   await lab.stop();
-  if (savedFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
-  else process.env.KRG_FAILPOINTS = savedFailpoints;
+  if (previousFailpoints === undefined) delete process.env.KRG_FAILPOINTS;
+  else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
 describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
   test('adds each row once', async () => {
-    expect(await written(`${name}.out`)).toBe(ALL_ROWS);
+    expect(await waitForFile(`${name}.out`)).toBe(ALL_ROWS);
   }, 120_000);
 
   test("what was found is kept beside as its user's, with its journal", async () => {
-    const kept = new RegExp(`/${name}\\.db is put back, what was there is kept as ([^;\\s]+)`);
-    const beside = kept.exec(await toldOf(name))?.[1] ?? '';
-    expect(await inNode(`cd /srv/jobs; stat -c '%U %a' ${beside} ${beside}-journal`)).toBe(
+    const backupPattern = new RegExp(`/${name}\\.db is put back, what was there is kept as ([^;\\s]+)`);
+    const backupPath = backupPattern.exec(await waitForLogLine(name))?.[1] ?? '';
+    expect(await runInNode(`cd /srv/jobs; stat -c '%U %a' ${backupPath} ${backupPath}-journal`)).toBe(
       'anna 600\nanna 600',
     );
-    const read = `print(*sqlite3.connect('${beside}').execute('select count(*), sum(length(text)) from rows').fetchone())`;
+    const read = `print(*sqlite3.connect('${backupPath}').execute('select count(*), sum(length(text)) from rows').fetchone())`;
     expect(await asUser('anna', `python3 -c "import sqlite3; ${read}"`)).toBe(`200 ${200 * 900}`);
   }, 120_000);
 });
@@ -175,23 +175,25 @@ describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
 test.each(['home', 'away'])(
   'a job finds the temporary files that it has removed since its save, %s',
   async (name) => {
-    expect(await written(`steps-${name}.out`)).toBe('first step');
+    expect(await waitForFile(`steps-${name}.out`)).toBe('first step');
   },
   120_000,
 );
 
 test('one waits where another user has taken the name of its temporary directory', async () => {
-  expect(await toldOf('steps-taken', 'is not begun again: /home')).toContain("is another user's by now");
-  expect(await inNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
+  expect(await waitForLogLine('steps-taken', 'is not begun again: /home')).toContain(
+    "is another user's by now",
+  );
+  expect(await runInNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
 }, 120_000);
 
 test('one that had come home finds the open file that it has renamed since', async () => {
-  expect(await written('returned.out')).toBe('before after');
+  expect(await waitForFile('returned.out')).toBe('before after');
 }, 120_000);
 
 test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
-  expect(await toldOf('logged', 'is not begun again: /srv/jobs/logged.db')).toContain(
+  expect(await waitForLogLine('logged', 'is not begun again: /srv/jobs/logged.db')).toContain(
     'has a write-ahead log',
   );
   expect(await asUser('anna', `${count}; ls logged.db*`)).toBe('1\nlogged.db');
@@ -203,9 +205,9 @@ test.each([
   ['later', 'left as it is: others have changed /srv/jobs/later since', '6'],
 ])(
   'a file that is not put back is named in the log: %s',
-  async (name, sentence, count) => {
-    expect(await toldOf(name)).toContain(sentence);
-    expect(await written(`${name}.out`)).toBe(count);
+  async (name, message, count) => {
+    expect(await waitForLogLine(name)).toContain(message);
+    expect(await waitForFile(`${name}.out`)).toBe(count);
   },
   120_000,
 );

@@ -5,7 +5,7 @@ import { eventually } from '../../helpers/migration';
 const LINES = 400;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 // Each line has what will never come again, and all that came before.
 const PROGRAM = `import time
@@ -34,8 +34,8 @@ async function linesRead(): Promise<Line[]> {
 }
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 2, lostAfterS: 5 });
-  await inNode(`
+  lab = await startLab({ nodes: 2, deadAfterS: 5 });
+  await runInNode(`
     sed -i 's/^interval = "auto"/interval = "4s"/' /run/krg/krg.toml
     kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`);
 }, 60_000);
@@ -44,15 +44,15 @@ afterAll(() => lab.stop());
 
 test('what is read was said by the program as it ends', async () => {
   await lab.exec('n1', ['sh', '-c', 'cat > /srv/job.py'], { stdin: PROGRAM });
-  await inNode('krgrun --node n2 --output=held python3 /srv/job.py 2> /srv/errors | cat > /srv/read &');
+  await runInNode('krgrun --node n2 --output=held python3 /srv/job.py 2> /srv/errors | cat > /srv/read &');
   const before = await eventually(linesRead, ({ length }) => length > 100, 60_000);
   await lab.kill('n2');
   const after = await eventually(linesRead, ({ length }) => length >= LINES, 120_000);
   expect(after.slice(0, before.length)).toEqual(before);
   let total = 0;
-  const whole = Array.from({ length: LINES }, (_none, index) => {
+  const expected = Array.from({ length: LINES }, (_none, index) => {
     const now = after[index]?.now ?? 0;
     return { number: index + 1, now, total: (total += now) };
   });
-  expect(after).toEqual(whole);
+  expect(after).toEqual(expected);
 }, 240_000);

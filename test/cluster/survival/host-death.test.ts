@@ -3,8 +3,15 @@
 import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, move, pidOf, readQuietly, scratchDirectory, where } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import {
+  eventually,
+  migrateTo,
+  pidOf,
+  readFileOrEmpty,
+  scratchDirectory,
+  locateProcess,
+} from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 
 // Says each line it reads and notes it in three ways, and says what they add up to in the end.
 const JOB = `
@@ -22,7 +29,7 @@ let lab: Lab;
 let scratch: { path: string; remove: () => void };
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 3, lostAfterS: 5 });
+  lab = await startLab({ nodes: 3, deadAfterS: 5 });
   scratch = scratchDirectory();
 }, 60_000);
 
@@ -32,61 +39,61 @@ afterAll(async () => {
 });
 
 interface Job {
-  readonly run: Running;
+  readonly run: TestProcess;
   readonly pid: number;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 async function start(name: string): Promise<Job> {
-  const folder = mkdtempSync(join(scratch.path, name));
+  const directory = mkdtempSync(join(scratch.path, name));
   const job = `echo $$ > pid; exec perl -MIO::Handle -e '${JOB}'`;
   // until both hosts have died, however long that takes
   const feeder = 'until [ -e lost ]; do echo $((++i)); sleep 0.1; done; echo $i > fed';
   const script = `{ ${feeder}; } | sh -c "$JOB" | cat; echo "exit \${PIPESTATUS[1]}"`;
-  const run = lab.spawn('n1', ['env', `JOB=${job}`, 'bash', '-c', script], { cwd: folder });
-  await run.printed(/^3$/m);
-  const pid = Number(readFileSync(join(folder, 'pid'), 'utf8'));
+  const run = lab.spawn('n1', ['env', `JOB=${job}`, 'bash', '-c', script], { cwd: directory });
+  await run.waitForOutput(/^3$/m);
+  const pid = Number(readFileSync(join(directory, 'pid'), 'utf8'));
   await lab.output('n1', ['krgcapset', '-k', String(pid), '-e', '+SURVIVE']);
-  return { run, pid, folder };
+  return { run, pid, directory };
 }
 
-const goesOn = async (folder: string): Promise<void> => {
-  const said = (): number => readQuietly(join(folder, 'log')).split('\n').length;
-  const before = said();
+const waitForProgress = async (directory: string): Promise<void> => {
+  const countLines = (): number => readFileOrEmpty(join(directory, 'log')).split('\n').length;
+  const before = countLines();
   await eventually(
-    () => Promise.resolve(said()),
+    () => Promise.resolve(countLines()),
     (now) => now > before + 15,
   );
 };
 
 test('a job whose hosts lose power at any moment ends as if nothing had been', async () => {
-  const { run, pid, folder } = await start('power');
-  await move(lab, pid, 'n2');
+  const { run, pid, directory } = await start('power');
+  await migrateTo(lab, pid, 'n2');
   expect(await lab.output('n1', ['checkpoint', String(pid)])).toMatch(/^Node: n2$/m);
-  expect(await where(lab, pid)).toBe('n2');
-  await lab.output('n1', ['kill', '-KILL', readFileSync(join(folder, 'child'), 'utf8')]); // it does not come back either
-  await goesOn(folder);
+  expect(await locateProcess(lab, pid)).toBe('n2');
+  await lab.output('n1', ['kill', '-KILL', readFileSync(join(directory, 'child'), 'utf8')]); // it does not come back either
+  await waitForProgress(directory);
   await lab.kill('n2');
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node !== 'n2' && node !== '',
     60_000, // not before the lease of n2 is over
   );
-  await move(lab, pid, 'n3');
+  await migrateTo(lab, pid, 'n3');
   await lab.output('n1', ['checkpoint', String(pid)]); // so is it after each move, but when is not told
-  await goesOn(folder);
-  const saving = lab.exec('n1', ['checkpoint', String(pid)]);
+  await waitForProgress(directory);
+  const checkpointing = lab.exec('n1', ['checkpoint', String(pid)]);
   await new Promise((resolve) => setTimeout(resolve, 2000 * Math.random()));
   await lab.kill('n3'); // before, while or after it is saved
-  await saving;
+  await checkpointing;
   await lab.boot('n3'); // it says itself that it has no such program
-  writeFileSync(join(folder, 'lost'), '');
+  writeFileSync(join(directory, 'lost'), '');
   const { stdout } = await run.result(90_000);
-  const length = Number(readFileSync(join(folder, 'fed'), 'utf8'));
+  const length = Number(readFileSync(join(directory, 'fed'), 'utf8'));
   const numbers = Array.from({ length }, (_, index) => `${index + 1}\n`).join('');
   expect(stdout).toBe(`${numbers}sum ${(length * (length + 1)) / 2}\nexit 7\n`);
   for (const file of ['log', 'anew', 'by-child'])
-    expect([file, readFileSync(join(folder, file), 'utf8')]).toEqual([file, numbers]);
+    expect([file, readFileSync(join(directory, file), 'utf8')]).toEqual([file, numbers]);
   expect(await lab.output('n1', ['krgps', '-o', 'args'])).not.toContain('sleep 1077');
   await lab.boot('n2');
   // n1 hears of it a moment before its own calls get through
@@ -112,25 +119,26 @@ const CHANGES = `
   open my $kept, "<", "kept"; print <$kept>, "heard $heard\\n"; exit 3`;
 
 test('begun again it finds the files of its save, and hears the signals since', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'names'));
-  for (const name of ['old', 'replaced', 'removed', 'kept']) writeFileSync(join(folder, name), `${name}\n`);
-  mkdirSync(join(folder, 'directory'));
-  writeFileSync(join(folder, 'directory/leaf'), 'leaf');
+  const directory = mkdtempSync(join(scratch.path, 'names'));
+  for (const name of ['old', 'replaced', 'removed', 'kept'])
+    writeFileSync(join(directory, name), `${name}\n`);
+  mkdirSync(join(directory, 'directory'));
+  writeFileSync(join(directory, 'directory/leaf'), 'leaf');
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '--survive', 'perl', '-e', CHANGES], {
-    cwd: folder,
+    cwd: directory,
   });
   run.stdin.write('first\n');
-  await run.printed(/first/);
+  await run.waitForOutput(/first/);
   const pid = await pidOf(lab, 'perl');
   await lab.output('n1', ['kill', '-USR1', String(pid)]);
   await lab.output('n1', ['checkpoint', String(pid)]);
   await lab.output('n1', ['kill', '-USR1', String(pid)]);
   run.stdin.write('go\n');
-  await run.printed(/done/);
-  expect(readdirSync(folder).sort()).toEqual(['kept', 'link', 'new', 'replaced']);
+  await run.waitForOutput(/done/);
+  expect(readdirSync(directory).sort()).toEqual(['kept', 'link', 'new', 'replaced']);
   await lab.kill('n2');
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node !== 'n2' && node !== '',
     60_000,
   );
@@ -140,13 +148,13 @@ test('begun again it finds the files of its save, and hears the signals since', 
     stdout: 'first\ngo\ndone\nkept\nheard 2\n',
     stderr: '',
   });
-  expect(readdirSync(folder).sort()).toEqual(['kept', 'link', 'new', 'replaced']);
-  expect(readFileSync(join(folder, 'replaced'), 'utf8')).toBe('made');
-  expect(readFileSync(join(folder, 'new/old'), 'utf8')).toBe('old\n');
+  expect(readdirSync(directory).sort()).toEqual(['kept', 'link', 'new', 'replaced']);
+  expect(readFileSync(join(directory, 'replaced'), 'utf8')).toBe('made');
+  expect(readFileSync(join(directory, 'new/old'), 'utf8')).toBe('old\n');
 }, 120_000);
 
 // Started again it says at once that it has no such program: nobody waits for the end of a lease.
-async function loseN3(): Promise<void> {
+async function rebootN3(): Promise<void> {
   await lab.kill('n3');
   await lab.boot('n3');
 }
@@ -166,15 +174,15 @@ write('three'); print('half', flush=True); time.sleep(3); base.execute('commit')
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone())`;
 
 test('a database that it was writing to is whole', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'database'));
+  const directory = mkdtempSync(join(scratch.path, 'database'));
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', DATABASE], {
-    cwd: folder,
+    cwd: directory,
   });
-  await run.printed(/filled/);
+  await run.waitForOutput(/filled/);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
   run.stdin.write('\n');
-  await run.printed(/half/);
-  await loseN3();
+  await run.waitForOutput(/half/);
+  await rebootN3();
   expect((await run.result(90_000)).stdout).toBe('filled\nhalf\nok 200\n');
 }, 120_000);
 
@@ -192,57 +200,61 @@ for number, line in enumerate(sys.stdin):
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone(), count + 1)`;
 
 // Its children are gone before anybody at home hears of them.
-const NEIGHBOUR = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
+const NEIGHBOR = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
 
 test('it does not write twice to what it changes in place, whatever else its user has there', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'rows'));
-  writeFileSync(join(folder, 'config'), '0\n');
-  await lab.spawn('n1', ['krgrun', '--node', 'n3', 'bash', '-c', NEIGHBOUR], { cwd: folder }).printed(/made/);
+  const directory = mkdtempSync(join(scratch.path, 'rows'));
+  writeFileSync(join(directory, 'config'), '0\n');
+  await lab
+    .spawn('n1', ['krgrun', '--node', 'n3', 'bash', '-c', NEIGHBOR], { cwd: directory })
+    .waitForOutput(/made/);
   const command = ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', ROWS];
-  const run = lab.spawn('n1', command, { cwd: folder });
-  const give = async (from: number, to: number): Promise<void> => {
+  const run = lab.spawn('n1', command, { cwd: directory });
+  const feedLines = async (from: number, to: number): Promise<void> => {
     for (let line = from; line <= to; line++) run.stdin.write(`${line}\n`);
-    await run.printed(new RegExp(`^${to - 1}$`, 'm'));
+    await run.waitForOutput(new RegExp(`^${to - 1}$`, 'm'));
   };
-  await give(1, 50);
+  await feedLines(1, 50);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
-  await give(51, 100);
-  await loseN3();
+  await feedLines(51, 100);
+  await rebootN3();
   run.stdin.end('101\n');
   const numbers = Array.from({ length: 101 }, (_, index) => `${index}\n`).join('');
   expect((await run.result(90_000)).stdout).toBe(`${numbers}ok 101 101\n`);
-  expect(readdirSync(folder)).toContain('1.o');
+  expect(readdirSync(directory)).toContain('1.o');
 }, 120_000);
 
 test('what others have done since its save, and have ended, stays', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'others'));
-  const file = (name: string): string => readQuietly(join(folder, name));
-  writeFileSync(join(folder, 'old'), 'old\n');
+  const directory = mkdtempSync(join(scratch.path, 'others'));
+  const file = (name: string): string => readFileOrEmpty(join(directory, name));
+  writeFileSync(join(directory, 'old'), 'old\n');
   const work =
     'until [ -e saved ]; do sleep 0.1; done; echo new 1<> old; echo more >> old; echo whole > result';
-  const left = `(${work}) > /dev/null 2>&1 &`;
-  await lab.output('n1', ['krgrun', '--node', 'n3', 'sh', '-c', left], { cwd: folder });
+  const background = `(${work}) > /dev/null 2>&1 &`;
+  await lab.output('n1', ['krgrun', '--node', 'n3', 'sh', '-c', background], { cwd: directory });
   const script = 'exec 3>>log; while read line; do echo $line >&3; echo $line; done';
-  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], { cwd: folder });
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
+    cwd: directory,
+  });
   run.stdin.write('1\n');
-  await run.printed(/^1$/m);
+  await run.waitForOutput(/^1$/m);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'bash'))]);
-  writeFileSync(join(folder, 'saved'), '');
+  writeFileSync(join(directory, 'saved'), '');
   await eventually(
     () => Promise.resolve(file('result')),
     (text) => text === 'whole\n',
   );
-  appendFileSync(join(folder, 'log'), 'others\n');
+  appendFileSync(join(directory, 'log'), 'others\n');
   run.stdin.write('2\n');
-  await run.printed(/^2$/m);
-  await loseN3();
+  await run.waitForOutput(/^2$/m);
+  await rebootN3();
   run.stdin.end('3\n');
   await run.result(90_000);
   expect([file('result'), file('old')]).toEqual(['whole\n', 'new\nmore\n']);
   expect(file('log')).toBe('1\nothers\n2\n3\n');
 }, 120_000);
 
-async function savedOnN3(pid: number): Promise<void> {
+async function waitForCheckpointOnN3(pid: number): Promise<void> {
   await eventually(
     async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],
     (all) => all.some((job) => job.pid === pid && job.node === 3 && job.savedMs !== 0),
@@ -251,42 +263,48 @@ async function savedOnN3(pid: number): Promise<void> {
 }
 
 test('a job stays together, and the work of a daemon that it has started before its save stays', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'daemon'));
+  const directory = mkdtempSync(join(scratch.path, 'daemon'));
   const daemon =
     '( (until [ -e saved ]; do sleep 0.1; done; echo whole > result) < /dev/null > /dev/null 2>&1 & )';
   const script = `${daemon}; sleep 1000 & echo $$ $!; read line; cat result; kill $!`;
-  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], { cwd: folder });
-  await run.printed(/\d\n/);
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'bash', '-c', script], {
+    cwd: directory,
+  });
+  await run.waitForOutput(/\d\n/);
   const [pid = '', child = ''] = run.stdout.trim().split(' ');
-  await savedOnN3(Number(pid));
+  await waitForCheckpointOnN3(Number(pid));
   expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toContain(`is saved as one with ${pid}`);
-  writeFileSync(join(folder, 'saved'), '');
+  writeFileSync(join(directory, 'saved'), '');
   await eventually(
-    () => Promise.resolve(readQuietly(join(folder, 'result'))),
+    () => Promise.resolve(readFileOrEmpty(join(directory, 'result'))),
     (text) => text === 'whole\n',
   );
-  await loseN3();
+  await rebootN3();
   run.stdin.end('\n');
   expect((await run.result(90_000)).stdout).toBe(`${pid} ${child}\nwhole\n`);
 }, 120_000);
 
 test.each([
-  { how: 'has moved with who started it', script: 'krgrun --survive --home sh -c "$JOB"; exit', moves: true },
   {
-    how: 'has become one there',
+    description: 'has moved with who started it',
+    script: 'krgrun --survive --home sh -c "$JOB"; exit',
+    migrates: true,
+  },
+  {
+    description: 'has become one there',
     script: 'exec krgrun --node n3 bash -c \'exec krgrun --survive sh -c "$JOB"\'',
-    moves: false,
+    migrates: false,
   },
 ])(
   'a job that $how outlives its host',
-  async ({ script, moves }) => {
+  async ({ script, migrates }) => {
     const job = 'JOB=echo $$ $PPID; read line; echo $line';
     const run = lab.spawn('n1', ['env', job, 'bash', '-c', script], { cwd: scratch.path });
-    await run.printed(/\d\n/);
+    await run.waitForOutput(/\d\n/);
     const [pid = 0, parent = 0] = run.stdout.split(' ').map(Number);
-    if (moves) await move(lab, parent, 'n3');
-    await savedOnN3(pid);
-    await loseN3();
+    if (migrates) await migrateTo(lab, parent, 'n3');
+    await waitForCheckpointOnN3(pid);
+    await rebootN3();
     run.stdin.end('goes on\n');
     expect(await run.result(90_000)).toMatchObject({ code: 0, stdout: `${pid} ${parent}\ngoes on\n` });
   },
@@ -303,13 +321,13 @@ print('begun', flush=True)
 for line in sys.stdin: print(sum(memory[at] == 120 for at in range(0, size, 4096)), flush=True)`;
 
 test('what it has written through a mapping before its save is there', async () => {
-  const folder = mkdtempSync(join(scratch.path, 'mapped'));
+  const directory = mkdtempSync(join(scratch.path, 'mapped'));
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', MAPS], {
-    cwd: folder,
+    cwd: directory,
   });
-  await run.printed(/begun/);
+  await run.waitForOutput(/begun/);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
-  await loseN3();
+  await rebootN3();
   run.stdin.end('1\n');
   expect((await run.result(90_000)).stdout).toBe('begun\n25600\n');
 }, 120_000);

@@ -5,11 +5,11 @@ import { eventually } from '../../helpers/migration';
 const COUNT = 250;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 2 });
-  await inNode('useradd -m anna; mkdir -m 777 /srv/jobs');
+  await runInNode('useradd -m anna; mkdir -m 777 /srv/jobs');
 }, 60_000);
 
 afterAll(() => lab.stop());
@@ -21,18 +21,18 @@ test('krgadm nodes reboot saves the jobs of the machine first', async () => {
   const script = `cd /srv/jobs; krgrun --home --survive sh -c '${loop}' > out &`;
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
   await eventually(
-    () => inNode('krgadm jobs'),
+    () => runInNode('krgadm jobs'),
     (text) => /n1 +\d+s .* runs/.test(text),
     60_000,
   );
   const done = await lab.output('n2', ['krgadm', 'nodes', 'reboot', 'n1'], { timeoutMs: 100_000 });
   expect(done).toMatch(/^saved, and begun again when n1 is back: \d+\nn1 reboots\nn1 is back/m);
-  await inNode('touch /srv/jobs/back');
-  const wanted = [...Array.from({ length: COUNT }, (_, index) => String(index + 1)), 'end'];
+  await runInNode('touch /srv/jobs/back');
+  const expected = [...Array.from({ length: COUNT }, (_, index) => String(index + 1)), 'end'];
   const lines = await eventually(
-    async () => (await inNode('cat /srv/jobs/out')).split('\n'),
+    async () => (await runInNode('cat /srv/jobs/out')).split('\n'),
     (found) => found.at(-1) === 'end',
     90_000,
   );
-  expect(lines).toEqual(wanted);
+  expect(lines).toEqual(expected);
 }, 240_000);

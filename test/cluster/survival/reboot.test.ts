@@ -7,27 +7,30 @@ const TEAM = 51_077;
 const COUNT = 300;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 interface Job {
   readonly pid: number;
-  readonly savedMs: number;
+  readonly checkpointAgeMs: number;
   readonly command: string;
   readonly state: string;
   readonly reason: string;
 }
 
-const jobs = async (): Promise<Job[]> => JSON.parse(await inNode('krgadm jobs --json')) as Job[];
+const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
 
 /** The job with this word in its command line, when it is as wanted. */
-async function jobWhen(word: string, isWanted: (job: Job | undefined) => boolean): Promise<Job | undefined> {
+async function waitForJob(
+  keyword: string,
+  predicate: (job: Job | undefined) => boolean,
+): Promise<Job | undefined> {
   const find = async (): Promise<Job | undefined> =>
-    (await jobs()).find(({ command }) => command.includes(word));
-  return eventually(find, isWanted, 60_000);
+    (await jobs()).find(({ command }) => command.includes(keyword));
+  return eventually(find, predicate, 60_000);
 }
 
 // All are saved before the node dies, for that and its start take longest; none ends before.
-const ANNAS = `cd /srv/jobs
+const ANNA_SCRIPT = `cd /srv/jobs
 sh -c "while sleep 0.2; do echo theirs; done" >> shared &
 exec 9< <(echo pear; echo apple; exec sleep 1000)
 krgcapset -k $$ -d +SURVIVE
@@ -41,91 +44,95 @@ with open('log', 'a', buffering=1) as log:
 while not os.path.exists('lost'): time.sleep(0.1)
 print('counted', sum(map(int, open('log'))))" > result 2>&1 &
 `;
-const BOBS = 'krgrun --home --survive sh -c "while sleep 0.3; do : bobs; done" &';
+const BOB_SCRIPT = 'krgrun --home --survive sh -c "while sleep 0.3; do : bobs; done" &';
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 1 });
-  await inNode(`
+  await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
     kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
     groupadd -g ${TEAM} team; useradd -m anna; useradd -m bob; usermod -aG team anna
     mkdir -m 777 /srv/jobs`);
   for (const [user, script] of [
-    ['anna', ANNAS],
-    ['bob', BOBS],
+    ['anna', ANNA_SCRIPT],
+    ['bob', BOB_SCRIPT],
     ['root', 'krgrun --home --lock --survive sleep 4321 &'],
   ] as const)
     await lab.exec('n1', ['su', user, '-s', '/bin/bash', '-c', script], { cwd: '/' });
-  await eventually(jobs, (all) => all.length === 7 && all.every(({ savedMs }) => savedMs > 0), 60_000);
-  const killed = await jobWhen('killed', (job) => job !== undefined);
-  await inNode(`kill ${killed?.pid ?? 0}; gpasswd -d anna team; chage -E 1 bob`);
-  await jobWhen('killed', (job) => job === undefined);
+  await eventually(
+    jobs,
+    (all) => all.length === 7 && all.every(({ checkpointAgeMs }) => checkpointAgeMs > 0),
+    60_000,
+  );
+  const killed = await waitForJob('killed', (job) => job !== undefined);
+  await runInNode(`kill ${killed?.pid ?? 0}; gpasswd -d anna team; chage -E 1 bob`);
+  await waitForJob('killed', (job) => job === undefined);
   await lab.kill('n1');
   await lab.boot('n1');
-  await inNode('touch /srv/jobs/lost');
+  await runInNode('touch /srv/jobs/lost');
   // their command lines are read from their saves
-  await eventually(jobs, (all) => all.length > 0 && all.every(({ savedMs }) => savedMs > 0));
+  await eventually(jobs, (all) => all.length > 0 && all.every(({ checkpointAgeMs }) => checkpointAgeMs > 0));
 }, 150_000);
 
 afterAll(() => lab.stop());
 
 test('a program that appends, and writes a result, ends as if nothing had been', async () => {
   await eventually(
-    () => inNode('cat /srv/jobs/result'),
+    () => runInNode('cat /srv/jobs/result'),
     (result) => result !== '',
     60_000,
   );
-  await jobWhen('log', (job) => job === undefined);
-  expect(await inNode('cat /srv/jobs/result')).toBe(`counted ${(COUNT * (COUNT + 1)) / 2}`);
+  await waitForJob('log', (job) => job === undefined);
+  expect(await runInNode('cat /srv/jobs/result')).toBe(`counted ${(COUNT * (COUNT + 1)) / 2}`);
   const numbers = Array.from({ length: COUNT }, (_, index) => String(index + 1));
-  expect((await inNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
+  expect((await runInNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
 }, 90_000);
 
 test('one at the end of a pipe waits for more, and its user alone can give it that', async () => {
-  const job = await jobWhen('sort', (found) => found?.state === 'waits');
+  const job = await waitForJob('sort', (found) => found?.state === 'waits');
   const attach = `krgadm attach ${job?.pid ?? 0}`;
   expect(job?.reason).toBe(`for input, which came from a pipe that is gone: ${attach} gives it another`);
-  const another = ['setpriv', '--reuid', '51099', '--clear-groups', 'sh', '-c', attach];
-  const others = await lab.exec('n1', another, { cwd: '/' });
-  expect(others).toMatchObject({
+  const asOtherUser = ['setpriv', '--reuid', '51099', '--clear-groups', 'sh', '-c', attach];
+  const otherUserResult = await lab.exec('n1', asOtherUser, { cwd: '/' });
+  expect(otherUserResult).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('this job is not yours') as string,
   });
   await lab.output('n1', ['su', 'anna', '-c', attach], { cwd: '/', stdin: 'fig\n' });
-  expect(await inNode('cat /srv/jobs/fruit')).toBe('apple\nfig\npear\nsorted');
+  expect(await runInNode('cat /srv/jobs/fruit')).toBe('apple\nfig\npear\nsorted');
 }, 90_000);
 
 test('a group that its user has left is not given back', async () => {
-  await inNode('rm /srv/jobs/groups');
+  await runInNode('rm /srv/jobs/groups');
   const groups = await eventually(
-    () => inNode('cat /srv/jobs/groups 2>&1 || :'),
+    () => runInNode('cat /srv/jobs/groups 2>&1 || :'),
     (text) => /^\d/.test(text),
   );
-  expect(groups).toBe(await inNode('id -g anna'));
+  expect(groups).toBe(await runInNode('id -g anna'));
 }, 90_000);
 
 test('what others write to as well is left, and said so', async () => {
   const log = await eventually(
-    () => inNode('krgadm log'),
+    () => runInNode('krgadm log'),
     (text) => text.includes('shared: left'),
   );
   expect(log).toMatch(/goes on from its save of \d+s ago; \/srv\/jobs\/shared: left as it is, since others/);
 }, 90_000);
 
 test("nothing begins for an account that is not valid, before it is; root's is for root to begin", async () => {
-  const bobs = await jobWhen('bobs', (job) =>
+  const bobJob = await waitForJob('bobs', (job) =>
     /account bob is not valid: Your account has expired/.test(job?.reason ?? ''),
   );
-  expect(bobs?.state).toBe('held');
-  await inNode('chage -E -1 bob');
-  await jobWhen('bobs', (job) => job?.state === 'runs');
-  const own = await jobWhen('4321', (job) => /root can begin it again/.test(job?.reason ?? ''));
-  const how = /restart \/\S+$/.exec(own?.reason ?? '')?.[0] ?? '';
-  lab.spawn('n1', ['sh', '-c', how], { stdin: '' });
-  await jobWhen('4321', (job) => job?.state === 'runs');
+  expect(bobJob?.state).toBe('held');
+  await runInNode('chage -E -1 bob');
+  await waitForJob('bobs', (job) => job?.state === 'runs');
+  const rootJob = await waitForJob('4321', (job) => /root can begin it again/.test(job?.reason ?? ''));
+  const restartCommand = /restart \/\S+$/.exec(rootJob?.reason ?? '')?.[0] ?? '';
+  lab.spawn('n1', ['sh', '-c', restartCommand], { stdin: '' });
+  await waitForJob('4321', (job) => job?.state === 'runs');
 }, 90_000);
 
 test('what its user has killed is not begun again', async () => {
   expect((await jobs()).map(({ command }) => command).join()).not.toContain('killed');
-  expect(await inNode('ps -e -o args')).not.toContain(': killed');
+  expect(await runInNode('ps -e -o args')).not.toContain(': killed');
 });

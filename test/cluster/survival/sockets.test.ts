@@ -23,7 +23,7 @@ while True:
     open(sys.argv[3], 'w').write(heard); peer = None
 `;
 // With a limit, so that nobody waits for one that does not answer.
-const ASK = `import socket, sys
+const CLIENT = `import socket, sys
 tcp = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 10)
 udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); udp.settimeout(10)
 udp.sendto(b'you', ('127.0.0.1', int(sys.argv[2])))
@@ -31,23 +31,23 @@ print(tcp.recv(9).decode(), udp.recv(9).decode())
 `;
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> =>
+const runInNode = (script: string): Promise<string> =>
   lab.output('n1', ['sh', '-c', `cd /srv/jobs; ${script}`], { cwd: '/' });
-const reads = (file: string, wanted: string): Promise<string> =>
+const waitForContents = (file: string, expected: string): Promise<string> =>
   eventually(
-    () => inNode(`cat ${file} 2>&1 || :`),
-    (text) => text === wanted,
+    () => runInNode(`cat ${file} 2>&1 || :`),
+    (text) => text === expected,
     60_000,
   );
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 2 });
   await lab.output('n1', ['sh', '-c', 'useradd -m anna; mkdir -m 777 /srv/jobs'], { cwd: '/' });
-  for (const [name, text] of Object.entries({ server: SERVER, ask: ASK }))
+  for (const [name, text] of Object.entries({ server: SERVER, ask: CLIENT }))
     await lab.output('n1', ['tee', `/srv/jobs/${name}.py`], { stdin: text, cwd: '/' });
   await lab.exec('n1', ['su', 'anna', '-c', 'python3 -m http.server 8070 > /dev/null 2>&1 &'], { cwd: '/' });
   await eventually(
-    () => inNode('ss -ltnH "sport = :8070"'),
+    () => runInNode('ss -ltnH "sport = :8070"'),
     (listening) => listening !== '',
   );
 }, 60_000);
@@ -58,31 +58,32 @@ test('when its host has died', async () => {
   const script =
     'cd /srv/jobs; krgrun --node n2 --survive python3 server.py 8077 9077 away > out 2>&1 & echo $! > pid';
   await lab.exec('n1', ['su', 'anna', '-c', script], { cwd: '/' });
-  await reads('away', 'ready');
-  await inNode('checkpoint $(cat pid)'); // begun again from an earlier save it might connect anew
-  expect(await inNode('python3 ask.py 8077 9077')).toBe('here heard you');
-  const jobs = (): Promise<string> => inNode('krgadm jobs');
+  await waitForContents('away', 'ready');
+  await runInNode('checkpoint $(cat pid)'); // begun again from an earlier save it might connect anew
+  expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
+  const jobs = (): Promise<string> => runInNode('krgadm jobs');
   // nobody has asked for it, and its interval is long
   await eventually(jobs, (text) => /n2 +\d+s .* runs/.test(text), 60_000);
   await lab.kill('n2');
-  const why = /n2 does not answer: if that lasts, it is begun again elsewhere in \d+ s, from its last save/;
-  expect(await eventually(jobs, (text) => why.test(text))).toMatch(/ waits n2 does not/);
-  const row = (await inNode('krgps --no-headers -o pid,stat,node,cantmove')).split('\n');
+  const reasonPattern =
+    /n2 does not answer: if that lasts, it is begun again elsewhere in \d+ s, from its last save/;
+  expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waits n2 does not/);
+  const row = (await runInNode('krgps --no-headers -o pid,stat,node,cantmove')).split('\n');
   const [pid = ''] =
     row
-      .find((line) => why.test(line))
+      .find((line) => reasonPattern.test(line))
       ?.trim()
       .split(/ +/) ?? [];
-  expect(row.find((line) => why.test(line))).toMatch(/^ *\d+ F +n2 /);
-  expect(await inNode(`krgadm why ${pid}`)).toMatch(why);
-  await reads('away', 'Connection reset by peer');
-  expect(await inNode('python3 ask.py 8077 9077')).toBe('here heard you');
+  expect(row.find((line) => reasonPattern.test(line))).toMatch(/^ *\d+ F +n2 /);
+  expect(await runInNode(`krgadm why ${pid}`)).toMatch(reasonPattern);
+  await waitForContents('away', 'Connection reset by peer');
+  expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
 }, 150_000);
 
 test('when it was saved at home', async () => {
-  await inNode('(python3 server.py 8078 9078 here > /dev/null 2>&1 & echo $! > pid)');
-  await reads('here', 'ready');
-  await inNode('checkpoint --kill $(cat pid); (restart $(cat pid) > restarted 2>&1 &)');
-  await reads('here', 'Connection reset by peer');
-  expect(await inNode('python3 ask.py 8078 9078; kill $(cat pid)')).toBe('here heard you');
+  await runInNode('(python3 server.py 8078 9078 here > /dev/null 2>&1 & echo $! > pid)');
+  await waitForContents('here', 'ready');
+  await runInNode('checkpoint --kill $(cat pid); (restart $(cat pid) > restarted 2>&1 &)');
+  await waitForContents('here', 'Connection reset by peer');
+  expect(await runInNode('python3 ask.py 8078 9078; kill $(cat pid)')).toBe('here heard you');
 }, 60_000);

@@ -4,37 +4,42 @@ import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'n
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
-const AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
+const FIND_AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
 const [ANNA, BOB] = [51_101, 51_102];
 let lab: Lab;
 
-const inNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
 interface Job {
   readonly pid: number;
   readonly uid: number;
-  readonly savedMs: number;
+  readonly checkpointAgeMs: number;
   readonly state: string;
   readonly reason: string;
 }
 
-async function jobWhen(uid: number, isWanted: (job: Job | undefined) => boolean): Promise<Job | undefined> {
+async function waitForJob(
+  uid: number,
+  predicate: (job: Job | undefined) => boolean,
+): Promise<Job | undefined> {
   const find = async (): Promise<Job | undefined> =>
-    (JSON.parse(await inNode('krgadm jobs --json')) as Job[]).find((job) => job.uid === uid);
-  return eventually(find, isWanted, 60_000);
+    (JSON.parse(await runInNode('krgadm jobs --json')) as Job[]).find((job) => job.uid === uid);
+  return eventually(find, predicate, 60_000);
 }
 
 /** Flips a byte in the memory of the last save of this job, as a disk may that has lost power. */
-function damageLastSave(pid: number): void {
+function corruptLastCheckpoint(pid: number): void {
   const jobs = `/run/krglab-${lab.name}/n1/kept/krg/jobs`;
-  const own = `${jobs}/${readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? ''}/${pid}`;
-  const last = Math.max(...readdirSync(own).flatMap((name) => Number(/^v(\d+)$/.exec(name)?.[1] ?? [])));
-  const file = `${own}/v${last}/pages-1.img`;
+  const jobDirectory = `${jobs}/${readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? ''}/${pid}`;
+  const last = Math.max(
+    ...readdirSync(jobDirectory).flatMap((name) => Number(/^v(\d+)$/.exec(name)?.[1] ?? [])),
+  );
+  const file = `${jobDirectory}/v${last}/pages-1.img`;
   writeSync(openSync(file, 'r+'), Buffer.of((readFileSync(file)[0] ?? 0) ^ 1), 0, 1, 0);
 }
 
 const linesOf = async (file: string): Promise<number[]> =>
-  (await inNode(`cat /srv/jobs/${file}`)).split('\n').map(Number);
+  (await runInNode(`cat /srv/jobs/${file}`)).split('\n').map(Number);
 
 // CRIU that waits before it restores anything of a user for whom there is such a file.
 const SLOW_CRIU = `#!/bin/sh
@@ -61,29 +66,29 @@ beforeAll(async () => {
     [ANNA, '>> log 3>> kept'],
     [BOB, '> /dev/null 3>&1'],
   ] as const) {
-    const rights = `setpriv --reuid ${uid} --regid ${uid} --clear-groups`;
-    await inNode(
-      `cd /srv/jobs; ${rights} sh -c "krgrun --home --survive sh count ${files} 2> /dev/null < /dev/null &"`,
+    const credentials = `setpriv --reuid ${uid} --regid ${uid} --clear-groups`;
+    await runInNode(
+      `cd /srv/jobs; ${credentials} sh -c "krgrun --home --survive sh count ${files} 2> /dev/null < /dev/null &"`,
     );
-    await jobWhen(uid, (found) => (found?.savedMs ?? 0) > 0);
+    await waitForJob(uid, (found) => (found?.checkpointAgeMs ?? 0) > 0);
   }
 }, 120_000);
 
 afterAll(() => lab.stop());
 
 test('one that is kept waiting holds up nobody else, and is begun once, whatever becomes of the agent', async () => {
-  await inNode(`touch /srv/hold.${ANNA}`);
+  await runInNode(`touch /srv/hold.${ANNA}`);
   await lab.kill('n1');
   await lab.boot('n1');
-  await jobWhen(BOB, (job) => job?.state === 'runs');
+  await waitForJob(BOB, (job) => job?.state === 'runs');
   const before = await linesOf('log');
-  const agent = await inNode(AGENT);
+  const agent = await runInNode(FIND_AGENT);
   // whoever asks before there is another one is told so
-  await inNode(`kill -9 ${agent}; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
-  await jobWhen(ANNA, (job) => job?.reason === 'it is being begun again');
+  await runInNode(`kill -9 ${agent}; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
+  await waitForJob(ANNA, (job) => job?.reason === 'it is being begun again');
   expect(await linesOf('log')).toEqual(before); // nothing is taken from who may not come back
-  await inNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
-  await jobWhen(ANNA, (job) => job?.state === 'runs');
+  await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
+  await waitForJob(ANNA, (job) => job?.state === 'runs');
   const lines = await eventually(
     () => linesOf('log'),
     (now) => now.length > before.length + 5,
@@ -93,19 +98,19 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
 }, 120_000);
 
 test('what was begun again comes back once more, and from the save before where the last one is damaged', async () => {
-  const { pid = 0 } = (await jobWhen(ANNA, (job) => job?.state === 'runs')) ?? {};
+  const { pid = 0 } = (await waitForJob(ANNA, (job) => job?.state === 'runs')) ?? {};
   const startedMs = Date.now();
   await eventually(
-    () => jobWhen(ANNA, () => true),
-    (job) => (job?.savedMs ?? 0) > 0 && Date.now() - startedMs > 5000, // two of them
+    () => waitForJob(ANNA, () => true),
+    (job) => (job?.checkpointAgeMs ?? 0) > 0 && Date.now() - startedMs > 5000, // two of them
     60_000,
   );
   await lab.kill('n1');
-  damageLastSave(pid);
+  corruptLastCheckpoint(pid);
   const before = await linesOf('log').catch(() => []);
   await lab.boot('n1');
-  await jobWhen(ANNA, (job) => job?.state === 'runs');
-  expect(await inNode('krgadm log')).toMatch(
+  await waitForJob(ANNA, (job) => job?.state === 'runs');
+  expect(await runInNode('krgadm log')).toMatch(
     new RegExp(`${pid} \\(sh\\) is not begun again: \\S+ is damaged: pages-1.img is not what was written`),
   );
   const lines = await eventually(

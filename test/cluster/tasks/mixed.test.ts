@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory } from '../../helpers/migration';
 import { watchOnce } from '../../helpers/node-client';
-import type { CommandResult, Running } from '../../helpers/running';
-import { expectWhole } from '../../helpers/task-lines';
+import type { CommandResult, TestProcess } from '../../helpers/running';
+import { expectAllLines } from '../../helpers/task-lines';
 
 const LINES = join(__dirname, '../../victims/lines.mjs');
 const BUSY = join(__dirname, '../../victims/busy-task.mjs');
@@ -23,53 +23,55 @@ const as = (uid: number): string[] => [
   '--clear-groups',
 ];
 let lab: Lab;
-let laptop: Running;
+let laptop: TestProcess;
 
 const atLaptop = (...argv: string[]): [string, string[], object] => [
   'n3',
   [...as(AT_LAPTOP), 'env', `HOME=${home}`, ...argv],
   { cwd: '/' },
 ];
-const say = (...argv: string[]): Promise<CommandResult> => lab.exec(...atLaptop(...argv));
+const runOnLaptop = (...argv: string[]): Promise<CommandResult> => lab.exec(...atLaptop(...argv));
 
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
   mkdirSync(home, { mode: 0o700 });
   chownSync(home, AT_LAPTOP, AT_LAPTOP);
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
-  const founded = await lab.output('n1', ['krgadm', 'init']);
-  const line = /^ +(krgadm join .*)$/m.exec(founded)?.[1]?.split(' ') ?? [];
+  const initOutput = await lab.output('n1', ['krgadm', 'init']);
+  const line = /^ +(krgadm join .*)$/m.exec(initOutput)?.[1]?.split(' ') ?? [];
   await lab.output('n2', line);
-  const machine = await say(...line, '--user', '--name', 'laptop');
+  const machine = await runOnLaptop(...line, '--user', '--name', 'laptop');
   expect(machine).toMatchObject({
     code: 2,
     stderr: expect.stringContaining('the token is for machines: krgadm token create --user NAME') as string,
   });
-  const users = (await lab.output('n1', ['krgadm', 'token', 'create', '--user', 'nobody'])).split(' ');
+  const userJoinCommand = (await lab.output('n1', ['krgadm', 'token', 'create', '--user', 'nobody'])).split(
+    ' ',
+  );
   expect(
     await lab.exec(
       'n3',
-      users.filter((word) => word !== '--user'),
+      userJoinCommand.filter((word) => word !== '--user'),
     ),
   ).toMatchObject({
     code: 2,
     stderr: expect.stringContaining(`the token is for agents of user ${ALICE} without root`) as string,
   });
-  expect(await say(...users, '--name', 'laptop')).toMatchObject({ code: 0, stderr: '' });
+  expect(await runOnLaptop(...userJoinCommand, '--name', 'laptop')).toMatchObject({ code: 0, stderr: '' });
   laptop = lab.spawn(...atLaptop('krgd', '--user'));
   for (const node of ['n1', 'n2'])
     await eventually(
       () => lab.output(node, ['krgadm', 'nodes', '--long']),
-      (shown) => /3 +laptop +\S+ +tasks +\d/.test(shown),
+      (output) => /3 +laptop +\S+ +tasks +\d/.test(output),
       60_000,
     );
   await eventually(
-    () => say('krgadm', 'nodes'),
+    () => runOnLaptop('krgadm', 'nodes'),
     ({ stdout }) => stdout === '1:online\n2:online\n3:online\n',
     60_000,
   );
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // a task is where the test has put it
-  expect(await say('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
+  expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
 }, 180_000);
 afterAll(async () => {
   laptop.kill();
@@ -78,7 +80,7 @@ afterAll(async () => {
 });
 
 interface Task {
-  readonly run: Running;
+  readonly run: TestProcess;
   readonly pid: number;
   end(): Promise<CommandResult>;
 }
@@ -90,7 +92,7 @@ async function start(node: 'n1' | 'n3', name: string, uid = ALICE): Promise<Task
     node === 'n3'
       ? lab.spawn(...atLaptop(...command))
       : lab.spawn(node, [...as(uid), ...command], { cwd: '/' });
-  await run.printed(/line 3\n/);
+  await run.waitForOutput(/line 3\n/);
   const pid = await eventually(
     async () =>
       Number(
@@ -105,22 +107,22 @@ async function start(node: 'n1' | 'n3', name: string, uid = ALICE): Promise<Task
   return { run, pid, end: () => (writeFileSync(join(scratch.path, name), ''), run.result()) };
 }
 
-const placeOf = async (pid: number): Promise<string[]> =>
+const locationsOf = async (pid: number): Promise<string[]> =>
   Promise.all([
     lab.output('n1', ['krgps', '-p', String(pid), '-o', 'node=']),
     lab.output('n2', ['krgps', '-p', String(pid), '-o', 'node=']),
     lab.output(...atLaptop('krgps', '-p', String(pid), '-o', 'node=')),
-  ]).then((shown) => shown.map((text) => text.trim()));
+  ]).then((output) => output.map((text) => text.trim()));
 /** The same for who watches the cluster at n1. */
-const seenOn = async (pid: number, node: number): Promise<unknown> =>
+const waitUntilWatchedOn = async (pid: number, node: number): Promise<unknown> =>
   eventually(
     () => watchOnce(lab, 'n1'),
     ({ processes }) => processes.some((process) => process.pid === pid && process.node === node),
   );
 const onAll = (node: string): string[] => [node, node, node];
 
-const goesOn = async (run: Running): Promise<unknown> =>
-  run.printed(new RegExp(`line ${run.stdout.split('\n').length + 2}\n`));
+const waitForProgress = async (run: TestProcess): Promise<unknown> =>
+  run.waitForOutput(new RegExp(`line ${run.stdout.split('\n').length + 2}\n`));
 
 test('a task of a machine goes to the laptop and back, and all see where it is', async () => {
   const { run, pid, end } = await start('n1', 'there-and-back');
@@ -128,22 +130,22 @@ test('a task of a machine goes to the laptop and back, and all see where it is',
     code: 0,
     stderr: '',
   });
-  expect(await placeOf(pid)).toEqual(onAll('laptop'));
-  await seenOn(pid, 3);
-  await goesOn(run);
-  expect(await say('migrate', String(pid), 'n2')).toMatchObject({ code: 0, stderr: '' });
-  expect(await placeOf(pid)).toEqual(onAll('n2'));
-  await goesOn(run);
+  expect(await locationsOf(pid)).toEqual(onAll('laptop'));
+  await waitUntilWatchedOn(pid, 3);
+  await waitForProgress(run);
+  expect(await runOnLaptop('migrate', String(pid), 'n2')).toMatchObject({ code: 0, stderr: '' });
+  expect(await locationsOf(pid)).toEqual(onAll('n2'));
+  await waitForProgress(run);
   const done = await end();
   expect(done).toMatchObject({ code: 0 });
-  expectWhole(done.stdout);
+  expectAllLines(done.stdout);
   expect(done.stdout).toContain(`user ${ALICE}`);
 });
 
 test('a task of the laptop runs on a machine as its user there, is moved from any, and comes home', async () => {
   const { run, pid, end } = await start('n3', 'from-the-laptop');
-  expect(await placeOf(pid)).toEqual(onAll('laptop'));
-  await seenOn(pid, 3);
+  expect(await locationsOf(pid)).toEqual(onAll('laptop'));
+  await waitUntilWatchedOn(pid, 3);
   expect(await lab.output('n2', ['krgps', '-p', String(pid), '-o', 'home=,uid='])).toMatch(
     new RegExp(`^ *laptop +${ALICE}$`),
   );
@@ -151,99 +153,101 @@ test('a task of the laptop runs on a machine as its user there, is moved from an
     code: 0,
     stderr: '',
   });
-  expect(await placeOf(pid)).toEqual(onAll('n2'));
-  await goesOn(run);
-  for (const why of [
+  expect(await locationsOf(pid)).toEqual(onAll('n2'));
+  await waitForProgress(run);
+  for (const explain of [
     (): Promise<CommandResult> => lab.exec('n1', ['krgadm', 'why', String(pid)]),
-    (): Promise<CommandResult> => say('krgadm', 'why', String(pid)),
+    (): Promise<CommandResult> => runOnLaptop('krgadm', 'why', String(pid)),
   ])
     // n2 has to have looked at it
-    await eventually(why, ({ stdout }) => /\(lines\.mjs\) came to n2 .* ago/.test(stdout));
+    await eventually(explain, ({ stdout }) => /\(lines\.mjs\) came to n2 .* ago/.test(stdout));
   const uids = 'stat -c %u $(pgrep -f "[r]unner-main.js" | sed "s,^,/proc/,")';
   // that of an earlier task may still be ending
   await eventually(
     () => lab.exec('n2', ['sh', '-c', uids]),
     ({ stdout }) => stdout === `${ALICE}\n`,
   );
-  expect(await say('migrate', String(pid), 'home')).toMatchObject({ code: 0, stderr: '' });
+  expect(await runOnLaptop('migrate', String(pid), 'home')).toMatchObject({ code: 0, stderr: '' });
   const done = await end();
   expect(done).toMatchObject({ code: 0 });
-  expectWhole(done.stdout);
+  expectAllLines(done.stdout);
   expect(done.stdout).toContain(`user ${AT_LAPTOP}`);
 });
 
 test('tasks end by a signal from either side, and of his own user alone', async () => {
-  const [hers, his] = [await start('n3', 'hers'), await start('n1', 'his', BOB)];
-  expect(await lab.exec('n1', [...as(BOB), 'krgkill', String(hers.pid)], { cwd: '/' })).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('Operation not permitted') as string,
-  });
-  expect(await lab.exec('n1', [...as(BOB), 'migrate', String(hers.pid), 'n2'], { cwd: '/' })).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('Operation not permitted') as string,
-  });
-  expect(await say('krgkill', String(his.pid))).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('Operation not permitted') as string,
-  });
-  expect(await say('migrate', String(his.pid), 'n2')).toMatchObject({
+  const [aliceTask, bobTask] = [await start('n3', 'hers'), await start('n1', 'his', BOB)];
+  expect(await lab.exec('n1', [...as(BOB), 'krgkill', String(aliceTask.pid)], { cwd: '/' })).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('Operation not permitted') as string,
   });
   expect(
-    await lab.exec('n1', [...as(BOB), 'migrate', String(his.pid), 'laptop'], { cwd: '/' }),
+    await lab.exec('n1', [...as(BOB), 'migrate', String(aliceTask.pid), 'n2'], { cwd: '/' }),
+  ).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('Operation not permitted') as string,
+  });
+  expect(await runOnLaptop('krgkill', String(bobTask.pid))).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('Operation not permitted') as string,
+  });
+  expect(await runOnLaptop('migrate', String(bobTask.pid), 'n2')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('Operation not permitted') as string,
+  });
+  expect(
+    await lab.exec('n1', [...as(BOB), 'migrate', String(bobTask.pid), 'laptop'], { cwd: '/' }),
   ).toMatchObject({
     code: 1,
     stderr: expect.stringContaining(`it hosts the tasks of user ${ALICE} alone`) as string,
   });
-  expect(await lab.exec('n1', [...as(BOB), 'krgwait', String(hers.pid)], { cwd: '/' })).toMatchObject({
+  expect(await lab.exec('n1', [...as(BOB), 'krgwait', String(aliceTask.pid)], { cwd: '/' })).toMatchObject({
     stderr: expect.stringContaining('Operation not permitted') as string,
   });
   const waiter = lab.spawn(
     'n1',
-    [...as(ALICE), 'sh', '-c', 'echo $$; exec krgwait "$@"', 'sh', String(hers.pid)],
+    [...as(ALICE), 'sh', '-c', 'echo $$; exec krgwait "$@"', 'sh', String(aliceTask.pid)],
     { cwd: '/', stdin: '' },
   );
-  const [, asking = ''] = await waiter.printed(/(\d+)\n/);
+  const [, waiterPid = ''] = await waiter.waitForOutput(/(\d+)\n/);
   await eventually(
-    () => lab.output('n1', ['sh', '-c', `ls -l /proc/${asking}/fd`]),
+    () => lab.output('n1', ['sh', '-c', `ls -l /proc/${waiterPid}/fd`]),
     (files) => /([3-9]|\d\d) -> socket:/.test(files),
   );
-  expect(await lab.exec('n2', [...as(ALICE), 'krgkill', String(hers.pid)], { cwd: '/' })).toMatchObject({
+  expect(await lab.exec('n2', [...as(ALICE), 'krgkill', String(aliceTask.pid)], { cwd: '/' })).toMatchObject({
     code: 0,
     stderr: '',
   });
-  expect(await hers.run.result()).toMatchObject({ code: 143 });
+  expect(await aliceTask.run.result()).toMatchObject({ code: 143 });
   expect(await waiter.result()).toMatchObject({ code: 143, stderr: '' });
   const another = await start('n1', 'another');
-  expect(await say('krgkill', String(another.pid))).toMatchObject({ code: 0, stderr: '' });
+  expect(await runOnLaptop('krgkill', String(another.pid))).toMatchObject({ code: 0, stderr: '' });
   expect(await another.run.result()).toMatchObject({ code: 143 });
-  expect(await his.end()).toMatchObject({ code: 0 });
+  expect(await bobTask.end()).toMatchObject({ code: 0 });
 });
 
 test('what is too much for the laptop goes to the machines by itself, and they send it on', async () => {
   const file = join(scratch.path, 'busy');
-  const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((wish) =>
-    lab.spawn(...atLaptop('krgrun', wish, '--task', BUSY, file)),
+  const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>
+    lab.spawn(...atLaptop('krgrun', placement, '--task', BUSY, file)),
   );
-  for (const run of started) await run.printed(/begun\n/);
-  const places = async (): Promise<string[]> =>
+  for (const run of started) await run.waitForOutput(/begun\n/);
+  const locations = async (): Promise<string[]> =>
     (await lab.output('n1', ['krgps', '-o', 'node=,args=']))
       .split('\n')
       .filter((row) => row.includes(`busy-task.mjs ${file}`))
       .map((row) => row.trim().split(' ')[0] ?? '');
-  expect(await say('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
-  await eventually(places, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
-  expect(await say('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
+  expect(await runOnLaptop('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
+  await eventually(locations, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
+  expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
   await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // has their home move them
-  expect(await places()).not.toContain('n1');
+  expect(await locations()).not.toContain('n1');
   writeFileSync(file, '');
   for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
 }, 120_000);
 
 test('no process goes there, and what is done to machines leaves it alone', async () => {
   const sleep = lab.spawn('n1', ['krgrun', 'sh', '-c', 'echo $$; exec sleep 1000'], { stdin: '' });
-  const [, pid = ''] = await sleep.printed(/(\d+)\n/);
+  const [, pid = ''] = await sleep.waitForOutput(/(\d+)\n/);
   expect(await lab.exec('n1', ['migrate', pid, 'laptop'])).toMatchObject({
     code: 1,
     stderr: 'migrate: laptop hosts tasks only\n',
@@ -257,7 +261,7 @@ test('no process goes there, and what is done to machines leaves it alone', asyn
     stderr: 'krgadm: laptop hosts tasks only\n',
   });
   await lab.output('n1', ['krgkill', pid]);
-  expect(await say('krgadm', 'token', 'create')).toMatchObject({
+  expect(await runOnLaptop('krgadm', 'token', 'create')).toMatchObject({
     code: 1,
     stderr: "krgadm: the cluster's authority is on n1: say it there\n",
   });

@@ -3,11 +3,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, scratchDirectory, where } from '../../helpers/migration';
-import type { Running } from '../../helpers/running';
+import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
+import type { TestProcess } from '../../helpers/running';
 
 const BUSY = join(__dirname, '../../victims/busy-task.mjs');
-const LIMIT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };
 
@@ -20,26 +20,29 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function start(end: string, ...options: string[]): Promise<{ run: Running; pid: number }> {
+async function start(end: string, ...options: string[]): Promise<{ run: TestProcess; pid: number }> {
   const run = lab.spawn(
     'n1',
     ['sh', '-c', 'echo $$ >&2; exec krgrun "$@"', 'sh', ...options, '--task', BUSY, join(scratch.path, end)],
     { stdin: '', cwd: '/' },
   );
-  await run.printed(/begun\n/);
+  await run.waitForOutput(/begun\n/);
   return { run, pid: Number.parseInt(run.stderr, 10) };
 }
 
 test('tasks that all begin on one node do not stay there', async () => {
   const tasks = await Promise.all(Array.from({ length: 6 }, () => start('end-1', '--home')));
-  const nodes = (): Promise<string[]> => Promise.all(tasks.map(({ pid }) => where(lab, pid)));
-  await eventually(nodes, (places) => places.filter((node) => node === 'n2').length >= 2, LIMIT_MS);
+  const nodes = (): Promise<string[]> => Promise.all(tasks.map(({ pid }) => locateProcess(lab, pid)));
+  await eventually(nodes, (locations) => locations.filter((node) => node === 'n2').length >= 2, TIMEOUT_MS);
   const reasons = (): Promise<string[]> =>
     Promise.all(tasks.map(({ pid }) => lab.output('n1', ['krgadm', 'why', String(pid)])));
   await eventually(
     reasons,
-    (said) => said.some((why, at) => why.startsWith(`${tasks[at]!.pid} (busy-task.mjs) came to n2 `)),
-    LIMIT_MS,
+    (explanations) =>
+      explanations.some((explanation, index) =>
+        explanation.startsWith(`${tasks[index]!.pid} (busy-task.mjs) came to n2 `),
+      ),
+    TIMEOUT_MS,
   ); // some may have gone back
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
     /moving \d+ \(busy-task\.mjs\), which would save/,
@@ -58,8 +61,8 @@ test('tasks that all begin on one node do not stay there', async () => {
 test('a task begins where a processor is free', async () => {
   const before = await Promise.all(Array.from({ length: 4 }, () => start('end-2', '--home')));
   const { run, pid } = await start('end-2', '--best');
-  expect(await where(lab, pid)).toBe('n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   writeFileSync(join(scratch.path, 'end-2'), '');
-  for (const task of [...before.map((one) => one.run), run])
+  for (const task of [...before.map((item) => item.run), run])
     expect(await task.result()).toMatchObject({ code: 0 });
 }, 120_000);

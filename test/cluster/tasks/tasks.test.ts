@@ -2,9 +2,9 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
-import { eventually, scratchDirectory, where } from '../../helpers/migration';
-import { expectWhole } from '../../helpers/task-lines';
-import type { Running } from '../../helpers/running';
+import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { expectAllLines } from '../../helpers/task-lines';
+import type { TestProcess } from '../../helpers/running';
 
 const LINES = join(__dirname, '../../victims/lines.mjs');
 const BUSY = join(__dirname, '../../victims/busy-task.mjs');
@@ -23,7 +23,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-async function start(end: string, ...options: string[]): Promise<{ run: Running; pid: number }> {
+async function start(end: string, ...options: string[]): Promise<{ run: TestProcess; pid: number }> {
   const run = lab.spawn(
     'n1',
     [
@@ -39,7 +39,7 @@ async function start(end: string, ...options: string[]): Promise<{ run: Running;
     ],
     { stdin: '', cwd: '/' },
   );
-  await run.printed(/line 3\n/);
+  await run.waitForOutput(/line 3\n/);
   return { run, pid: Number.parseInt(run.stderr, 10) };
 }
 
@@ -55,7 +55,7 @@ test('a task moves with its user, is listed once, and nobody else moves it', asy
     stderr: expect.stringContaining('Operation not permitted') as string,
   });
   await lab.output('n2', [...asOwner, 'migrate', String(pid), 'n2'], { cwd: '/' });
-  expect(await where(lab, pid)).toBe('n2');
+  expect(await locateProcess(lab, pid)).toBe('n2');
   const listed = await lab.output('n1', ['krgps', '-o', 'pid,node,nmigs,uid,comm']);
   expect(
     listed
@@ -67,23 +67,23 @@ test('a task moves with its user, is listed once, and nobody else moves it', asy
     /^krgrun --task \S+lines\.mjs \S+ \[50 %\]$/,
   );
   const count = run.stdout.split('\n').length;
-  await run.printed(new RegExp(`line ${count + 2}\n`));
+  await run.waitForOutput(new RegExp(`line ${count + 2}\n`));
   writeFileSync(join(scratch.path, 'end-1'), '');
   expect(await run.result()).toMatchObject({ code: 0 });
   expect(run.stdout).toContain(`user ${OWNER}`);
-  expectWhole(run.stdout);
+  expectAllLines(run.stdout);
 });
 
 test('to ps and pgrep it is a process that computes, called by its file', async () => {
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '--task', BUSY, join(scratch.path, 'end-3')], {
     stdin: '',
   });
-  await run.printed(/begun\n/);
-  const shown = (): Promise<string> =>
+  await run.waitForOutput(/begun\n/);
+  const listProcess = (): Promise<string> =>
     lab.output('n2', ['krgps', '-C', 'busy-task.mjs', '-o', 'cputimes=,stat=,args=']);
   // its krgrun uses less than a second
   await eventually(
-    shown,
+    listProcess,
     (line) => /^ *([3-9]|\d\d+) R\S* +krgrun --task \S+busy-task\.mjs /.test(line),
     60_000, // in which it gets three seconds of a busy CPU
   );
@@ -99,11 +99,11 @@ test('kill at home ends it where it is; a node that loses power does not', async
   const { run, pid } = await start('end-2', '--node', 'n2', '--checkpoint-every', '100ms');
   await lab.kill('n2');
   await eventually(
-    () => where(lab, pid),
+    () => locateProcess(lab, pid),
     (node) => node === 'n1',
     60_000,
   );
   writeFileSync(join(scratch.path, 'end-2'), '');
   expect(await run.result()).toMatchObject({ code: 0 });
-  expectWhole(run.stdout);
+  expectAllLines(run.stdout);
 });

@@ -4,9 +4,9 @@ import type { LocalAgent } from '../../../commands/agent-client';
 import type { ClusterChange__Output, Process__Output, Viewer } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
 import type { Lab } from '../../helpers/lab';
-import { eventually, move, pidOf, tryMove } from '../../helpers/migration';
-import { askAgent, connectTo } from '../../helpers/node-client';
-import type { Running } from '../../helpers/running';
+import { eventually, migrateTo, pidOf, tryMigrate } from '../../helpers/migration';
+import { callAgent, connectTo } from '../../helpers/node-client';
+import type { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 
@@ -17,34 +17,47 @@ let lab: Lab, agent: LocalAgent;
 const stop = new AbortController();
 
 /** All that was told, as one who watches keeps it. */
-const known = { processes: new Map<number, Process__Output>(), states: new Map<string, string>() };
+const clusterState = { processes: new Map<number, Process__Output>(), states: new Map<string, string>() };
 /** Every place of a process, in order. */
-let places: string[] = [];
-const moves: string[] = [];
+let locations: string[] = [];
+const migrations: string[] = [];
 
-function hear({ whole, processes, gone, nodes, moves: underWay, movesChanged }: ClusterChange__Output): void {
-  if (whole) known.processes.clear();
-  for (const pid of gone) known.processes.delete(pid);
-  for (const process of processes) known.processes.set(process.pid, process);
-  for (const { name, state } of nodes) known.states.set(name, state);
-  if (movesChanged) moves.push(...underWay.map(({ pid, source, target }) => `${pid} ${source} ${target}`));
-  places.push([...known.processes.values()].map(({ pid, node }) => `${pid} ${node}`).join());
+function applyChange({
+  isSnapshot,
+  processes,
+  removedPids,
+  nodes,
+  migrations: inProgress,
+  migrationsChanged,
+}: ClusterChange__Output): void {
+  if (isSnapshot) clusterState.processes.clear();
+  for (const pid of removedPids) clusterState.processes.delete(pid);
+  for (const process of processes) clusterState.processes.set(process.pid, process);
+  for (const { name, state } of nodes) clusterState.states.set(name, state);
+  if (migrationsChanged)
+    migrations.push(...inProgress.map(({ pid, source, target }) => `${pid} ${source} ${target}`));
+  locations.push([...clusterState.processes.values()].map(({ pid, node }) => `${pid} ${node}`).join());
 }
 
-let started: Running[] = [];
+let started: TestProcess[] = [];
 
-function loop(): Running {
+function startLoop(): TestProcess {
   const running = lab.spawn('n1', LOOP);
   started.push(running);
   return running;
 }
 
-const loops = async (satisfies: (loops: Process__Output[]) => boolean): Promise<Process__Output[]> =>
-  eventually(async () => [...known.processes.values()].filter(({ comm }) => comm === 'awk'), satisfies);
+const waitForLoops = async (
+  predicate: (waitForLoops: Process__Output[]) => boolean,
+): Promise<Process__Output[]> =>
+  eventually(
+    async () => [...clusterState.processes.values()].filter(({ comm }) => comm === 'awk'),
+    predicate,
+  );
 
 // An agent that had no CPU for seconds is taken for one that is gone.
 async function watch(): Promise<void> {
-  while (!stop.signal.aborted) await agent.watch(hear, stop.signal);
+  while (!stop.signal.aborted) await agent.watch(applyChange, stop.signal);
 }
 
 beforeAll(async () => {
@@ -62,68 +75,68 @@ afterAll(async () => {
 afterEach(async () => {
   for (const running of started) running.kill();
   started = [];
-  await loops((all) => all.length === 0);
+  await waitForLoops((all) => all.length === 0);
 });
 
 test('a loop appears with the CPU it wants, is somewhere at every moment of its move, and is gone when it ends', async () => {
-  const running = loop();
+  const running = startLoop();
   const pid = await pidOf(lab, 'awk');
-  const [seen] = await loops(([one]) => (one?.wants ?? 0) > 0.85);
-  expect(seen).toMatchObject({ pid, node: 1, home: 1 });
-  places = [];
-  await move(lab, pid, 'n3');
-  await loops(([one]) => one?.node === 3 && one.nmigs === 1 && one.wants > 0.5);
-  expect(moves).toContain(`${pid} 1 3`);
-  expect(places.filter((place) => !place.includes(`${pid} `))).toEqual([]);
+  const [observed] = await waitForLoops(([item]) => (item?.demand ?? 0) > 0.85);
+  expect(observed).toMatchObject({ pid, node: 1, home: 1 });
+  locations = [];
+  await migrateTo(lab, pid, 'n3');
+  await waitForLoops(([item]) => item?.node === 3 && item.nmigs === 1 && item.demand > 0.5);
+  expect(migrations).toContain(`${pid} 1 3`);
+  expect(locations.filter((location) => !location.includes(`${pid} `))).toEqual([]);
   running.kill();
-  await loops((all) => all.length === 0);
+  await waitForLoops((all) => all.length === 0);
 });
 
 test('four loops on a node of one CPU want one each, whatever they get; the past tells of them, and so do they to a user', async () => {
-  for (let count = 0; count < 4; count++) loop();
-  const four = await loops((all) => all.length === 4 && all.every(({ wants }) => wants > 0.85));
+  for (let count = 0; count < 4; count++) startLoop();
+  const four = await waitForLoops((all) => all.length === 4 && all.every(({ demand }) => demand > 0.85));
   expect(four.reduce((sum, { load }) => sum + load, 0)).toBeLessThan(1.3);
-  const past = await eventually(
-    () => askAgent(lab, 'n3', (other) => other.past({ pid: four[0]?.pid })),
+  const history = await eventually(
+    () => callAgent(lab, 'n3', (other) => other.history({ pid: four[0]?.pid })),
     (answer) => answer.ok && answer.value.nodes.some(({ spans }) => spans.length > 0),
   );
-  expect(past).toMatchObject({ ok: true });
+  expect(history).toMatchObject({ ok: true });
   const { stdout } = await lab.exec('n2', [
     ...['setpriv', '--reuid', String(ANNA), '--regid', String(ANNA), '--clear-groups'],
     ...['node', WATCHES, '40'],
   ]);
-  const told = JSON.parse(stdout) as { viewer: Viewer; seen: string[]; open: number; refused: string };
-  expect(told.viewer).toMatchObject({ uid: ANNA, node: 2 });
-  expect(told.seen.filter((comm) => comm === 'awk')).toHaveLength(4);
-  expect(told).toMatchObject({ open: 15, refused: expect.stringMatching(/the most at a time/) as string });
-  expect(told.viewer.refused).toContainEqual({ call: 'Expel', sentence: 'only root may empty a node' });
+  const report = JSON.parse(stdout) as { viewer: Viewer; observed: string[]; open: number; refused: string };
+  expect(report.viewer).toMatchObject({ uid: ANNA, node: 2 });
+  expect(report.observed.filter((comm) => comm === 'awk')).toHaveLength(4);
+  expect(report).toMatchObject({ open: 15, refused: expect.stringMatching(/the most at a time/) as string });
+  expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may empty a node' });
 });
 
 test('where a process can go is what migrate says when it is told to', async () => {
-  loop();
+  startLoop();
   const pid = await pidOf(lab, 'awk');
   await lab.output('n1', ['krgadm', 'deny', String(pid), 'n3']);
-  const can = await askAgent(lab, 'n2', (other) => other.destinations(pid));
-  const said = await tryMove(lab, pid, 'n3');
-  const sentence = said.ok ? 'it went' : formatRefusal(said.error);
-  expect(can).toEqual({
+  const destinations = await callAgent(lab, 'n2', (other) => other.destinations(pid));
+  const result = await tryMigrate(lab, pid, 'n3');
+  const message = result.ok ? 'it went' : formatRefusal(result.error);
+  expect(destinations).toEqual({
     ok: true,
     value: {
       cantmove: '',
       nodes: [
-        { node: 2, sentence: '' },
-        { node: 3, sentence },
+        { node: 2, message: '' },
+        { node: 3, message },
       ],
     },
   });
-  expect(sentence).toMatch(refusalText('node-not-allowed', 'n3'));
+  expect(message).toMatch(refusalText('node-not-allowed', 'n3'));
 });
 
 test("another node's agent begins anew, and what runs there is told again", async () => {
-  loop();
-  await loops(([one]) => (one?.wants ?? 0) > 0.5);
+  startLoop();
+  await waitForLoops(([item]) => (item?.demand ?? 0) > 0.5);
   const agentPid = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
   await lab.output('n1', ['kill', '-KILL', agentPid]);
-  loop();
-  await loops((all) => all.length === 2);
+  startLoop();
+  await waitForLoops((all) => all.length === 2);
 });

@@ -4,24 +4,24 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import type { Lab } from '../../helpers/lab';
-import { eventually, pidOf, scratchDirectory, where } from '../../helpers/migration';
-import { Running } from '../../helpers/running';
+import { eventually, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { TestProcess } from '../../helpers/running';
 import { sharedLab } from '../../helpers/shared-lab';
-import { leadingTo } from '../../../web/browser';
-import { obstacle, openBrowser } from '../../view/browser';
+import { redirectPage } from '../../../web/browser';
+import { skipReason, openBrowser } from '../../view/browser';
 
 // What programs are called are words of others.
 const NAME = '<img src=x>';
 const PROGRAM = `echo -n '${NAME}' > /proc/$$/comm; while :; do :; done`;
 const AXE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
 
-if (obstacle !== undefined) console.warn(`krg-skip-ok: ${obstacle}`);
-const withBrowser = obstacle === undefined ? describe : describe['skip'];
+if (skipReason !== undefined) console.warn(`krg-skip-ok: ${skipReason}`);
+const withBrowser = skipReason === undefined ? describe : describe['skip'];
 
 withBrowser('krgview', () => {
   const scratch = scratchDirectory();
   let lab: Lab;
-  let krgview: Running;
+  let krgview: TestProcess;
   let browser: Browser;
   let page: Page;
   let pid: number;
@@ -31,13 +31,13 @@ withBrowser('krgview', () => {
     lab.spawn('n1', ['krgrun', '--home', 'sh', '-c', PROGRAM]);
     const KRG_SOCKET = `/proc/${lab.initPid('n1')}/root/run/krg/krgd.sock`;
     const command = join(__dirname, '../../../bin/krgview');
-    krgview = new Running(command, ['--no-browser'], { env: { ...process.env, KRG_SOCKET } });
+    krgview = new TestProcess(command, ['--no-browser'], { env: { ...process.env, KRG_SOCKET } });
     browser = await openBrowser();
     page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
     pid = await pidOf(lab, NAME);
     // As the browser that krgview opens gets there.
     const file = join(scratch.path, 'krg.html');
-    writeFileSync(file, leadingTo(await eventually(addressOf, (address) => address !== '')));
+    writeFileSync(file, redirectPage(await eventually(addressOf, (address) => address !== '')));
     await page.goto(`file://${file}`);
     await page.waitForURL(/^http:/);
   });
@@ -63,18 +63,18 @@ withBrowser('krgview', () => {
   }
 
   /** Nothing that axe-core finds serious stays: while the agent is slow to answer, the page is dim. */
-  async function isAccessible(part: string): Promise<void> {
+  async function expectAccessible(scope: string): Promise<void> {
     await eventually(
-      () => faults(part),
+      () => findViolations(scope),
       (found) => found.length === 0,
     );
   }
 
-  async function faults(part: string): Promise<readonly string[]> {
+  async function findViolations(scope: string): Promise<readonly string[]> {
     const found = await page.evaluate(async (selector) => {
-      const { axe } = globalThis as unknown as { axe: { run: (part: string) => Promise<Report> } };
+      const { axe } = globalThis as unknown as { axe: { run: (scope: string) => Promise<Report> } };
       return (await axe.run(selector)).violations;
-    }, part);
+    }, scope);
     return found
       .filter(({ impact }) => impact === 'serious' || impact === 'critical')
       .map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
@@ -91,7 +91,7 @@ withBrowser('krgview', () => {
     );
     await page.getByRole('button', { name: 'Undo' }).click();
     await eventually(
-      () => where(lab, pid),
+      () => locateProcess(lab, pid),
       (node) => node === 'n1',
     );
   });
@@ -103,7 +103,7 @@ withBrowser('krgview', () => {
       await page.locator('.ghost.no', { hasText: 'n3 is blocked' }).waitFor();
       await page.keyboard.press('Escape');
       await page.mouse.up();
-      expect(await where(lab, pid)).toBe('n1');
+      expect(await locateProcess(lab, pid)).toBe('n1');
     } finally {
       await lab.output('n1', ['krgadm', 'node', 'noblock', 'n3']);
     }
@@ -114,18 +114,18 @@ withBrowser('krgview', () => {
     await page.keyboard.press('Enter');
     await page.getByText('Where its output goes').waitFor();
     await page.evaluate(AXE);
-    await isAccessible('body');
+    await expectAccessible('body');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
     await page.getByRole('button', { name: 'Empty it' }).waitFor(); // the machine below it
     await page.keyboard.press('ArrowUp');
     await page.keyboard.press('m');
     await page.getByRole('option', { name: 'n2' }).waitFor();
-    await isAccessible('.menu'); // what lies behind it is dark
+    await expectAccessible('.menu'); // what lies behind it is dark
     await page.keyboard.type('n2');
     await page.keyboard.press('Enter');
     await eventually(
-      () => where(lab, pid),
+      () => locateProcess(lab, pid),
       (node) => node === 'n2',
     );
   });

@@ -68,15 +68,15 @@ export interface Chaos {
   readonly stallsPerMinute?: number;
   /** Shortest and longest stall, 100 and 30,000 ms unless said. */
   readonly stallMs?: readonly [number, number];
-  readonly cutsPerMinute?: number;
+  readonly partitionsPerMinute?: number;
   readonly clogsPerMinute?: number;
-  readonly jumpsPerMinute?: number;
+  readonly clockJumpsPerMinute?: number;
   /** How long nodes stay down, cuts and clogs last: shortest and longest, 2,000 and 20,000 ms unless said. */
-  readonly lastsMs?: readonly [number, number];
+  readonly durationMs?: readonly [number, number];
   /** Nothing further is begun after this time, and everything is healed; 80 % of the run unless said. */
   readonly untilMs?: number;
   /** Probability that a step of a move fails, at each of its steps. */
-  readonly moveFailures?: number;
+  readonly migrationFailureRate?: number;
   /**
    * Probability that an agent dies before an effect of a hand-off, at each of them; it is back within 3 s.
    */
@@ -87,7 +87,7 @@ export interface MigrationModel {
   /** How long a process stands still however small it is, in ms: measured on this project's own moves. */
   readonly freezeMs?: number;
   /** Starting a process on another node, in ms. */
-  readonly birthMs?: number;
+  readonly launchMs?: number;
   /** The home's fsync at the commit, in ms. */
   readonly commitMs?: number;
 }
@@ -131,7 +131,7 @@ export interface SimulationOptions {
   /** Told every line of the trace but gossip and probes, for people. */
   readonly trace?: (line: string) => void;
   /** Called every so many ms with a view of the cluster. */
-  readonly watch?: { readonly everyMs: number; readonly see: (view: ClusterWatch) => void };
+  readonly watch?: { readonly everyMs: number; readonly observe: (view: ClusterWatch) => void };
 }
 
 export interface ClusterWatch {
@@ -143,30 +143,30 @@ export interface ClusterWatch {
 }
 
 /** A process that has ended. */
-export interface Ended {
+export interface ExitRecord {
   readonly pid: number;
   readonly home: number;
-  readonly bornMs: number;
+  readonly startedMs: number;
   readonly endedMs: number;
   readonly cpuSeconds: number;
   readonly threads: number;
-  readonly moves: number;
-  readonly frozenMs: number;
+  readonly migrations: number;
+  readonly downtimeMs: number;
   /** Time it took, over what it would have taken alone on a CPU of speed 1. */
   readonly slowdown: number;
 }
 
-export interface MoveRecord {
+export interface MigrationRecord {
   readonly atMs: number;
   readonly pid: number;
   readonly source: number;
   readonly target: number;
   readonly outcome: 'moved' | 'failed' | 'refused';
-  readonly frozenMs: number;
+  readonly downtimeMs: number;
   /** Since it came to the source by a move; Infinity when it was born there. */
-  readonly stayedMs: number;
+  readonly residencyMs: number;
   /** It goes back to where it last came from. */
-  readonly back: boolean;
+  readonly isReturn: boolean;
   readonly reason: string;
 }
 
@@ -179,19 +179,19 @@ export interface Detection {
    */
   readonly suspectMs: number;
   readonly deadMs: number;
-  readonly allKnowMs: number;
+  readonly knownToAllMs: number;
 }
 
 export interface Counters {
   events: number;
-  births: number;
+  started: number;
   ended: number;
   lost: number;
   /**
    * Of these, ended because their home and their host heard nothing of each other for a minute though neither
    * was lost.
    */
-  givenUp: number;
+  abandoned: number;
   gossips: number;
   probes: number;
   messagesLost: number;
@@ -200,20 +200,20 @@ export interface Counters {
   reserves: number;
   denied: number;
   steals: number;
-  moves: number;
+  migrations: number;
   /** Processes that are frozen at the end: on their way, or waiting for somebody who is down. */
   frozenAtEnd: number;
-  failedMoves: number;
-  frozenMs: number;
+  failedMigrations: number;
+  downtimeMs: number;
   suspicions: number;
   /** Nodes suspected, and declared dead, by anybody while they were up. */
   falseSuspicions: number;
   falseDeaths: number;
   crashes: number;
   /** Most entries on a board, rumours waiting, and open streams that any node ever had. */
-  mostBoard: number;
-  mostRumours: number;
-  mostStreams: number;
+  maxTableSize: number;
+  maxRumors: number;
+  maxStreams: number;
 }
 
 export interface Result {
@@ -224,14 +224,14 @@ export interface Result {
   readonly hash: string;
   readonly wallMs: number;
   readonly counters: Readonly<Counters>;
-  readonly ended: readonly Ended[];
+  readonly ended: readonly ExitRecord[];
   /** Processes born that have not ended: censored. */
   readonly unfinished: number;
-  readonly moves: readonly MoveRecord[];
+  readonly migrations: readonly MigrationRecord[];
   /**
    * True age of the news a decision was made by, in ms, at every decision to move, to reserve or to steal.
    */
-  readonly infoAgesMs: readonly number[];
+  readonly reportAgesMs: readonly number[];
   readonly detections: readonly Detection[];
   /** When the last process ended, in s; 0 when none did. */
   readonly makespanSeconds: number;

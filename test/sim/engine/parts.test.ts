@@ -10,7 +10,7 @@ import { createProcess, type Process } from './machines/process';
 import { EventQueue } from './queue';
 import { fork } from './random';
 import { takeSample } from './agents/sampling';
-import { Silences } from './checks/silences';
+import { Outages } from './checks/silences';
 
 test('the queue gives events by time, and equal times in the order in which they came', () => {
   fc.assert(
@@ -62,7 +62,7 @@ test('chance is forked: another name, index or seed is another sequence', () => 
 
 const started = (machine: Machine, cpuSeconds: number, threads = 1, nowUs = 0): Process => {
   const process = createProcess(1, 1, 1, { cpuSeconds, threads, rssBytes: 100 }, nowUs);
-  machine.hold(process, nowUs);
+  machine.load(process, nowUs);
   machine.run(process, nowUs);
   return process;
 };
@@ -87,7 +87,7 @@ test('a sample counts who was there from its beginning to its end, as schedstat 
   expect(takeSample(1, machine, clock, 250_000, 100).node.runnable).toBeCloseTo(3, 9);
   machine.advance(400_000);
   machine.stop(first, 'ended', 400_000);
-  machine.drop(first, 400_000);
+  machine.unload(first, 400_000);
   machine.advance(450_000);
   started(machine, 1, 1, 450_000);
   const { node, processes } = takeSample(1, machine, clock, 500_000, 100);
@@ -132,18 +132,20 @@ test('flows share the cards at both ends', () => {
 test('the network loses, doubles and delays as often and as long as it was told', () => {
   const network = new Network(5, { loss: 0.2, duplication: 0.1, delayMs: 0.2 });
   const delays = Array.from({ length: 20_000 }, () => network.send(1, 2));
-  const there = delays.filter((us) => us >= 0).sort((left, right) => left - right);
-  expect(there.length / delays.length).toBeCloseTo(0.8, 1);
-  expect(there[Math.floor(there.length / 2)]).toBeGreaterThan(190);
-  expect(there[Math.floor(there.length / 2)]).toBeLessThan(210);
-  expect(there[Math.floor(there.length * 0.99)]).toBeGreaterThan(500);
-  const again = Array.from({ length: 20_000 }, () => network.sendAgain(1, 2)).filter((us) => us >= 0);
-  expect(again.length / 20_000).toBeCloseTo(0.1, 1);
+  const delivered = delays.filter((us) => us >= 0).sort((left, right) => left - right);
+  expect(delivered.length / delays.length).toBeCloseTo(0.8, 1);
+  expect(delivered[Math.floor(delivered.length / 2)]).toBeGreaterThan(190);
+  expect(delivered[Math.floor(delivered.length / 2)]).toBeLessThan(210);
+  expect(delivered[Math.floor(delivered.length * 0.99)]).toBeGreaterThan(500);
+  const duplicates = Array.from({ length: 20_000 }, () => network.sendDuplicate(1, 2)).filter(
+    (us) => us >= 0,
+  );
+  expect(duplicates.length / 20_000).toBeCloseTo(0.1, 1);
 });
 
 test('a cut is one way unless both are cut, and heals', () => {
   const network = new Network(5, {});
-  network.cut([1], [2, 3]);
+  network.partition([1], [2, 3]);
   expect([network.send(1, 2), network.send(1, 3)]).toEqual([-1, -1]);
   expect(network.send(2, 1)).toBeGreaterThan(0);
   network.heal();
@@ -162,17 +164,17 @@ test('clocks drift and jump ahead, and say when they will show a time', () => {
 });
 
 test('silences count for as long as they lasted, of the last two minutes, and each reason by itself', () => {
-  const silences = new Silences();
-  silences.begin(1, 'still', 10e6, 30e6);
-  silences.begin(1, 'dead', 40e6);
-  silences.begin(1, 'dead', 45e6);
-  expect(silences.recentUs(1, 50e6)).toBe(30e6);
-  silences.end(1, 'dead', 60e6);
-  expect([silences.recentUs(1, 140e6), silences.recentUs(1, 150e6), silences.recentUs(2, 60e6)]).toEqual([
+  const outages = new Outages();
+  outages.begin(1, 'still', 10e6, 30e6);
+  outages.begin(1, 'dead', 40e6);
+  outages.begin(1, 'dead', 45e6);
+  expect(outages.recentUs(1, 50e6)).toBe(30e6);
+  outages.end(1, 'dead', 60e6);
+  expect([outages.recentUs(1, 140e6), outages.recentUs(1, 150e6), outages.recentUs(2, 60e6)]).toEqual([
     30e6, 20e6, 0,
   ]);
-  silences.begin(2, 'clogged', 0);
-  silences.begin(0, 'cut', 0);
-  silences.endAll('clogged', 5e6);
-  expect([silences.recentUs(2, 20e6), silences.recentUs(0, 20e6)]).toEqual([5e6, 20e6]);
+  outages.begin(2, 'clogged', 0);
+  outages.begin(0, 'cut', 0);
+  outages.endAll('clogged', 5e6);
+  expect([outages.recentUs(2, 20e6), outages.recentUs(0, 20e6)]).toEqual([5e6, 20e6]);
 });

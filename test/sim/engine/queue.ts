@@ -37,7 +37,7 @@ export class EventQueue {
     this.payloads[slot] = payload;
     this.pushed += 1;
     this.size += 1;
-    this.rise(this.size - 1, timeUs, this.pushed, slot);
+    this.siftUp(this.size - 1, timeUs, this.pushed, slot);
   }
 
   /** Takes the earliest event out; false when there is none. */
@@ -53,7 +53,7 @@ export class EventQueue {
     this.free.push(slot);
     this.size -= 1;
     if (this.size > 0)
-      this.sink(
+      this.siftDown(
         this.times[this.size] as number,
         this.seqs[this.size] as number,
         this.slots[this.size] as number,
@@ -66,43 +66,43 @@ export class EventQueue {
     return this.size === 0 ? Infinity : (this.times[0] as number);
   }
 
-  private rise(from: number, time: number, seq: number, slot: number): void {
+  private siftUp(from: number, time: number, seq: number, slot: number): void {
     const { times, seqs, slots } = this;
     let at = from;
     while (at > 0) {
-      const above = (at - 1) >> 1;
-      const aboveTime = times[above] as number;
+      const parent = (at - 1) >> 1;
+      const parentTime = times[parent] as number;
       // What comes now has the highest sequence, so of equal times the one above stays.
-      if (aboveTime <= time) break;
-      times[at] = aboveTime;
-      seqs[at] = seqs[above] as number;
-      slots[at] = slots[above] as number;
-      at = above;
+      if (parentTime <= time) break;
+      times[at] = parentTime;
+      seqs[at] = seqs[parent] as number;
+      slots[at] = slots[parent] as number;
+      at = parent;
     }
     times[at] = time;
     seqs[at] = seq;
     slots[at] = slot;
   }
 
-  private sink(time: number, seq: number, slot: number): void {
+  private siftDown(time: number, seq: number, slot: number): void {
     const { times, seqs, slots, size } = this;
     let at = 0;
     for (;;) {
-      let below = 2 * at + 1;
-      if (below >= size) break;
-      const right = below + 1;
+      let child = 2 * at + 1;
+      if (child >= size) break;
+      const right = child + 1;
       if (
         right < size &&
-        isBefore(times[right] as number, seqs[right] as number, times[below] as number, seqs[below] as number)
+        isBefore(times[right] as number, seqs[right] as number, times[child] as number, seqs[child] as number)
       )
-        below = right;
-      const belowTime = times[below] as number;
-      const belowSeq = seqs[below] as number;
-      if (isBefore(time, seq, belowTime, belowSeq)) break;
-      times[at] = belowTime;
-      seqs[at] = belowSeq;
-      slots[at] = slots[below] as number;
-      at = below;
+        child = right;
+      const childTime = times[child] as number;
+      const childSeq = seqs[child] as number;
+      if (isBefore(time, seq, childTime, childSeq)) break;
+      times[at] = childTime;
+      seqs[at] = childSeq;
+      slots[at] = slots[child] as number;
+      at = child;
     }
     times[at] = time;
     seqs[at] = seq;

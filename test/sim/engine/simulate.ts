@@ -4,29 +4,29 @@ import { Engine } from './engine';
 
 /** Runs a simulation to its end. Throws a `SimulationError` as soon as a checker finds something wrong. */
 export function simulate(options: SimulationOptions): Result {
-  const from = performance.now();
+  const startedMs = performance.now();
   const engine = new Engine(options);
   engine.run();
-  const { world, births, moves, audit } = engine;
+  const { world, processes, migrations, invariants } = engine;
   world.counters.messagesLost = world.network.lost;
   return {
     seed: options.seed,
     nodes: world.size,
     seconds: world.nowUs / 1e6,
     hash: world.hash.digest(),
-    wallMs: performance.now() - from,
+    wallMs: performance.now() - startedMs,
     counters: world.counters,
-    ended: births.ended,
+    ended: processes.ended,
     unfinished: world.processes.size,
-    moves: moves.records,
-    infoAgesMs: audit.infoAgesMs,
-    detections: audit.detections.list(),
-    makespanSeconds: births.lastEndUs / 1e6,
+    migrations: migrations.records,
+    reportAgesMs: invariants.reportAgesMs,
+    detections: invariants.detections.list(),
+    makespanSeconds: processes.lastEndUs / 1e6,
     boundSeconds: boundSeconds(engine),
   };
 }
 
-function boundSeconds({ world, births }: Engine): number {
+function boundSeconds({ world, processes }: Engine): number {
   let total = 0;
   let fastest = 0;
   for (let node = 1; node <= world.size; node += 1) {
@@ -34,5 +34,5 @@ function boundSeconds({ world, births }: Engine): number {
     total += cpus * speed;
     fastest = Math.max(fastest, speed);
   }
-  return Math.max(births.totalWork / total, births.longest / fastest);
+  return Math.max(processes.totalWork / total, processes.longestSeconds / fastest);
 }

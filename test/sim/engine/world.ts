@@ -20,10 +20,10 @@ export class World {
   readonly processes = new Map<number, Process>();
   readonly counters: Counters = {
     events: 0,
-    births: 0,
+    started: 0,
     ended: 0,
     lost: 0,
-    givenUp: 0,
+    abandoned: 0,
     gossips: 0,
     probes: 0,
     messagesLost: 0,
@@ -31,17 +31,17 @@ export class World {
     reserves: 0,
     denied: 0,
     steals: 0,
-    moves: 0,
+    migrations: 0,
     frozenAtEnd: 0,
-    failedMoves: 0,
-    frozenMs: 0,
+    failedMigrations: 0,
+    downtimeMs: 0,
     suspicions: 0,
     falseSuspicions: 0,
     falseDeaths: 0,
     crashes: 0,
-    mostBoard: 0,
-    mostRumours: 0,
-    mostStreams: 0,
+    maxTableSize: 0,
+    maxRumors: 0,
+    maxStreams: 0,
   };
   nowUs = 0;
 
@@ -73,8 +73,8 @@ export class World {
     const { network } = this;
     const us = network.send(from, to);
     if (us >= 0) this.queue.push(this.nowUs + us, kind, to, from, payload);
-    const again = network.sendAgain(from, to);
-    if (again >= 0 && us >= 0) this.queue.push(this.nowUs + again, kind, to, from, payload);
+    const duplicateUs = network.sendDuplicate(from, to);
+    if (duplicateUs >= 0 && us >= 0) this.queue.push(this.nowUs + duplicateUs, kind, to, from, payload);
   }
 
   /**
@@ -88,15 +88,15 @@ export class World {
   }
 
   /** Something happened that the hash covers. `what`: a number for the kind of thing. */
-  record(node: number, what: number, ...figures: readonly number[]): void {
+  record(node: number, traceCode: number, ...values: readonly number[]): void {
     const { hash } = this;
     hash.number(this.nowUs);
-    hash.number(node * 64 + what);
-    for (const figure of figures) hash.number(figure);
+    hash.number(node * 64 + traceCode);
+    for (const value of values) hash.number(value);
   }
 
   /** A line for people, when somebody asked for the trace. */
-  say(node: number, text: () => string): void {
+  trace(node: number, text: () => string): void {
     this.options.trace?.(`${(this.nowUs / 1e6).toFixed(3)} n${node} ${text()}`);
   }
 }

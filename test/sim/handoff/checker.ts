@@ -1,64 +1,64 @@
 // What must hold at every instant of a hand-off, by kernels and disks: at most one running copy, no program
 // lost without a node that had it or was its home, epochs only grow.
-import type { HomeDisk, KernelCopy } from './model/messages';
+import type { HomeRecord, KernelCopy } from './model/messages';
 
-export interface Watched {
+export interface ObservedNode {
   readonly id: number;
   readonly kernel: ReadonlyMap<string, KernelCopy>;
 }
 
-const STORY_LINES = 60;
+const MAX_TRACE_LINES = 60;
 
 interface Program {
   readonly home: number;
   /** What the home's disk says, while it is away; it was born at home. */
-  record: HomeDisk | undefined;
-  committed: number;
-  ran: number;
+  record: HomeRecord | undefined;
+  committedGeneration: number;
+  runningGeneration: number;
   /** Why it must not live any more. */
-  end: string | undefined;
+  endReason: string | undefined;
   /** Why it may be lost, until it is seen to have survived. */
-  excuse: string | undefined;
+  lossExcuse: string | undefined;
 }
 
-export class Checker {
-  readonly counts = { looks: 0, commits: 0, ended: 0, excused: 0 };
+export class InvariantChecker {
+  readonly counts = { checks: 0, commits: 0, ended: 0, excused: 0 };
   private readonly programs = new Map<number, Program>();
-  private readonly wiped = new Set<string>();
-  private readonly stories = new Map<number, (() => string)[]>();
+  private readonly lostPausedCopies = new Set<string>();
+  private readonly traces = new Map<number, (() => string)[]>();
 
   constructor(
-    private readonly nodes: () => readonly Watched[],
+    private readonly nodes: () => readonly ObservedNode[],
     private readonly replay: string,
   ) {}
 
-  born(pid: number, home: number): void {
+  recordStart(pid: number, home: number): void {
     this.programs.set(pid, {
       home,
       record: undefined,
-      committed: 0,
-      ran: 0,
-      end: undefined,
-      excuse: undefined,
+      committedGeneration: 0,
+      runningGeneration: 0,
+      endReason: undefined,
+      lossExcuse: undefined,
     });
   }
 
   isAlive(pid: number): boolean {
-    return this.programs.get(pid)?.end === undefined;
+    return this.programs.get(pid)?.endReason === undefined;
   }
 
   /** Somebody found out that it is gone. Without an end or an excuse nobody had the right to. */
-  found(pid: number, why: string): void {
-    if (this.isAlive(pid) && this.programs.get(pid)?.excuse === undefined)
-      this.fail(`${pid} was given up: ${why}`, pid);
-    this.ended(pid, why);
+  recordLoss(pid: number, reason: string): void {
+    if (this.isAlive(pid) && this.programs.get(pid)?.lossExcuse === undefined)
+      this.fail(`${pid} was given up: ${reason}`, pid);
+    this.ended(pid, reason);
   }
 
   alive(): number[] {
     return [...this.programs.keys()].filter((pid) => this.isAlive(pid));
   }
 
-  recordOf(pid: number): HomeDisk | undefined {
+  recordOf(pid: number): HomeRecord | undefined {
     return this.programs.get(pid)?.record;
   }
 
@@ -67,10 +67,10 @@ export class Checker {
   }
 
   /** The program ended by itself, was killed, or what the network did for too long ended it. */
-  ended(pid: number, why: string): void {
+  ended(pid: number, reason: string): void {
     const program = this.programs.get(pid);
-    if (program === undefined || program.end !== undefined) return;
-    program.end = why;
+    if (program === undefined || program.endReason !== undefined) return;
+    program.endReason = reason;
     this.counts.ended++;
   }
 
@@ -78,39 +78,42 @@ export class Checker {
    * A node loses power: programs that were there by their home's word, or had it for their home, may be lost
    * with it. So may one that it held, if its home had that word already and commits.
    */
-  powerLost(node: number, copies: readonly KernelCopy[]): void {
-    for (const { pid, incarnation, state } of copies)
-      if (state === 'held') this.wiped.add(`${pid}.${incarnation} on ${node}`);
+  recordPowerLoss(node: number, copies: readonly KernelCopy[]): void {
+    for (const { pid, generation, state } of copies)
+      if (state === 'held') this.lostPausedCopies.add(`${pid}.${generation} on ${node}`);
     for (const [pid, { home, record }] of this.programs)
-      if (home === node || record?.node === node) this.excuse(pid, `node ${node} lost power`);
+      if (home === node || record?.node === node) this.excuseLoss(pid, `node ${node} lost power`);
   }
 
-  excuse(pid: number, why: string): void {
+  excuseLoss(pid: number, reason: string): void {
     const program = this.programs.get(pid);
-    if (program === undefined || program.end !== undefined) return;
-    if (program.excuse === undefined) this.counts.excused++;
-    program.excuse = why;
+    if (program === undefined || program.endReason !== undefined) return;
+    if (program.lossExcuse === undefined) this.counts.excused++;
+    program.lossExcuse = reason;
   }
 
-  committed(pid: number, record: HomeDisk): void {
+  recordCommit(pid: number, record: HomeRecord): void {
     const program = this.programs.get(pid);
     if (program === undefined) return;
-    if (record.incarnation <= program.committed)
-      this.fail(`${pid} was committed to incarnation ${record.incarnation} after ${program.committed}`, pid);
-    program.committed = record.incarnation;
+    if (record.generation <= program.committedGeneration)
+      this.fail(
+        `${pid} was committed to incarnation ${record.generation} after ${program.committedGeneration}`,
+        pid,
+      );
+    program.committedGeneration = record.generation;
     program.record = record;
-    const isThere = this.nodes().some(
-      ({ id, kernel }) => id === record.node && kernel.has(`${pid}.${record.incarnation}`),
+    const hasCopy = this.nodes().some(
+      ({ id, kernel }) => id === record.node && kernel.has(`${pid}.${record.generation}`),
     );
-    if (isThere) program.excuse = undefined;
-    else if (this.wiped.has(`${pid}.${record.incarnation} on ${record.node}`))
-      this.excuse(pid, `node ${record.node} lost power before the commit`);
+    if (hasCopy) program.lossExcuse = undefined;
+    else if (this.lostPausedCopies.has(`${pid}.${record.generation} on ${record.node}`))
+      this.excuseLoss(pid, `node ${record.node} lost power before the commit`);
     this.counts.commits++;
   }
 
   /** After every change of a kernel. */
-  look(pid: number): void {
-    this.counts.looks++;
+  checkCopies(pid: number): void {
+    this.counts.checks++;
     const program = this.programs.get(pid);
     const copies = this.nodes().flatMap((node) =>
       [...node.kernel.values()]
@@ -118,63 +121,63 @@ export class Checker {
         .map((copy) => ({ node: node.id, ...copy })),
     );
     const running = copies.filter(({ state }) => state === 'running');
-    const shown = copies
-      .map(({ node, incarnation, state }) => `${state} ${incarnation} on ${node}`)
+    const summary = copies
+      .map(({ node, generation, state }) => `${state} ${generation} on ${node}`)
       .join(', ');
-    if (running.length > 1) this.fail(`two copies of ${pid} run: ${shown}`, pid);
-    const [one] = running;
+    if (running.length > 1) this.fail(`two copies of ${pid} run: ${summary}`, pid);
+    const [runningCopy] = running;
     if (program === undefined) return;
-    if (one !== undefined && one.incarnation < program.ran)
-      this.fail(`${pid} went back from incarnation ${program.ran}: ${shown}`, pid);
-    if (one !== undefined) program.ran = one.incarnation;
+    if (runningCopy !== undefined && runningCopy.generation < program.runningGeneration)
+      this.fail(`${pid} went back from incarnation ${program.runningGeneration}: ${summary}`, pid);
+    if (runningCopy !== undefined) program.runningGeneration = runningCopy.generation;
     if (
-      program.end === undefined &&
-      program.excuse === undefined &&
+      program.endReason === undefined &&
+      program.lossExcuse === undefined &&
       !copies.some(({ state }) => state !== 'deputy')
     )
-      this.fail(`${pid} is lost, and no node with it: ${shown}`, pid);
+      this.fail(`${pid} is lost, and no node with it: ${summary}`, pid);
   }
 
   /**
    * Once nothing fails any more and time has passed: everybody alive runs where its home says, the rest has
    * left nothing.
    */
-  settled(): void {
+  checkFinalState(): void {
     for (const [pid, program] of this.programs) {
       const copies = this.nodes()
         .flatMap((node) =>
           [...node.kernel.values()]
             .filter((copy) => copy.pid === pid)
-            .map((copy) => `${copy.state} ${copy.incarnation} on ${node.id}`),
+            .map((copy) => `${copy.state} ${copy.generation} on ${node.id}`),
         )
         .sort();
       const { home, record } = program;
-      const alive =
+      const expected =
         record === undefined
           ? [`running 0 on ${home}`]
-          : [`deputy 0 on ${home}`, `running ${record.incarnation} on ${record.node}`];
-      const isRight =
-        (copies.length === 0 && (program.end ?? program.excuse) !== undefined) ||
-        (program.end === undefined && copies.join() === alive.join());
-      if (!isRight)
+          : [`deputy 0 on ${home}`, `running ${record.generation} on ${record.node}`];
+      const isConsistent =
+        (copies.length === 0 && (program.endReason ?? program.lossExcuse) !== undefined) ||
+        (program.endReason === undefined && copies.join() === expected.join());
+      if (!isConsistent)
         this.fail(
-          `${pid} (${program.end ?? program.excuse ?? 'alive'}) ends as: ${copies.join(', ')}; its home said ${JSON.stringify(record)}`,
+          `${pid} (${program.endReason ?? program.lossExcuse ?? 'alive'}) ends as: ${copies.join(', ')}; its home said ${JSON.stringify(record)}`,
           pid,
         );
     }
   }
 
   /** What was done about a program, for whoever reads a failure. */
-  tell(pid: number, what: () => string): void {
-    const story = this.stories.get(pid) ?? [];
-    this.stories.set(pid, story);
-    story.push(what);
-    if (story.length > STORY_LINES) story.shift();
+  addTrace(pid: number, format: () => string): void {
+    const trace = this.traces.get(pid) ?? [];
+    this.traces.set(pid, trace);
+    trace.push(format);
+    if (trace.length > MAX_TRACE_LINES) trace.shift();
   }
 
-  fail(what: string, pid = 0): never {
+  fail(description: string, pid = 0): never {
     throw new Error(
-      [`${what} (${this.replay})`, ...(this.stories.get(pid) ?? []).map((line) => line())].join('\n  '),
+      [`${description} (${this.replay})`, ...(this.traces.get(pid) ?? []).map((line) => line())].join('\n  '),
     );
   }
 }

@@ -1,34 +1,34 @@
 // One node for hand-offs under faults: a kernel with copies of programs, a disk, and an agent that runs the
 // product's own machine and can die just before any effect.
 import type {
-  HandoffEffect,
-  HandoffEvent,
-  HandoffMessage,
-  HomeDisk,
+  ProtocolEffect,
+  ProtocolEvent,
+  ProtocolMessage,
+  HomeRecord,
   KernelCopy,
   Work,
 } from './model/messages';
-import { handoffStep, startHandoff, type HandoffStep } from './model/step';
-import type { HandoffConfig, HandoffState } from './model/state';
-import type { UnitRef } from '../../../scheduler/handoff/unit';
-import type { Checker } from './checker';
+import { protocolStep, startProtocol, type ProtocolStep } from './model/step';
+import type { ProtocolConfig, ProtocolState } from './model/state';
+import type { TreeRef } from '../../../scheduler/handoff/unit';
+import type { InvariantChecker } from './checker';
 import { NodeDisk } from './node-disk';
-import type { Network, Timeline, Weather } from './timeline';
+import type { Network, Timeline, FaultRates } from './timeline';
 
 /** What the nodes have in common. */
-export interface Surroundings {
+export interface Environment {
   readonly time: Timeline;
   readonly network: Network;
-  readonly checker: Checker;
-  readonly config: HandoffConfig;
+  readonly checker: InvariantChecker;
+  readonly config: ProtocolConfig;
   readonly rng: () => number;
-  readonly weather: () => Weather;
-  readonly node: (id: number) => Node;
+  readonly faultRates: () => FaultRates;
+  readonly node: (id: number) => SimulatedNode;
   /** What it died before, or what failed; counted. */
-  readonly note: (what: string) => void;
+  readonly count: (name: string) => void;
 }
 
-const AGENT_BACK_MS = 3_000;
+const MAX_AGENT_RESTART_MS = 3_000;
 const BOOT_MS = 30_000;
 const WORK_MS: Readonly<Record<Work, number>> = {
   freeze: 20,
@@ -39,15 +39,15 @@ const WORK_MS: Readonly<Record<Work, number>> = {
 };
 
 // Wishes and the pings between home and host are no part of a move: who dies there dies elsewhere as well.
-function isTalk(effect: HandoffEffect): boolean {
+function isOutsideMigration(effect: ProtocolEffect): boolean {
   if (effect.kind !== 'send') return effect.kind === 'moved';
   const { message } = effect;
   return ['migrate', 'join'].includes(message.kind === 'reply' ? message.to : message.kind);
 }
 
-export class Node {
+export class SimulatedNode {
   readonly kernel = new Map<string, KernelCopy>();
-  state: HandoffState | undefined;
+  state: ProtocolState | undefined;
   private readonly disk: NodeDisk;
   private epoch = 0;
   private hasPower = true;
@@ -55,81 +55,81 @@ export class Node {
 
   constructor(
     readonly id: number,
-    private readonly around: Surroundings,
+    private readonly environment: Environment,
   ) {
-    this.disk = new NodeDisk(() => around.time.now);
+    this.disk = new NodeDisk(() => environment.time.now);
   }
 
-  born(pid: number): void {
-    this.put({ pid, incarnation: 0, state: 'running' });
+  startProcess(pid: number): void {
+    this.put({ pid, generation: 0, state: 'running' });
   }
 
-  private key({ pid, incarnation }: Pick<UnitRef, 'pid' | 'incarnation'>): string {
-    return `${pid}.${incarnation}`;
+  private key({ pid, generation }: Pick<TreeRef, 'pid' | 'generation'>): string {
+    return `${pid}.${generation}`;
   }
 
-  private copy(unit: Pick<UnitRef, 'pid' | 'incarnation'>): KernelCopy | undefined {
-    return this.kernel.get(this.key(unit));
+  private copy(tree: Pick<TreeRef, 'pid' | 'generation'>): KernelCopy | undefined {
+    return this.kernel.get(this.key(tree));
   }
 
   private put(copy: KernelCopy): true {
     this.kernel.set(this.key(copy), copy);
-    this.around.checker.look(copy.pid);
+    this.environment.checker.checkCopies(copy.pid);
     return true;
   }
 
-  private drop(unit: Pick<UnitRef, 'pid' | 'incarnation'>): void {
-    if (this.kernel.delete(this.key(unit))) this.around.checker.look(unit.pid);
+  private drop(tree: Pick<TreeRef, 'pid' | 'generation'>): void {
+    if (this.kernel.delete(this.key(tree))) this.environment.checker.checkCopies(tree.pid);
   }
 
   /** The agent starts, with what it finds. */
   start(): void {
     if (!this.hasPower || this.state !== undefined) return;
     this.epoch++;
-    this.take(
-      startHandoff(
+    this.applyStep(
+      startProtocol(
         this.id,
-        this.around.config,
+        this.environment.config,
         this.epoch,
         this.disk,
         [...this.kernel.values()],
-        this.around.time.now,
+        this.environment.time.now,
       ),
     );
   }
 
-  handle(event: HandoffEvent): void {
-    if (this.state !== undefined) this.take(handoffStep(this.state, event, this.around.time.now));
+  handle(event: ProtocolEvent): void {
+    if (this.state !== undefined) this.applyStep(protocolStep(this.state, event, this.environment.time.now));
   }
 
-  private take({ state, effects, nextDueMs }: HandoffStep): void {
+  private applyStep({ state, effects, nextDueMs }: ProtocolStep): void {
     this.state = state;
     for (const effect of effects) {
-      if (this.diesBefore(effect)) return;
-      this.tell(effect);
-      this.perform(effect);
+      if (this.crashesBefore(effect)) return;
+      this.trace(effect);
+      this.applyEffect(effect);
     }
-    this.tickAt(nextDueMs);
+    this.scheduleTick(nextDueMs);
   }
 
-  private tell(effect: HandoffEffect): void {
+  private trace(effect: ProtocolEffect): void {
     const {
       checker,
       time: { now },
-    } = this.around;
+    } = this.environment;
     const pid =
       'pid' in effect
         ? effect.pid
-        : 'unit' in effect
-          ? effect.unit.pid
+        : 'tree' in effect
+          ? effect.tree.pid
           : effect.message.kind === 'reply'
             ? effect.message.pid
-            : effect.message.unit.pid;
-    checker.tell(pid, () => `${now.toFixed(2)} node ${this.id}: ${JSON.stringify(effect)}`);
+            : effect.message.tree.pid;
+    checker.addTrace(pid, () => `${now.toFixed(2)} node ${this.id}: ${JSON.stringify(effect)}`);
   }
 
-  private tickAt(dueMs: number): void {
-    const { time } = this.around;
+  private scheduleTick(dueMs: number): void {
+    const { time } = this.environment;
     this.dueMs = dueMs;
     if (dueMs === Infinity) return;
     const { epoch } = this;
@@ -138,18 +138,18 @@ export class Node {
     });
   }
 
-  private diesBefore(effect: HandoffEffect): boolean {
-    const { rng, weather, note } = this.around;
-    if (isTalk(effect)) return false;
-    const chance = rng();
-    const { agentDies, powerFails } = weather();
-    if (chance >= agentDies + powerFails) return false;
-    const what =
+  private crashesBefore(effect: ProtocolEffect): boolean {
+    const { rng, faultRates, count } = this.environment;
+    if (isOutsideMigration(effect)) return false;
+    const draw = rng();
+    const { agentDies, powerFails } = faultRates();
+    if (draw >= agentDies + powerFails) return false;
+    const name =
       effect.kind === 'send'
         ? `${effect.message.kind}${effect.message.kind === 'reply' ? ` to ${effect.message.to}` : ''}`
         : effect.kind;
-    note(`${chance < agentDies ? 'agent' : 'power'} before ${what}`);
-    if (chance < agentDies) this.killAgent();
+    count(`${draw < agentDies ? 'agent' : 'power'} before ${name}`);
+    if (draw < agentDies) this.killAgent();
     else this.losePower();
     return true;
   }
@@ -158,17 +158,17 @@ export class Node {
   killAgent(): void {
     if (this.state === undefined) return;
     this.state = undefined;
-    this.around.time.after(100 + AGENT_BACK_MS * this.around.rng(), () => this.start());
+    this.environment.time.after(100 + MAX_AGENT_RESTART_MS * this.environment.rng(), () => this.start());
   }
 
   /** Kernel gone; of the disk what was fsynced and some of the rest, or nothing when it is kept in memory. */
   losePower(): void {
-    const { rng, checker, time } = this.around;
+    const { rng, checker, time } = this.environment;
     if (!this.hasPower) return;
     this.hasPower = false;
     this.state = undefined;
     const copies = [...this.kernel.values()];
-    checker.powerLost(this.id, copies);
+    checker.recordPowerLoss(this.id, copies);
     for (const copy of copies) this.drop(copy);
     this.disk.losePower(rng);
     time.after(BOOT_MS * rng(), () => {
@@ -177,127 +177,131 @@ export class Node {
     });
   }
 
-  private perform(effect: HandoffEffect): void {
+  private applyEffect(effect: ProtocolEffect): void {
     switch (effect.kind) {
       case 'send':
         return this.send(effect.to, effect.message);
       case 'persist':
         return this.persist(effect);
       case 'thaw':
-        return void this.turn(effect.unit, 'frozen', 'running');
+        return void this.transition(effect.tree, 'frozen', 'running');
       case 'run':
-        return void this.turn(effect.unit, 'held', 'running');
+        return void this.transition(effect.tree, 'held', 'running');
       case 'stand-still':
-        this.around.note('stands still');
-        return void this.turn(effect.unit, 'running', 'frozen');
+        this.environment.count('stands still');
+        return void this.transition(effect.tree, 'running', 'frozen');
       case 'discard':
-        if (effect.why === 'home-lost')
-          this.givenUp(effect.unit.pid, 'home-lost', this.around.config.homeLostMs);
-        return this.drop(effect.unit);
+        if (effect.endReason === 'home-lost')
+          this.recordTimeout(effect.tree.pid, 'home-lost', this.environment.config.homeTimeoutMs);
+        return this.drop(effect.tree);
       case 'end-deputy':
-        return this.endDeputy(effect.pid, effect.why);
+        return this.endDeputy(effect.pid, effect.endReason);
       case 'moved':
-        return this.around.note(effect.ok ? 'moved' : 'not moved');
+        return this.environment.count(effect.ok ? 'moved' : 'not moved');
       case 'commit':
-        return this.commit(effect.unit, effect.record);
+        return this.commit(effect.tree, effect.record);
       default:
-        return this.work(effect.kind, effect.unit);
+        return this.work(effect.kind, effect.tree);
     }
   }
 
-  private send(to: number, message: HandoffMessage): void {
-    const { network, node } = this.around;
-    network.carry(this.id, to, () => node(to).handle({ kind: 'message', from: this.id, message }));
+  private send(to: number, message: ProtocolMessage): void {
+    const { network, node } = this.environment;
+    network.send(this.id, to, () => node(to).handle({ kind: 'message', from: this.id, message }));
   }
 
-  private persist(effect: Extract<HandoffEffect, { kind: 'persist' }>): void {
+  private persist(effect: Extract<ProtocolEffect, { kind: 'persist' }>): void {
     const store = this.disk[effect.store] as Map<number, unknown>;
     if (effect.record === undefined) store.delete(effect.pid);
     else store.set(effect.pid, effect.record);
   }
 
   // Whether it is so now.
-  private turn(unit: UnitRef, from: KernelCopy['state'], to: KernelCopy['state']): boolean {
-    const copy = this.copy(unit);
+  private transition(tree: TreeRef, from: KernelCopy['state'], to: KernelCopy['state']): boolean {
+    const copy = this.copy(tree);
     return copy?.state === to || (copy?.state === from && this.put({ ...copy, state: to }));
   }
 
-  private endDeputy(pid: number, why: string): void {
-    if (why === 'host-lost') this.givenUp(pid, why, this.around.config.hostLostMs);
-    this.around.checker.found(pid, why);
-    this.drop({ pid, incarnation: 0 });
+  private endDeputy(pid: number, reason: string): void {
+    if (reason === 'host-lost') this.recordTimeout(pid, reason, this.environment.config.remoteTimeoutMs);
+    this.environment.checker.recordLoss(pid, reason);
+    this.drop({ pid, generation: 0 });
   }
 
-  private commit(unit: UnitRef, record: HomeDisk): void {
-    const { time, checker } = this.around;
-    const ok = !this.fails('commit');
+  private commit(tree: TreeRef, record: HomeRecord): void {
+    const { time, checker } = this.environment;
+    const ok = !this.failsRandomly('commit');
     if (ok) {
-      this.disk.homes.set(unit.pid, record);
-      checker.committed(unit.pid, record);
+      this.disk.homes.set(tree.pid, record);
+      checker.recordCommit(tree.pid, record);
     }
     const { epoch } = this;
-    time.after(WORK_MS.commit * this.around.rng(), () => this.done('commit', unit, ok, epoch));
+    time.after(WORK_MS.commit * this.environment.rng(), () => this.reportDone('commit', tree, ok, epoch));
   }
 
-  private fails(work: Work): boolean {
-    const { rng, weather, note } = this.around;
-    if (rng() >= weather().workFails) return false;
-    note(`${work} fails`);
+  private failsRandomly(work: Work): boolean {
+    const { rng, faultRates, count } = this.environment;
+    if (rng() >= faultRates().workFails) return false;
+    count(`${work} fails`);
     return true;
   }
 
   // What is under way when its agent dies is as it was, or as it would have been.
-  private work(work: Exclude<Work, 'commit'>, unit: UnitRef): void {
-    const { time, rng } = this.around;
+  private work(work: Exclude<Work, 'commit'>, tree: TreeRef): void {
+    const { time, rng } = this.environment;
     const { epoch } = this;
-    const isDoomed = this.fails(work);
+    const willFail = this.failsRandomly(work);
     time.after(WORK_MS[work] * rng(), () => {
       if (!this.hasPower || (this.epoch !== epoch && rng() < 0.5)) return;
-      const ok = !isDoomed && this.carryOut(work, unit, this.epoch === epoch);
-      this.done(work, unit, ok, epoch);
+      const ok = !willFail && this.completeWork(work, tree, this.epoch === epoch);
+      this.reportDone(work, tree, ok, epoch);
     });
   }
 
-  private done(work: Work, unit: UnitRef, ok: boolean, epoch: number): void {
+  private reportDone(work: Work, tree: TreeRef, ok: boolean, epoch: number): void {
     if (this.epoch === epoch && this.hasPower)
-      this.handle({ kind: 'done', work, unit, ok, ...(ok ? {} : { reason: `${work} failed` }) });
+      this.handle({ kind: 'done', work, tree, ok, ...(ok ? {} : { reason: `${work} failed` }) });
   }
 
   // A freeze or an injection is the agent's own; a CRIU whose unit was given up was killed.
-  private carryOut(work: Exclude<Work, 'commit'>, unit: UnitRef, isOwn: boolean): boolean {
-    const state = this.copy(unit)?.state;
+  private completeWork(work: Exclude<Work, 'commit'>, tree: TreeRef, isSameAgent: boolean): boolean {
+    const state = this.copy(tree)?.state;
     if (work === 'dump') return state === 'frozen';
-    if (!isOwn) return false;
+    if (!isSameAgent) return false;
     if (work === 'restore')
       return (
         state === undefined &&
-        this.state?.pending.get(unit.pid)?.unit.move === unit.move &&
-        this.put({ ...unit, state: 'held' })
+        this.state?.pending.get(tree.pid)?.tree.migrationId === tree.migrationId &&
+        this.put({ ...tree, state: 'held' })
       );
-    return work === 'freeze' ? this.turn(unit, 'running', 'frozen') : this.turn(unit, 'frozen', 'deputy');
+    return work === 'freeze'
+      ? this.transition(tree, 'running', 'frozen')
+      : this.transition(tree, 'frozen', 'deputy');
   }
 
   // A partition that outlasts the patience of home and host costs the program, if they have any.
-  private givenUp(pid: number, why: string, limitMs: number): void {
-    this.around.note(why);
-    if (limitMs < Infinity) this.around.checker.excuse(pid, why);
+  private recordTimeout(pid: number, reason: string, timeoutMs: number): void {
+    this.environment.count(reason);
+    if (timeoutMs < Infinity) this.environment.checker.excuseLoss(pid, reason);
   }
 
   /** The running copy ends by itself. */
   exit(pid: number): void {
-    const copy = [...this.kernel.values()].find((one) => one.pid === pid && one.state === 'running');
+    const copy = [...this.kernel.values()].find(
+      (candidate) => candidate.pid === pid && candidate.state === 'running',
+    );
     if (copy === undefined) return;
-    this.around.checker.ended(pid, 'exited');
-    if (copy.incarnation === 0) return this.drop(copy);
+    this.environment.checker.ended(pid, 'exited');
+    if (copy.generation === 0) return this.drop(copy);
     this.put({ ...copy, state: 'exited' });
     this.handle({ kind: 'exited', pid });
   }
 
   /** `kill -9` at home: of the original, its frozen copy, or its deputy. */
   killAtHome(pid: number): void {
-    if (!this.hasPower || this.copy({ pid, incarnation: 0 }) === undefined) return;
-    this.around.checker.ended(pid, 'killed');
-    this.drop({ pid, incarnation: 0 });
+    if (!this.hasPower || this.copy({ pid, generation: 0 }) === undefined) return;
+    this.environment.checker.ended(pid, 'killed');
+    this.drop({ pid, generation: 0 });
     this.handle({ kind: 'killed-at-home', pid });
   }
 }

@@ -1,26 +1,26 @@
 // Moves under faults: a few nodes, programs that are moved all the time, and weather; then calm until
 // everything has settled. One seed, one run.
-import { DEFAULT_HANDOFF, type HandoffConfig } from './model/state';
-import { Checker } from './checker';
-import { Node, type Surroundings } from './node';
-import { CALM, Network, randomOf, Timeline, type Weather } from './timeline';
+import { DEFAULT_PROTOCOL, type ProtocolConfig } from './model/state';
+import { InvariantChecker } from './checker';
+import { SimulatedNode, type Environment } from './node';
+import { NO_FAULTS, Network, createRng, Timeline, type FaultRates } from './timeline';
 
-export interface Storm {
+export interface FaultScenario {
   readonly seed: number;
   readonly nodes: number;
   readonly programs: number;
-  readonly forMs: number;
-  readonly moveEveryMs: number;
-  readonly weather: Weather;
+  readonly durationMs: number;
+  readonly migrationIntervalMs: number;
+  readonly faultRates: FaultRates;
   /** How often one direction between two nodes is cut, and for how long at most. */
-  readonly cutEveryMs: number;
-  readonly cutForMs: number;
+  readonly partitionIntervalMs: number;
+  readonly maxPartitionMs: number;
   /** How often a program ends by itself, is killed at home, or is born. */
-  readonly lifeEveryMs: number;
-  readonly config?: Partial<HandoffConfig>;
+  readonly lifecycleIntervalMs: number;
+  readonly config?: Partial<ProtocolConfig>;
 }
 
-export interface Weathered {
+export interface ScenarioResult {
   readonly events: number;
   readonly commits: number;
   readonly moved: number;
@@ -33,64 +33,65 @@ export interface Weathered {
   readonly notes: ReadonlyMap<string, number>;
 }
 
-const PATIENT: Partial<HandoffConfig> = {
-  dumpLimitMs: 20_000,
-  restoreLimitMs: 20_000,
-  imagesLimitMs: 10_000,
-  migrateLimitMs: 60_000,
-  homeLostMs: Infinity,
-  hostLostMs: Infinity,
+const SCENARIO_TIMEOUTS: Partial<ProtocolConfig> = {
+  dumpTimeoutMs: 20_000,
+  restoreTimeoutMs: 20_000,
+  imagesTimeoutMs: 10_000,
+  migrateTimeoutMs: 60_000,
+  homeTimeoutMs: Infinity,
+  remoteTimeoutMs: Infinity,
 };
-const SETTLED_MS = 240_000; // the longest limit many times over
+const SETTLE_MS = 240_000; // the longest limit many times over
 
-class Play {
+class ScenarioRun {
   private readonly time = new Timeline();
   private readonly notes = new Map<string, number>();
-  private readonly chance: () => number;
-  private readonly nodes: Node[] = [];
+  private readonly rng: () => number;
+  private readonly nodes: SimulatedNode[] = [];
   private readonly network: Network;
-  private readonly checker: Checker;
-  private weather: Weather;
+  private readonly checker: InvariantChecker;
+  private faultRates: FaultRates;
   private lastPid = 0;
 
-  constructor(private readonly storm: Storm) {
-    this.chance = randomOf(storm.seed, 0);
-    this.weather = storm.weather;
-    this.network = new Network(this.time, randomOf(storm.seed, 1), () => this.weather);
-    this.checker = new Checker(() => this.nodes, `seed ${storm.seed}`);
-    const around: Surroundings = {
+  constructor(private readonly scenario: FaultScenario) {
+    this.rng = createRng(scenario.seed, 0);
+    this.faultRates = scenario.faultRates;
+    this.network = new Network(this.time, createRng(scenario.seed, 1), () => this.faultRates);
+    this.checker = new InvariantChecker(() => this.nodes, `seed ${scenario.seed}`);
+    const environment: Environment = {
       time: this.time,
       network: this.network,
       checker: this.checker,
-      config: { ...DEFAULT_HANDOFF, ...PATIENT, ...storm.config },
-      rng: randomOf(storm.seed, 2),
-      weather: () => this.weather,
+      config: { ...DEFAULT_PROTOCOL, ...SCENARIO_TIMEOUTS, ...scenario.config },
+      rng: createRng(scenario.seed, 2),
+      faultRates: () => this.faultRates,
       node: (id) => this.node(id),
-      note: (what) => void this.notes.set(what, (this.notes.get(what) ?? 0) + 1),
+      count: (name) => void this.notes.set(name, (this.notes.get(name) ?? 0) + 1),
     };
-    for (let id = 1; id <= storm.nodes; id++) this.nodes.push(new Node(id, around));
+    for (let id = 1; id <= scenario.nodes; id++) this.nodes.push(new SimulatedNode(id, environment));
   }
 
-  run(): Weathered {
+  run(): ScenarioResult {
     for (const node of this.nodes) node.start();
-    for (let count = 0; count < this.storm.programs; count++) this.birth();
-    this.again(this.storm.moveEveryMs, () => this.move());
-    this.again(this.storm.cutEveryMs, () =>
-      this.network.cut(this.anyNode(), this.anyNode(), this.storm.cutForMs * this.chance()),
+    for (let count = 0; count < this.scenario.programs; count++) this.startProgram();
+    this.repeat(this.scenario.migrationIntervalMs, () => this.requestMigration());
+    this.repeat(this.scenario.partitionIntervalMs, () =>
+      this.network.partition(this.randomNode(), this.randomNode(), this.scenario.maxPartitionMs * this.rng()),
     );
-    this.again(this.storm.lifeEveryMs, () => this.life());
-    let events = this.time.runUntil(this.storm.forMs);
-    this.weather = CALM;
+    this.repeat(this.scenario.lifecycleIntervalMs, () => this.randomLifecycleEvent());
+    let events = this.time.runUntil(this.scenario.durationMs);
+    this.faultRates = NO_FAULTS;
     this.network.heal();
-    events += this.time.runUntil(this.storm.forMs + SETTLED_MS);
-    this.checker.settled();
+    events += this.time.runUntil(this.scenario.durationMs + SETTLE_MS);
+    this.checker.checkFinalState();
     for (const { id, state } of this.nodes) {
-      const left = [
+      const unfinished = [
         ...(state?.pending.keys() ?? [0]),
         ...(state?.frozen.keys() ?? [0]),
         ...[...(state?.homes.values() ?? [])].filter(({ attempt }) => attempt !== undefined),
       ];
-      if (left.length > 0) this.checker.fail(`node ${id} is not done with ${JSON.stringify(left)}`);
+      if (unfinished.length > 0)
+        this.checker.fail(`node ${id} is not done with ${JSON.stringify(unfinished)}`);
     }
     const { commits, ended, excused } = this.checker.counts;
     const { sent, lost } = this.network.counts;
@@ -107,58 +108,58 @@ class Play {
   }
 
   // About so often, until the storm is over.
-  private again(everyMs: number, act: () => void): void {
-    this.time.after(2 * everyMs * this.chance(), () => {
-      if (this.time.now >= this.storm.forMs) return;
-      act();
-      this.again(everyMs, act);
+  private repeat(intervalMs: number, action: () => void): void {
+    this.time.after(2 * intervalMs * this.rng(), () => {
+      if (this.time.now >= this.scenario.durationMs) return;
+      action();
+      this.repeat(intervalMs, action);
     });
   }
 
-  private node(id: number): Node {
+  private node(id: number): SimulatedNode {
     const node = this.nodes[id - 1];
     if (node === undefined) throw new Error(`there is no node ${id}`);
     return node;
   }
 
-  private anyNode(): number {
-    return 1 + Math.floor(this.chance() * this.nodes.length);
+  private randomNode(): number {
+    return 1 + Math.floor(this.rng() * this.nodes.length);
   }
 
-  private anyProgram(): number | undefined {
+  private randomProgram(): number | undefined {
     const alive = this.checker.alive();
-    return alive[Math.floor(this.chance() * alive.length)];
+    return alive[Math.floor(this.rng() * alive.length)];
   }
 
-  private birth(): void {
-    const home = this.anyNode();
+  private startProgram(): void {
+    const home = this.randomNode();
     if (this.node(home).state === undefined) return;
     this.lastPid++;
-    this.checker.born(this.lastPid, home);
-    this.node(home).born(this.lastPid);
+    this.checker.recordStart(this.lastPid, home);
+    this.node(home).startProcess(this.lastPid);
   }
 
-  private move(): void {
-    const pid = this.anyProgram();
+  private requestMigration(): void {
+    const pid = this.randomProgram();
     if (pid !== undefined)
-      this.node(this.anyNode()).handle({
+      this.node(this.randomNode()).handle({
         kind: 'move',
         pid,
         home: this.checker.homeOf(pid),
-        target: this.anyNode(),
+        target: this.randomNode(),
       });
   }
 
-  private life(): void {
-    const pid = this.anyProgram();
-    const what = this.chance();
-    if (pid === undefined || what < 0.4) return this.birth();
-    if (what < 0.6) this.node(this.checker.homeOf(pid)).killAtHome(pid);
+  private randomLifecycleEvent(): void {
+    const pid = this.randomProgram();
+    const draw = this.rng();
+    if (pid === undefined || draw < 0.4) return this.startProgram();
+    if (draw < 0.6) this.node(this.checker.homeOf(pid)).killAtHome(pid);
     else this.node(this.checker.recordOf(pid)?.node ?? this.checker.homeOf(pid)).exit(pid);
   }
 }
 
 /** Plays one storm; throws what the checkers find, with the seed. */
-export function weather(storm: Storm): Weathered {
-  return new Play(storm).run();
+export function runFaultScenario(scenario: FaultScenario): ScenarioResult {
+  return new ScenarioRun(scenario).run();
 }

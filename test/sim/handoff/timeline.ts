@@ -2,7 +2,7 @@
 // doubles and is cut one way. Its only randomness is the seed's.
 import { mulberry32 } from '../../helpers/random';
 
-interface Due {
+interface ScheduledEvent {
   readonly atMs: number;
   readonly seq: number;
   readonly run: () => void;
@@ -10,33 +10,33 @@ interface Due {
 
 // more events than that without a hundredth of a millisecond between them: somebody asks to be woken at once,
 // for ever
-const AT_ONCE = 10_000;
+const MAX_SIMULTANEOUS_EVENTS = 10_000;
 
 /** A binary heap of what is to happen; equal times in the order in which they were put in. */
 export class Timeline {
   now = 0;
   private seq = 0;
-  private readonly heap: Due[] = [];
+  private readonly heap: ScheduledEvent[] = [];
 
   after(delayMs: number, run: () => void): void {
     this.heap.push({ atMs: this.now + delayMs, seq: this.seq++, run });
-    let at = this.heap.length - 1;
-    while (at > 0) {
-      const up = (at - 1) >> 1;
-      if (!this.isBefore(at, up)) break;
-      this.swap(at, up);
-      at = up;
+    let index = this.heap.length - 1;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
+      if (!this.isBefore(index, parent)) break;
+      this.swap(index, parent);
+      index = parent;
     }
   }
 
   /** Lets everything happen up to a time. Resolves to how much that was. */
   runUntil(limitMs: number): number {
     let count = 0;
-    let stillAt = 0;
+    let simultaneous = 0;
     for (let first = this.heap[0]; first !== undefined && first.atMs <= limitMs; first = this.heap[0]) {
       this.pop();
-      stillAt = first.atMs > this.now + 0.01 ? 0 : stillAt + 1;
-      if (stillAt > AT_ONCE) throw new Error(`time stands still at ${this.now} ms`);
+      simultaneous = first.atMs > this.now + 0.01 ? 0 : simultaneous + 1;
+      if (simultaneous > MAX_SIMULTANEOUS_EVENTS) throw new Error(`time stands still at ${this.now} ms`);
       this.now = first.atMs;
       first.run();
       count++;
@@ -49,34 +49,34 @@ export class Timeline {
     const last = this.heap.pop();
     if (last === undefined || this.heap.length === 0) return;
     this.heap[0] = last;
-    for (let at = 0; ;) {
-      const [left, right] = [2 * at + 1, 2 * at + 2];
-      let least = at;
-      if (left < this.heap.length && this.isBefore(left, least)) least = left;
-      if (right < this.heap.length && this.isBefore(right, least)) least = right;
-      if (least === at) return;
-      this.swap(at, least);
-      at = least;
+    for (let index = 0; ;) {
+      const [left, right] = [2 * index + 1, 2 * index + 2];
+      let smallest = index;
+      if (left < this.heap.length && this.isBefore(left, smallest)) smallest = left;
+      if (right < this.heap.length && this.isBefore(right, smallest)) smallest = right;
+      if (smallest === index) return;
+      this.swap(index, smallest);
+      index = smallest;
     }
   }
 
   private isBefore(left: number, right: number): boolean {
-    const [one, other] = [this.heap[left], this.heap[right]];
-    if (one === undefined || other === undefined) return false;
-    return one.atMs < other.atMs || (one.atMs === other.atMs && one.seq < other.seq);
+    const [first, second] = [this.heap[left], this.heap[right]];
+    if (first === undefined || second === undefined) return false;
+    return first.atMs < second.atMs || (first.atMs === second.atMs && first.seq < second.seq);
   }
 
   private swap(left: number, right: number): void {
-    const one = this.heap[left];
-    const other = this.heap[right];
-    if (one === undefined || other === undefined) return;
-    this.heap[left] = other;
-    this.heap[right] = one;
+    const first = this.heap[left];
+    const second = this.heap[right];
+    if (first === undefined || second === undefined) return;
+    this.heap[left] = second;
+    this.heap[right] = first;
   }
 }
 
 /** How bad things are. Chances are for each message, work or effect. */
-export interface Weather {
+export interface FaultRates {
   readonly loss: number;
   readonly duplication: number;
   /** Chance that a message takes seconds instead of a millisecond. */
@@ -87,47 +87,55 @@ export interface Weather {
   readonly powerFails: number;
 }
 
-export const CALM: Weather = { loss: 0, duplication: 0, lag: 0, workFails: 0, agentDies: 0, powerFails: 0 };
+export const NO_FAULTS: FaultRates = {
+  loss: 0,
+  duplication: 0,
+  lag: 0,
+  workFails: 0,
+  agentDies: 0,
+  powerFails: 0,
+};
 
 export class Network {
-  readonly counts = { sent: 0, lost: 0, doubled: 0, cut: 0 };
-  private readonly cutUntil = new Map<string, number>();
+  readonly counts = { sent: 0, lost: 0, duplicated: 0, partition: 0 };
+  private readonly partitionedUntil = new Map<string, number>();
 
   constructor(
     private readonly time: Timeline,
     private readonly rng: () => number,
-    private readonly weather: () => Weather,
+    private readonly faultRates: () => FaultRates,
   ) {}
 
   /** Nothing from one node reaches the other for so long. */
-  cut(from: number, to: number, forMs: number): void {
-    this.cutUntil.set(`${from}>${to}`, this.time.now + forMs);
-    this.counts.cut++;
+  partition(from: number, to: number, durationMs: number): void {
+    this.partitionedUntil.set(`${from}>${to}`, this.time.now + durationMs);
+    this.counts.partition++;
   }
 
   heal(): void {
-    this.cutUntil.clear();
+    this.partitionedUntil.clear();
   }
 
-  carry(from: number, to: number, deliver: () => void): void {
+  send(from: number, to: number, deliver: () => void): void {
     this.counts.sent++;
     if (from === to) return this.time.after(0.01, deliver);
-    const { loss, duplication } = this.weather();
+    const { loss, duplication } = this.faultRates();
     if (this.rng() < duplication) {
-      this.counts.doubled++;
+      this.counts.duplicated++;
       this.time.after(this.delayMs(), deliver);
     }
-    if ((this.cutUntil.get(`${from}>${to}`) ?? 0) > this.time.now || this.rng() < loss) this.counts.lost++;
+    if ((this.partitionedUntil.get(`${from}>${to}`) ?? 0) > this.time.now || this.rng() < loss)
+      this.counts.lost++;
     else this.time.after(this.delayMs(), deliver);
   }
 
   private delayMs(): number {
-    if (this.rng() < this.weather().lag) return 8_000 * this.rng();
+    if (this.rng() < this.faultRates().lag) return 8_000 * this.rng();
     return 0.2 + 2 * this.rng() * this.rng();
   }
 }
 
 /** A generator of its own for a part of the run. */
-export function randomOf(seed: number, part: number): () => number {
-  return mulberry32(Math.imul(seed, 2654435761) ^ Math.imul(part + 1, 40503));
+export function createRng(seed: number, stream: number): () => number {
+  return mulberry32(Math.imul(seed, 2654435761) ^ Math.imul(stream + 1, 40503));
 }

@@ -5,53 +5,53 @@
  * The kernel has written back by then what nobody asked it to: its dirty pages expire after 30 s and are
  * looked for every 5 s.
  */
-const WRITTEN_BACK_MS = 35_000;
+const WRITEBACK_MS = 35_000;
 
 interface Version<T> {
   readonly atMs: number;
   readonly record: T | undefined;
 }
 
-export class Unsynced<T> extends Map<number, T> {
+export class UnsyncedMap<T> extends Map<number, T> {
   /**
    * What each was before the writes that may not be on disk yet, oldest first, with the time at which it was
    * replaced.
    */
-  private readonly older = new Map<number, Version<T>[]>();
+  private readonly previousVersions = new Map<number, Version<T>[]>();
 
   constructor(private readonly now: () => number) {
     super();
   }
 
   override set(key: number, record: T): this {
-    this.remember(key);
+    this.recordVersion(key);
     return super.set(key, record);
   }
 
   override delete(key: number): boolean {
-    this.remember(key);
+    this.recordVersion(key);
     return super.delete(key);
   }
 
   /** Power is lost; `chance` returns numbers in [0, 1). */
-  losePower(chance: () => number): void {
-    for (const [key, versions] of this.older) {
+  losePower(rng: () => number): void {
+    for (const [key, versions] of this.previousVersions) {
       const recent = this.recent(versions);
-      const found = recent[Math.floor(chance() * (recent.length + 1))]; // beyond them: as it is
-      if (found?.record !== undefined) super.set(key, found.record);
-      else if (found !== undefined) super.delete(key);
+      const survivor = recent[Math.floor(rng() * (recent.length + 1))]; // beyond them: as it is
+      if (survivor?.record !== undefined) super.set(key, survivor.record);
+      else if (survivor !== undefined) super.delete(key);
     }
-    this.older.clear();
+    this.previousVersions.clear();
   }
 
-  private remember(key: number): void {
-    this.older.set(key, [
-      ...this.recent(this.older.get(key) ?? []),
+  private recordVersion(key: number): void {
+    this.previousVersions.set(key, [
+      ...this.recent(this.previousVersions.get(key) ?? []),
       { atMs: this.now(), record: this.get(key) },
     ]);
   }
 
   private recent(versions: readonly Version<T>[]): Version<T>[] {
-    return versions.filter(({ atMs }) => this.now() - atMs <= WRITTEN_BACK_MS);
+    return versions.filter(({ atMs }) => this.now() - atMs <= WRITEBACK_MS);
   }
 }

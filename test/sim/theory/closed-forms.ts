@@ -22,17 +22,17 @@ export function meanInWindow(n: number, w: number): number {
 }
 
 /** Mean age of a whole board, in rounds. */
-export function meanOfBoard(n: number, w: number): number {
+export function meanAgeOfTable(n: number, w: number): number {
   return 1 / (1 - (1 - 1 / (n - 1)) ** w) + meanInWindow(n, w);
 }
 
 /** The age of the oldest entry of a whole board as expected, in rounds. */
-export function oldestOfBoard(n: number, w: number): number {
+export function oldestAgeOfTable(n: number, w: number): number {
   return -(Math.log(n) + EULER) / (w * Math.log(1 - 1 / (n - 1)));
 }
 
 /** How many entries of a board are younger than `age` rounds. */
-export function youngerOnBoard(n: number, w: number, age: number): number {
+export function youngerInTable(n: number, w: number, age: number): number {
   if (age <= oldestInWindow(n, w)) return entriesYoungerThan(n, age);
   return n * (1 - (1 - 1 / (n - 1)) ** (w * (age - meanInWindow(n, w))));
 }

@@ -13,7 +13,7 @@ export function reportOf(nodeId: number): NodeReport {
     exportAgeMs: 0,
     totalMemoryBytes: 2 ** 30,
     degraded: false,
-    person: false,
+    interactive: false,
     freeMemoryBytes: 2 ** 30,
     cpus: 1,
     speed: 1,

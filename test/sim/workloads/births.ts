@@ -2,10 +2,10 @@
 // Pure.
 import { ln } from '../engine/exact-math';
 import type { Lifetimes } from './lifetimes';
-import { ORDINARY, type Arrival, type NodeShape, type Rng } from './workload';
+import { DEFAULT_PROCESS, type Arrival, type NodeShape, type Rng } from './workload';
 
 /** Options of a steady stream of births. */
-export interface Stream {
+export interface PoissonOptions {
   /**
    * CPU seconds asked for in a second, over what all nodes can do in one: below 1, or the queues grow for
    * ever.
@@ -27,51 +27,60 @@ export interface Stream {
 export function* poisson(
   nodes: readonly NodeShape[],
   rng: Rng,
-  { rho, seconds, lifetimes, weight = () => 1, shape = () => ({}) }: Stream,
+  { rho, seconds, lifetimes, weight = () => 1, shape = () => ({}) }: PoissonOptions,
 ): Generator<Arrival> {
   const capacity = nodes.reduce((sum, { cpus, speed }) => sum + cpus * speed, 0);
-  const meanGapMs = (1000 * lifetimes.mean) / (rho * capacity);
-  const pick = picker(nodes.map(weight));
-  for (let atMs = gap(rng, meanGapMs); atMs < 1000 * seconds; atMs += gap(rng, meanGapMs)) {
+  const meanIntervalMs = (1000 * lifetimes.mean) / (rho * capacity);
+  const pick = weightedPicker(nodes.map(weight));
+  for (
+    let atMs = exponentialInterval(rng, meanIntervalMs);
+    atMs < 1000 * seconds;
+    atMs += exponentialInterval(rng, meanIntervalMs)
+  ) {
     const node = nodes[pick(rng())] ?? fail();
     const cpuSeconds = lifetimes.draw(rng);
-    yield { ...ORDINARY, atMs, node: node.id, cpuSeconds, ...shape(rng, node) };
+    yield { ...DEFAULT_PROCESS, atMs, node: node.id, cpuSeconds, ...shape(rng, node) };
   }
 }
 
 /** A number of births at once, or as fast as a shell can start them. */
-export interface Crowd {
+export interface BatchOptions {
   readonly count: number;
   readonly lifetimes: Lifetimes;
-  readonly where: (rng: Rng) => number;
+  readonly pickNode: (rng: Rng) => number;
   /** The first is born then, and so long after it the next; 0 and 0 unless said. */
   readonly startMs?: number;
-  readonly everyMs?: number;
+  readonly intervalMs?: number;
 }
 
-export function* crowd(
+export function* batch(
   rng: Rng,
-  { count, lifetimes, where, startMs = 0, everyMs = 0 }: Crowd,
+  { count, lifetimes, pickNode, startMs = 0, intervalMs = 0 }: BatchOptions,
 ): Generator<Arrival> {
   for (let index = 0; index < count; index++)
-    yield { ...ORDINARY, atMs: startMs + index * everyMs, node: where(rng), cpuSeconds: lifetimes.draw(rng) };
+    yield {
+      ...DEFAULT_PROCESS,
+      atMs: startMs + index * intervalMs,
+      node: pickNode(rng),
+      cpuSeconds: lifetimes.draw(rng),
+    };
 }
 
 /** Exponential with that mean. */
-export function gap(rng: Rng, mean: number): number {
+export function exponentialInterval(rng: Rng, mean: number): number {
   return -mean * ln(1 - rng());
 }
 
 /** From a number in [0, 1) to an index, each as likely as its weight says. */
-export function picker(weights: readonly number[]): (at: number) => number {
-  const sums: number[] = [];
+export function weightedPicker(weights: readonly number[]): (draw: number) => number {
+  const cumulative: number[] = [];
   let sum = 0;
-  for (const weight of weights) sums.push((sum += weight));
-  return (at) => {
-    let [low, high] = [0, sums.length - 1];
+  for (const weight of weights) cumulative.push((sum += weight));
+  return (draw) => {
+    let [low, high] = [0, cumulative.length - 1];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((sums[middle] ?? 0) > at * sum) high = middle;
+      if ((cumulative[middle] ?? 0) > draw * sum) high = middle;
       else low = middle + 1;
     }
     return low;

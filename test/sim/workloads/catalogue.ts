@@ -1,15 +1,15 @@
 // The workloads a to j by name. Pure; no trace of a real site can be had here, so all are made from published
 // marginals.
 import { pow } from '../engine/exact-math';
-import { crowd, gap, poisson } from './births';
+import { batch, exponentialInterval, poisson } from './births';
 import { BORG_ALPHA, HBD, constant, logUniform, mixture, pareto, type Lifetimes } from './lifetimes';
 import {
   GIB,
   MIB,
-  ORDINARY,
+  DEFAULT_PROCESS,
   nodeShapes,
   type Arrival,
-  type Loss,
+  type NodeOutage,
   type NodeShape,
   type Rng,
   type Workload,
@@ -28,7 +28,7 @@ export interface WorkloadOptions {
    * When a number at once begins, and how long after each other they are started, in ms; 0 and 0 unless said.
    */
   readonly startMs?: number;
-  readonly everyMs?: number;
+  readonly intervalMs?: number;
 }
 
 /** (a) Harchol-Balter and Downey: Poisson births everywhere, lifetimes 1/T from 1 to 300 s. */
@@ -52,14 +52,14 @@ export function borg({ rho = 0.7, seconds = 600, length = 3600 }: WorkloadOption
 }
 
 /** (c) The classic: awk loops, all alike, all started on the first node at once. */
-export function awk({ count, length = 60, startMs, everyMs }: WorkloadOptions = {}): Workload {
+export function awk({ count, length = 60, startMs, intervalMs }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
-    crowd(rng, {
+    batch(rng, {
       count: count ?? 4 * nodes.length,
       lifetimes: constant(length),
-      where: () => nodes[0]?.id ?? 1,
+      pickNode: () => nodes[0]?.id ?? 1,
       startMs,
-      everyMs,
+      intervalMs,
     });
 }
 
@@ -72,32 +72,32 @@ export function hotSpots({ rho = 0.6, seconds = 600 }: WorkloadOptions = {}): Wo
 /**
  * (e) A flash crowd: four processes a node, all at once, at the front doors, which are a tenth of the nodes.
  */
-export function flashCrowd({ count, length, startMs, everyMs }: WorkloadOptions = {}): Workload {
+export function flashCrowd({ count, length, startMs, intervalMs }: WorkloadOptions = {}): Workload {
   const lifetimes: Lifetimes = length === undefined ? HBD : constant(length);
   return (nodes, rng) => {
-    const doors = Math.max(1, Math.floor(nodes.length / 10));
-    return crowd(rng, {
+    const loginNodes = Math.max(1, Math.floor(nodes.length / 10));
+    return batch(rng, {
       count: count ?? 4 * nodes.length,
       lifetimes,
-      where: (chance) => nodes[Math.floor(chance() * doors)]?.id ?? 1,
+      pickNode: (random) => nodes[Math.floor(random() * loginNodes)]?.id ?? 1,
       startMs,
-      everyMs,
+      intervalMs,
     });
   };
 }
 
 /** (f) Bait for thrashing: two processes a node that run and sleep for 1 to 60 s in turns. */
 export function bursts({ count, length = 300, startMs = 0 }: WorkloadOptions = {}): Workload {
-  const spells = logUniform(1_000, 60_000);
+  const phaseMs = logUniform(1_000, 60_000);
   return function* (nodes, rng) {
     for (let index = 0; index < (count ?? 2 * nodes.length); index++) {
       const node = nodes[Math.floor(rng() * nodes.length)]?.id ?? 1;
       yield {
-        ...ORDINARY,
+        ...DEFAULT_PROCESS,
         atMs: startMs,
         node,
         cpuSeconds: length / 2,
-        burst: { onMs: spells.draw(rng), offMs: spells.draw(rng) },
+        burst: { onMs: phaseMs.draw(rng), offMs: phaseMs.draw(rng) },
       };
     }
   };
@@ -116,14 +116,14 @@ export function unequalNodes(count: number): NodeShape[] {
 
 /** (h) Memory hogs: one process in ten has an eighth to three quarters of its node's memory. */
 export function memoryHogs({ rho = 0.5, seconds = 600 }: WorkloadOptions = {}): Workload {
-  const part = logUniform(1 / 8, 3 / 4);
+  const memoryShare = logUniform(1 / 8, 3 / 4);
   return (nodes, rng) =>
     poisson(nodes, rng, {
       rho,
       seconds,
       lifetimes: HBD,
-      shape: (chance, { memoryBytes }) =>
-        chance() < 0.1 ? { rssBytes: Math.floor(memoryBytes * part.draw(chance)) } : {},
+      shape: (random, { memoryBytes }) =>
+        random() < 0.1 ? { rssBytes: Math.floor(memoryBytes * memoryShare.draw(random)) } : {},
     });
 }
 
@@ -134,35 +134,49 @@ export function memoryHogs({ rho = 0.5, seconds = 600 }: WorkloadOptions = {}): 
 export function forkTrees({ rho = 0.6, seconds = 600 }: WorkloadOptions = {}): Workload {
   const compilers = logUniform(0.2, 20);
   return (nodes, rng) =>
-    inOrder(poisson(nodes, rng, { rho, seconds, lifetimes: constant(1 + 9 * compilers.mean) }), (root) => {
-      const key = `build-${root.atMs}`;
-      const tree: Arrival[] = [{ ...ORDINARY, key, atMs: root.atMs, node: root.node, cpuSeconds: 1 }];
-      for (let left = 2 + Math.floor(rng() * 15), atMs = root.atMs; left > 0; left--) {
-        atMs += gap(rng, 300);
-        tree.push({
-          ...ORDINARY,
-          rssBytes: 64 * MIB,
-          parentKey: key,
-          atMs,
-          node: root.node,
-          cpuSeconds: compilers.draw(rng),
-        });
-      }
-      return tree;
-    });
+    mergeByTime(
+      poisson(nodes, rng, { rho, seconds, lifetimes: constant(1 + 9 * compilers.mean) }),
+      (root) => {
+        const key = `build-${root.atMs}`;
+        const tree: Arrival[] = [
+          { ...DEFAULT_PROCESS, key, atMs: root.atMs, node: root.node, cpuSeconds: 1 },
+        ];
+        for (let remaining = 2 + Math.floor(rng() * 15), atMs = root.atMs; remaining > 0; remaining--) {
+          atMs += exponentialInterval(rng, 300);
+          tree.push({
+            ...DEFAULT_PROCESS,
+            rssBytes: 64 * MIB,
+            parentKey: key,
+            atMs,
+            node: root.node,
+            cpuSeconds: compilers.draw(rng),
+          });
+        }
+        return tree;
+      },
+    );
 }
 
 /**
  * (j) Churn: of the nodes one in a hundred is lost every minute and comes back after half a minute. The
  * births are (a).
  */
-export function churn(nodes: readonly NodeShape[], rng: Rng, seconds: number, perMinute = 0.01): Loss[] {
-  const losses: Loss[] = [];
-  const meanGapMs = 60_000 / (perMinute * nodes.length);
-  for (let atMs = gap(rng, meanGapMs); atMs < 1000 * seconds; atMs += gap(rng, meanGapMs)) {
-    losses.push({ atMs, node: nodes[Math.floor(rng() * nodes.length)]?.id ?? 1, downMs: 30_000 });
+export function churn(
+  nodes: readonly NodeShape[],
+  rng: Rng,
+  seconds: number,
+  perMinute = 0.01,
+): NodeOutage[] {
+  const outages: NodeOutage[] = [];
+  const meanIntervalMs = 60_000 / (perMinute * nodes.length);
+  for (
+    let atMs = exponentialInterval(rng, meanIntervalMs);
+    atMs < 1000 * seconds;
+    atMs += exponentialInterval(rng, meanIntervalMs)
+  ) {
+    outages.push({ atMs, node: nodes[Math.floor(rng() * nodes.length)]?.id ?? 1, downMs: 30_000 });
   }
-  return losses;
+  return outages;
 }
 
 /** By the name that `npm run sim -- --workload` takes. */
@@ -192,13 +206,13 @@ function bySpeed({ cpus, speed }: NodeShape): number {
 }
 
 // Trees come after their roots, so all that is earlier than the next root can go out.
-function* inOrder(roots: Iterable<Arrival>, treeOf: (root: Arrival) => Arrival[]): Generator<Arrival> {
+function* mergeByTime(roots: Iterable<Arrival>, treeOf: (root: Arrival) => Arrival[]): Generator<Arrival> {
   let waiting: Arrival[] = [];
   for (const root of roots) {
-    waiting.sort((left, right) => left.atMs - right.atMs);
+    waiting.sort((remaining, right) => remaining.atMs - right.atMs);
     const due = waiting.findIndex(({ atMs }) => atMs > root.atMs);
     yield* due === -1 ? waiting : waiting.slice(0, due);
     waiting = [...(due === -1 ? [] : waiting.slice(due)), ...treeOf(root)];
   }
-  yield* waiting.sort((left, right) => left.atMs - right.atMs);
+  yield* waiting.sort((remaining, right) => remaining.atMs - right.atMs);
 }

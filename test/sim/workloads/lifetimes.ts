@@ -14,15 +14,15 @@ export interface Lifetimes {
  * Downey (SIGMETRICS 1996) found alpha = 1 for processes older than a second; the drawing is by the inverse
  * of its distribution.
  */
-export function pareto(alpha: number, least: number, most: number): Lifetimes {
-  const cut = 1 - pow(least / most, alpha);
+export function pareto(alpha: number, min: number, max: number): Lifetimes {
+  const truncatedMass = 1 - pow(min / max, alpha);
   return {
-    draw: (rng) => least / pow(1 - rng() * cut, 1 / alpha),
+    draw: (rng) => min / pow(1 - rng() * truncatedMass, 1 / alpha),
     mean:
       alpha === 1
-        ? (least * ln(most / least)) / cut
-        : (((pow(least, alpha) * alpha) / (alpha - 1)) * (pow(least, 1 - alpha) - pow(most, 1 - alpha))) /
-          cut,
+        ? (min * ln(max / min)) / truncatedMass
+        : (((pow(min, alpha) * alpha) / (alpha - 1)) * (pow(min, 1 - alpha) - pow(max, 1 - alpha))) /
+          truncatedMass,
   };
 }
 
@@ -45,9 +45,9 @@ export function mixture(share: number, first: Lifetimes, second: Lifetimes): Lif
 }
 
 /** Uniform in the logarithm: as many from 1 to 10 as from 10 to 100. */
-export function logUniform(least: number, most: number): Lifetimes {
-  const decades = ln(most / least);
-  return { draw: (rng) => least * exp(rng() * decades), mean: (most - least) / decades };
+export function logUniform(min: number, max: number): Lifetimes {
+  const decades = ln(max / min);
+  return { draw: (rng) => min * exp(rng() * decades), mean: (max - min) / decades };
 }
 
 /** Workload (a): alpha 1 from 1 to 300 s, mean 5.72 s. */
@@ -64,9 +64,9 @@ export const BORG_ALPHA = 0.69;
  * on 1 s to 2.2e9 s the longest 1 % use 99 %; what a simulation can hold is cut off far below and has a
  * lighter tail.
  */
-export function shareOfLongest(part: number, alpha: number, least: number, most: number): number {
-  const cut = 1 - pow(least / most, alpha);
-  const from = least / pow(1 - (1 - part) * cut, 1 / alpha);
+export function shareOfLongest(fraction: number, alpha: number, min: number, max: number): number {
+  const truncatedMass = 1 - pow(min / max, alpha);
+  const from = min / pow(1 - (1 - fraction) * truncatedMass, 1 / alpha);
   const upTo = (age: number): number => (alpha === 1 ? ln(age) : pow(age, 1 - alpha) / (1 - alpha));
-  return (upTo(most) - upTo(from)) / (upTo(most) - upTo(least));
+  return (upTo(max) - upTo(from)) / (upTo(max) - upTo(min));
 }

@@ -3,25 +3,30 @@ import { mulberry32 } from '../../helpers/random';
 import { poisson } from './births';
 import { exponential, HBD } from './lifetimes';
 import { lowerBoundMs, oracle } from './oracle';
-import { nodeShapes, ORDINARY, totalSpeed, type Arrival, type NodeShape } from './workload';
+import { nodeShapes, DEFAULT_PROCESS, totalSpeed, type Arrival, type NodeShape } from './workload';
 
-const job = (atMs: number, cpuSeconds: number): Arrival => ({ ...ORDINARY, atMs, node: 1, cpuSeconds });
+const job = (atMs: number, cpuSeconds: number): Arrival => ({
+  ...DEFAULT_PROCESS,
+  atMs,
+  node: 1,
+  cpuSeconds,
+});
 
 const mean = (values: readonly number[]): number =>
   values.reduce((sum, value) => sum + value, 0) / values.length;
 
 // The same server by steps of a millisecond.
-function bySteps(nodes: readonly NodeShape[], arrivals: readonly Arrival[]): number[] {
-  const left = arrivals.map(({ cpuSeconds }) => cpuSeconds);
+function simulateStepwise(nodes: readonly NodeShape[], arrivals: readonly Arrival[]): number[] {
+  const remaining = arrivals.map(({ cpuSeconds }) => cpuSeconds);
   const ends = arrivals.map(() => NaN);
   for (let ms = 0; ends.some(Number.isNaN); ms++) {
     const present = arrivals
       .map((_, index) => index)
-      .filter((index) => arrivals[index]!.atMs <= ms && left[index]! > 0);
+      .filter((index) => arrivals[index]!.atMs <= ms && remaining[index]! > 0);
     const rate = Math.min(Math.max(...nodes.map(({ speed }) => speed)), totalSpeed(nodes) / present.length);
     for (const index of present) {
-      left[index]! -= rate / 1000;
-      if (left[index]! <= 0) ends[index] = ms + 1;
+      remaining[index]! -= rate / 1000;
+      if (remaining[index]! <= 0) ends[index] = ms + 1;
     }
   }
   return ends;
@@ -41,10 +46,10 @@ test('two jobs on two equal nodes do not disturb each other, three share two', (
 test('it does what a server does that is simulated millisecond by millisecond', () => {
   const nodes = nodeShapes(3, (id) => ({ speed: id === 1 ? 2 : 1 }));
   const arrivals = [...poisson(nodes, mulberry32(7), { rho: 1.2, seconds: 15, lifetimes: exponential(2) })];
-  const ends = bySteps(nodes, arrivals);
-  const { finishes } = oracle(nodes, arrivals);
-  expect(finishes).toHaveLength(arrivals.length);
-  for (const { index, atMs } of finishes) expect(Math.abs(atMs - ends[index]!)).toBeLessThan(15);
+  const ends = simulateStepwise(nodes, arrivals);
+  const { completions } = oracle(nodes, arrivals);
+  expect(completions).toHaveLength(arrivals.length);
+  for (const { index, atMs } of completions) expect(Math.abs(atMs - ends[index]!)).toBeLessThan(15);
 });
 
 test.each([
@@ -57,7 +62,7 @@ test.each([
         oracle(
           nodeShapes(1),
           poisson(nodeShapes(1), mulberry32(seed), { rho, seconds: 200_000, lifetimes }),
-        ).finishes.map(({ slowdown }) => slowdown),
+        ).completions.map(({ slowdown }) => slowdown),
       ),
     );
     expect(Math.abs(mean(means) * (1 - rho) - 1)).toBeLessThan(0.06);

@@ -1,10 +1,10 @@
 // What no real scheduler can beat: all CPUs in one box, and work moved at no cost. Pure.
-import { fastest, totalSpeed, type Arrival, type NodeShape } from './workload';
+import { fastestSpeed, totalSpeed, type Arrival, type NodeShape } from './workload';
 
 /** A job of the oracle, by its place among the births. */
-export interface Finish {
+export interface Completion {
   readonly index: number;
-  readonly bornMs: number;
+  readonly startedMs: number;
   readonly atMs: number;
   /** Time from birth to end over the time it would take alone on a CPU of speed 1. */
   readonly slowdown: number;
@@ -12,16 +12,16 @@ export interface Finish {
 
 /** What the oracle makes of a workload. */
 export interface OracleResult {
-  readonly finishes: readonly Finish[];
+  readonly completions: readonly Completion[];
   readonly makespanMs: number;
 }
 
 interface Job {
   readonly index: number;
-  readonly bornMs: number;
+  readonly startedMs: number;
   readonly cpuSeconds: number;
   /** The service each job must have had by then, in CPU seconds of the fastest CPU. */
-  readonly endsAt: number;
+  readonly virtualFinish: number;
 }
 
 /**
@@ -30,22 +30,22 @@ interface Job {
  * virtual time). Bursts are taken as if the process never slept; do not compare them with it.
  */
 export function oracle(nodes: readonly NodeShape[], arrivals: Iterable<Arrival>): OracleResult {
-  const [total, cap] = [totalSpeed(nodes), fastest(nodes)];
-  const jobs = new LeastFirst();
-  const finishes: Finish[] = [];
+  const [total, maxSpeed] = [totalSpeed(nodes), fastestSpeed(nodes)];
+  const jobs = new JobHeap();
+  const completions: Completion[] = [];
   let [nowMs, served, index] = [0, 0, 0];
-  const rate = (): number => Math.min(cap, total / jobs.size);
+  const rate = (): number => Math.min(maxSpeed, total / jobs.size);
   const runUntil = (untilMs: number): void => {
-    for (let next = jobs.least; next !== undefined; next = jobs.least) {
-      const endMs = nowMs + (1000 * (next.endsAt - served)) / rate();
+    for (let next = jobs.earliest; next !== undefined; next = jobs.earliest) {
+      const endMs = nowMs + (1000 * (next.virtualFinish - served)) / rate();
       if (endMs > untilMs) break;
-      [nowMs, served] = [endMs, next.endsAt];
-      jobs.take();
-      finishes.push({
+      [nowMs, served] = [endMs, next.virtualFinish];
+      jobs.pop();
+      completions.push({
         index: next.index,
         atMs: endMs,
-        bornMs: next.bornMs,
-        slowdown: (endMs - next.bornMs) / (1000 * next.cpuSeconds),
+        startedMs: next.startedMs,
+        slowdown: (endMs - next.startedMs) / (1000 * next.cpuSeconds),
       });
     }
     if (untilMs === Infinity) return;
@@ -54,10 +54,10 @@ export function oracle(nodes: readonly NodeShape[], arrivals: Iterable<Arrival>)
   };
   for (const { atMs, cpuSeconds } of arrivals) {
     runUntil(atMs);
-    jobs.put({ index: index++, bornMs: atMs, cpuSeconds, endsAt: served + cpuSeconds });
+    jobs.push({ index: index++, startedMs: atMs, cpuSeconds, virtualFinish: served + cpuSeconds });
   }
   runUntil(Infinity);
-  return { finishes, makespanMs: nowMs };
+  return { completions, makespanMs: nowMs };
 }
 
 /**
@@ -66,50 +66,50 @@ export function oracle(nodes: readonly NodeShape[], arrivals: Iterable<Arrival>)
  * fastest).
  */
 export function lowerBoundMs(nodes: readonly NodeShape[], arrivals: readonly Arrival[]): number {
-  const [total, cap] = [totalSpeed(nodes), fastest(nodes)];
+  const [total, maxSpeed] = [totalSpeed(nodes), fastestSpeed(nodes)];
   let [bound, workAfter] = [0, 0];
   for (const { atMs, cpuSeconds } of [...arrivals].sort((left, right) => right.atMs - left.atMs)) {
     workAfter += cpuSeconds;
-    bound = Math.max(bound, atMs + (1000 * workAfter) / total, atMs + (1000 * cpuSeconds) / cap);
+    bound = Math.max(bound, atMs + (1000 * workAfter) / total, atMs + (1000 * cpuSeconds) / maxSpeed);
   }
   return bound;
 }
 
 // A binary heap of jobs, the one that ends first on top.
-class LeastFirst {
+class JobHeap {
   private readonly heap: Job[] = [];
 
   get size(): number {
     return this.heap.length;
   }
 
-  get least(): Job | undefined {
+  get earliest(): Job | undefined {
     return this.heap[0];
   }
 
-  put(job: Job): void {
+  push(job: Job): void {
     const { heap } = this;
-    let at = heap.push(job) - 1;
+    let position = heap.push(job) - 1;
     for (
-      let above = (at - 1) >> 1;
-      at > 0 && heap[above]!.endsAt > job.endsAt;
-      at = above, above = (at - 1) >> 1
+      let parent = (position - 1) >> 1;
+      position > 0 && heap[parent]!.virtualFinish > job.virtualFinish;
+      position = parent, parent = (position - 1) >> 1
     )
-      heap[at] = heap[above]!;
-    heap[at] = job;
+      heap[position] = heap[parent]!;
+    heap[position] = job;
   }
 
-  take(): void {
+  pop(): void {
     const { heap } = this;
     const last = heap.pop();
     if (last === undefined || heap.length === 0) return;
-    let at = 0;
-    for (let below = 1; below < heap.length; below = 2 * at + 1) {
-      if (below + 1 < heap.length && heap[below + 1]!.endsAt < heap[below]!.endsAt) below++;
-      if (heap[below]!.endsAt >= last.endsAt) break;
-      heap[at] = heap[below]!;
-      at = below;
+    let position = 0;
+    for (let child = 1; child < heap.length; child = 2 * position + 1) {
+      if (child + 1 < heap.length && heap[child + 1]!.virtualFinish < heap[child]!.virtualFinish) child++;
+      if (heap[child]!.virtualFinish >= last.virtualFinish) break;
+      heap[position] = heap[child]!;
+      position = child;
     }
-    heap[at] = last;
+    heap[position] = last;
   }
 }

@@ -23,7 +23,7 @@ export interface Arrival {
   readonly rssBytes: number;
   /** Threads that run at the same time. */
   readonly threads: number;
-  readonly movable: boolean;
+  readonly migratable: boolean;
   /** Started through krgrun, so that the scheduler is asked where; else it is born on `node`. */
   readonly placed?: boolean;
   /**
@@ -49,7 +49,7 @@ export function placed(workload: Workload): Workload {
 }
 
 /** A node that is lost at some time and comes back, empty, after `downMs`. */
-export interface Loss {
+export interface NodeOutage {
   readonly atMs: number;
   readonly node: number;
   readonly downMs: number;
@@ -59,7 +59,7 @@ export const MIB = 2 ** 20;
 export const GIB = 2 ** 30;
 
 /** What is usual: 32 MiB, one thread, may move. */
-export const ORDINARY = { rssBytes: 32 * MIB, threads: 1, movable: true } as const;
+export const DEFAULT_PROCESS = { rssBytes: 32 * MIB, threads: 1, migratable: true } as const;
 
 /** `count` nodes alike, ids from 1, but for what `shape` says. */
 export function nodeShapes(
@@ -81,6 +81,6 @@ export function totalSpeed(nodes: readonly NodeShape[]): number {
 }
 
 /** The speed of the fastest CPU: no process of one thread runs faster. */
-export function fastest(nodes: readonly NodeShape[]): number {
+export function fastestSpeed(nodes: readonly NodeShape[]): number {
   return Math.max(...nodes.map(({ speed }) => speed));
 }

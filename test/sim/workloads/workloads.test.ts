@@ -4,7 +4,7 @@ import { churn, forkTrees, nodesFor, unequalNodes, WORKLOADS } from './catalogue
 import { BORG_ALPHA, HBD, logUniform, pareto, shareOfLongest, type Lifetimes } from './lifetimes';
 import { nodeShapes, totalSpeed, type Arrival } from './workload';
 
-const births = (name: string, nodes: number, seed = 1, options = {}): Arrival[] => [
+const arrivalsOf = (name: string, nodes: number, seed = 1, options = {}): Arrival[] => [
   ...(WORKLOADS[name]?.(options)(nodesFor(name, nodes), mulberry32(seed)) ?? []),
 ];
 
@@ -18,16 +18,16 @@ const meanOf = (lifetimes: Lifetimes, count: number): number => {
 test.each(Object.keys(WORKLOADS))(
   '%s: births in order of time, on its nodes, the same for the same seed',
   (name) => {
-    const some = births(name, 30);
-    expect(some.length).toBeGreaterThan(20);
-    expect(some.every(({ atMs }, index) => atMs >= (some[index - 1]?.atMs ?? 0))).toBe(true);
+    const sample = arrivalsOf(name, 30);
+    expect(sample.length).toBeGreaterThan(20);
+    expect(sample.every(({ atMs }, index) => atMs >= (sample[index - 1]?.atMs ?? 0))).toBe(true);
     expect(
-      some.every(
+      sample.every(
         ({ node, cpuSeconds, rssBytes }) => node >= 1 && node <= 30 && cpuSeconds > 0 && rssBytes > 0,
       ),
     ).toBe(true);
-    expect(births(name, 30)).toEqual(some);
-    if (name !== 'awk') expect(births(name, 30, 2)).not.toEqual(some);
+    expect(arrivalsOf(name, 30)).toEqual(sample);
+    if (name !== 'awk') expect(arrivalsOf(name, 30, 2)).not.toEqual(sample);
   },
 );
 
@@ -35,7 +35,7 @@ test.each(['hbd', 'interactive', 'hot-spots', 'unequal', 'memory-hogs', 'fork-tr
   '%s asks for the load it was told, to a tenth',
   (name) => {
     const nodes = nodesFor(name, 300);
-    const work = births(name, 300, 3, { rho: 0.5, seconds: 1200 }).reduce(
+    const work = arrivalsOf(name, 300, 3, { rho: 0.5, seconds: 1200 }).reduce(
       (sum, { cpuSeconds }) => sum + cpuSeconds,
       0,
     );
@@ -52,36 +52,37 @@ test('lifetimes have the means their formulas say', () => {
 
 test('half of those that live for a second live for two, and half of those for four', () => {
   const rng = mulberry32(9);
-  const lives = Array.from({ length: 40_000 }, () => HBD.draw(rng));
-  const older = (seconds: number): number => lives.filter((life) => life > seconds).length;
-  expect(older(2) / older(1)).toBeCloseTo(0.5, 1);
-  expect(older(4) / older(2)).toBeCloseTo(0.5, 1);
+  const lifetimesSeconds = Array.from({ length: 40_000 }, () => HBD.draw(rng));
+  const countOlderThan = (seconds: number): number =>
+    lifetimesSeconds.filter((lifetime) => lifetime > seconds).length;
+  expect(countOlderThan(2) / countOlderThan(1)).toBeCloseTo(0.5, 1);
+  expect(countOlderThan(4) / countOlderThan(2)).toBeCloseTo(0.5, 1);
 });
 
 test("the longest hundredth uses 99 % of the work where the tail is Borg's and half of it where it is cut off at an hour", () => {
   expect(shareOfLongest(0.01, BORG_ALPHA, 1, 2.2e9)).toBeCloseTo(0.99, 2);
   const rng = mulberry32(6);
-  const lives = Array.from({ length: 100_000 }, () => pareto(BORG_ALPHA, 1, 3600).draw(rng)).sort(
+  const lifetimesSeconds = Array.from({ length: 100_000 }, () => pareto(BORG_ALPHA, 1, 3600).draw(rng)).sort(
     (left, right) => right - left,
   );
-  const sum = (some: readonly number[]): number => some.reduce((total, life) => total + life, 0);
-  expect(sum(lives.slice(0, 1_000)) / sum(lives)).toBeCloseTo(0.49, 1);
+  const sum = (sample: readonly number[]): number => sample.reduce((total, lifetime) => total + lifetime, 0);
+  expect(sum(lifetimesSeconds.slice(0, 1_000)) / sum(lifetimesSeconds)).toBeCloseTo(0.49, 1);
   expect(shareOfLongest(0.01, BORG_ALPHA, 1, 3600)).toBeCloseTo(0.49, 2);
 });
 
 test('hot spots are hot, awk is all on one node, the crowd comes to a tenth of the nodes', () => {
-  const hot = births('hot-spots', 100, 1, { seconds: 2000 });
-  const on = (node: number): number => hot.filter((birth) => birth.node === node).length;
-  expect(on(1) / on(10)).toBeGreaterThan(4);
-  expect(new Set(births('awk', 100).map(({ node }) => node))).toEqual(new Set([1]));
-  expect(births('awk', 100)).toHaveLength(400);
-  expect(Math.max(...births('flash-crowd', 100).map(({ node }) => node))).toBe(10);
+  const hot = arrivalsOf('hot-spots', 100, 1, { seconds: 2000 });
+  const countOn = (node: number): number => hot.filter((arrival) => arrival.node === node).length;
+  expect(countOn(1) / countOn(10)).toBeGreaterThan(4);
+  expect(new Set(arrivalsOf('awk', 100).map(({ node }) => node))).toEqual(new Set([1]));
+  expect(arrivalsOf('awk', 100)).toHaveLength(400);
+  expect(Math.max(...arrivalsOf('flash-crowd', 100).map(({ node }) => node))).toBe(10);
 });
 
 test('the children of a build are born where it is, within seconds of each other', () => {
-  const some = [...forkTrees({ rho: 0.1, seconds: 3000 })(nodeShapes(2), mulberry32(4))];
-  const gaps = some.slice(1).map(({ atMs }, index) => atMs - (some[index]?.atMs ?? 0));
-  expect(gaps.filter((ms) => ms < 2_000).length).toBeGreaterThan(gaps.length / 2);
+  const sample = [...forkTrees({ rho: 0.1, seconds: 3000 })(nodeShapes(2), mulberry32(4))];
+  const intervals = sample.slice(1).map(({ atMs }, index) => atMs - (sample[index]?.atMs ?? 0));
+  expect(intervals.filter((ms) => ms < 2_000).length).toBeGreaterThan(intervals.length / 2);
 });
 
 test('churn takes one node of a hundred a minute, and speeds are one, two and four', () => {

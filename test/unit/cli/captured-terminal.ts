@@ -1,9 +1,9 @@
 // A stand-in for a terminal that remembers what was printed; `columns` is the width that a tool shall
 // believe.
-import { PROCESS_SETTING } from '../../../cli/tool';
+import { PROCESS_CONTEXT } from '../../../cli/tool';
 import type { Terminal, Tool } from '../../../commands/command';
 
-export interface Outcome {
+export interface ToolResult {
   readonly status: number;
   readonly out: string;
   readonly err: string;
@@ -22,13 +22,13 @@ export function captureTerminal(name: string, columns?: number, rows?: number): 
     print: (text) => {
       out += text;
     },
-    complain: (sentence) => {
-      err += `${name}: ${sentence}\n`;
+    printError: (message) => {
+      err += `${name}: ${message}\n`;
     },
     warn: (text) => {
       err += text;
     },
-    ...PROCESS_SETTING,
+    ...PROCESS_CONTEXT,
     columns,
     rows,
     out: () => out,
@@ -37,7 +37,7 @@ export function captureTerminal(name: string, columns?: number, rows?: number): 
 }
 
 /** Runs a tool with these arguments and says what became of it. */
-export async function runTool(tool: Tool, argv: readonly string[], columns?: number): Promise<Outcome> {
+export async function runTool(tool: Tool, argv: readonly string[], columns?: number): Promise<ToolResult> {
   const terminal = captureTerminal(tool.name, columns);
   const status = await tool(argv, terminal);
   return { status, out: terminal.out(), err: terminal.err() };

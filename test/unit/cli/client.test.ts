@@ -6,17 +6,17 @@ import path from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import { connect } from '../../../cli/client';
 import type { Deadlines } from '../../../commands/agent-client';
-import { startFakeAgent, type Answers, type FakeAgent } from './fake-agent';
+import { startFakeAgent, type AgentStubs, type FakeAgent } from './fake-agent';
 
-async function ask<T>(
-  answers: Answers,
-  question: (agent: ReturnType<typeof connect>) => Promise<T>,
+async function callFakeAgent<T>(
+  stubs: AgentStubs,
+  call: (agent: ReturnType<typeof connect>) => Promise<T>,
   deadlines?: Deadlines,
 ): Promise<T> {
-  const fake = await startFakeAgent(answers);
+  const fake = await startFakeAgent(stubs);
   const agent = connect(fake.socketPath, deadlines);
   try {
-    return await question(agent);
+    return await call(agent);
   } finally {
     agent.close();
     fake.stop();
@@ -29,23 +29,23 @@ test('says which socket was tried when no agent is there', async () => {
     ok: false,
     error: {
       kind: 'unreachable',
-      sentence: 'cannot reach the agent at /nonexistent/krgd.sock: is krgd running?',
+      message: 'cannot reach the agent at /nonexistent/krgd.sock: is krgd running?',
     },
   });
   agent.close();
 });
 
 test('a socket nobody listens on any more is an agent that is not running', async () => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'krg-stale-'));
-  const socketPath = path.join(folder, 'krgd.sock');
+  const directory = mkdtempSync(path.join(tmpdir(), 'krg-stale-'));
+  const socketPath = path.join(directory, 'krgd.sock');
   const server = createServer().listen(socketPath);
   await new Promise((resolve) => server.once('listening', resolve));
   await new Promise((resolve) => server.close(resolve));
   const agent = connect(socketPath);
   const reply = await agent.nodes();
-  expect(reply.ok ? '' : reply.error.sentence).toContain('is krgd running?');
+  expect(reply.ok ? '' : reply.error.message).toContain('is krgd running?');
   agent.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 test('tells an agent that went away in the middle from one that was never there', async () => {
@@ -57,38 +57,46 @@ test('tells an agent that went away in the middle from one that was never there'
   });
   const agent = connect(fake.socketPath);
   const reply = await agent.migrate({ pid: 1 });
-  expect(reply.ok ? '' : reply.error.sentence).toMatch(/^lost the agent at .* before it answered/);
+  expect(reply.ok ? '' : reply.error.message).toMatch(/^lost the agent at .* before it answered/);
   agent.close();
 });
 
 test('gives up on an agent that does not answer', async () => {
   const deadlines = { listMs: 200, migrateMs: 5_000, otherMs: 5_000 };
-  const reply = await ask({ listProcesses: () => 'silence' }, (agent) => agent.listProcesses({}), deadlines);
+  const reply = await callFakeAgent(
+    { listProcesses: () => 'silence' },
+    (agent) => agent.listProcesses({}),
+    deadlines,
+  );
   expect(reply).toMatchObject({ ok: false, error: { kind: 'unreachable' } });
-  expect(reply.ok ? '' : reply.error.sentence).toMatch(/did not answer within 0\.2 s$/);
+  expect(reply.ok ? '' : reply.error.message).toMatch(/did not answer within 0\.2 s$/);
 });
 
 test('waits for what takes long with much memory as long as for a move', async () => {
   const deadlines = { listMs: 20_000, migrateMs: 200, otherMs: 20_000 };
-  const reply = await ask({ restart: () => 'silence' }, (agent) => agent.restart({}), deadlines);
-  expect(reply.ok ? '' : reply.error.sentence).toMatch(/did not answer within 0\.2 s$/);
+  const reply = await callFakeAgent({ restart: () => 'silence' }, (agent) => agent.restart({}), deadlines);
+  expect(reply.ok ? '' : reply.error.message).toMatch(/did not answer within 0\.2 s$/);
 });
 
 test('turns a refusal inside a reply into a refusal', async () => {
-  const refusal = { kind: 'cannot-move', sentence: 'it has a socket to the X server' };
-  expect(await ask({ migrate: () => ({ refusal }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual({
+  const refusal = { kind: 'cannot-move', message: 'it has a socket to the X server' };
+  expect(await callFakeAgent({ migrate: () => ({ refusal }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual(
+    {
+      ok: false,
+      error: refusal,
+    },
+  );
+  const foreign = { kind: 'from-the-future', message: 'no' };
+  expect(
+    await callFakeAgent({ migrate: () => ({ refusal: foreign }) }, (agent) => agent.migrate({ pid: 1 })),
+  ).toEqual({
     ok: false,
-    error: refusal,
-  });
-  const foreign = { kind: 'from-the-future', sentence: 'no' };
-  expect(await ask({ migrate: () => ({ refusal: foreign }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual({
-    ok: false,
-    error: { kind: 'failed', sentence: 'no' },
+    error: { kind: 'failed', message: 'no' },
   });
 });
 
 test('an empty refusal is none', async () => {
-  const reply = await ask({ migrate: () => ({ refusal: {}, node: 2 }) }, (agent) =>
+  const reply = await callFakeAgent({ migrate: () => ({ refusal: {}, node: 2 }) }, (agent) =>
     agent.migrate({ pid: 1 }),
   );
   expect(reply).toMatchObject({ ok: true, value: { node: 2 } });
@@ -99,7 +107,7 @@ test.each([
   [grpc.status.INVALID_ARGUMENT, 'no such thing', 'bad-input', 'no such thing'],
   [grpc.status.INTERNAL, 'broken', 'failed', expect.stringMatching(/^the agent at .* failed: broken$/)],
   [grpc.status.UNIMPLEMENTED, '', 'failed', expect.stringMatching(/is of another version/)],
-])('explains status %d', async (code, details, expectedCode, sentence) => {
-  const reply = await ask({ balance: () => ({ code, details }) }, (agent) => agent.balance(true));
-  expect(reply).toEqual({ ok: false, error: { kind: expectedCode, sentence } });
+])('explains status %d', async (code, details, expectedCode, message) => {
+  const reply = await callFakeAgent({ balance: () => ({ code, details }) }, (agent) => agent.balance(true));
+  expect(reply).toEqual({ ok: false, error: { kind: expectedCode, message } });
 });

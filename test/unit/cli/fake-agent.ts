@@ -6,18 +6,18 @@ import path from 'node:path';
 import * as grpc from '@grpc/grpc-js';
 import {
   packageDefinition,
-  type ActReply,
-  type ActRequest__Output,
-  type AskingReply,
-  type AskingRequest__Output,
-  type AwaitReply,
-  type AwaitRequest__Output,
+  type ControlReply,
+  type ControlRequest__Output,
+  type PendingJoinsReply,
+  type PendingJoinsRequest__Output,
+  type AwaitExitReply,
+  type AwaitExitRequest__Output,
   type BalanceReply,
   type CapabilityReply,
   type CapabilityRequest__Output,
   type ConfigReply,
-  type ExpelEvent,
-  type ExpelRequest__Output,
+  type DrainEvent,
+  type DrainRequest__Output,
   type InventoryList,
   type JobList,
   type ListRequest__Output,
@@ -49,44 +49,44 @@ import {
   type ClusterChange,
   type DestinationsReply,
   type DestinationsRequest__Output,
-  type PastReply,
-  type PastRequest__Output,
+  type HistoryReply,
+  type HistoryRequest__Output,
   type WatchRequest__Output,
 } from '../../../proto';
 
-type Answer<Request, Reply> = (request: Request) => Reply | Partial<grpc.ServiceError> | 'silence';
+type Stub<Request, Reply> = (request: Request) => Reply | Partial<grpc.ServiceError> | 'silence';
 
-export interface Answers {
-  listProcesses?: Answer<ListRequest__Output, ProcessList>;
-  migrate?: Answer<MigrateRequest__Output, MigrateReply>;
-  capabilities?: Answer<CapabilityRequest__Output, CapabilityReply>;
-  nodes?: Answer<unknown, NodeList>;
-  inventories?: Answer<unknown, InventoryList>;
-  log?: Answer<LogRequest__Output, LogEntries>;
-  config?: Answer<unknown, ConfigReply>;
-  balance?: Answer<{ on: boolean }, BalanceReply>;
-  scheduler?: Answer<SchedulerRequest__Output, SchedulerReply>;
-  why?: Answer<{ pid: number }, WhyReply>;
-  act?: Answer<ActRequest__Output, ActReply>;
-  createToken?: Answer<TokenRequest__Output, TokenReply>;
-  listTokens?: Answer<Empty__Output, TokenReply>;
-  checkpoint?: Answer<CheckpointRequest__Output, CheckpointReply>;
-  checkpoints?: Answer<CheckpointListRequest__Output, CheckpointList>;
-  restart?: Answer<RestartRequest__Output, RestartReply>;
-  jobs?: Answer<Empty__Output, JobList>;
-  revokeToken?: Answer<RevokeRequest__Output, TokenReply>;
-  asking?: Answer<AskingRequest__Output, AskingReply>;
-  remove?: Answer<RemoveRequest__Output, BalanceReply>;
-  power?: Answer<PowerRequest__Output, BalanceReply>;
-  netboot?: Answer<NetbootRequest__Output, NetbootReply>;
-  awaitEnd?: Answer<AwaitRequest__Output, AwaitReply>;
-  destinations?: Answer<DestinationsRequest__Output, DestinationsReply>;
-  past?: Answer<PastRequest__Output, PastReply>;
+export interface AgentStubs {
+  listProcesses?: Stub<ListRequest__Output, ProcessList>;
+  migrate?: Stub<MigrateRequest__Output, MigrateReply>;
+  capabilities?: Stub<CapabilityRequest__Output, CapabilityReply>;
+  nodes?: Stub<unknown, NodeList>;
+  inventories?: Stub<unknown, InventoryList>;
+  log?: Stub<LogRequest__Output, LogEntries>;
+  config?: Stub<unknown, ConfigReply>;
+  balance?: Stub<{ on: boolean }, BalanceReply>;
+  scheduler?: Stub<SchedulerRequest__Output, SchedulerReply>;
+  why?: Stub<{ pid: number }, WhyReply>;
+  act?: Stub<ControlRequest__Output, ControlReply>;
+  createToken?: Stub<TokenRequest__Output, TokenReply>;
+  listTokens?: Stub<Empty__Output, TokenReply>;
+  checkpoint?: Stub<CheckpointRequest__Output, CheckpointReply>;
+  checkpoints?: Stub<CheckpointListRequest__Output, CheckpointList>;
+  restart?: Stub<RestartRequest__Output, RestartReply>;
+  jobs?: Stub<Empty__Output, JobList>;
+  revokeToken?: Stub<RevokeRequest__Output, TokenReply>;
+  joinRequests?: Stub<PendingJoinsRequest__Output, PendingJoinsReply>;
+  remove?: Stub<RemoveRequest__Output, BalanceReply>;
+  power?: Stub<PowerRequest__Output, BalanceReply>;
+  netboot?: Stub<NetbootRequest__Output, NetbootReply>;
+  awaitEnd?: Stub<AwaitExitRequest__Output, AwaitExitReply>;
+  destinations?: Stub<DestinationsRequest__Output, DestinationsReply>;
+  history?: Stub<HistoryRequest__Output, HistoryReply>;
   watch?: (stream: grpc.ServerDuplexStream<WatchRequest__Output, ClusterChange>) => void;
   /** Writes what it has to tell; the caller's end of the stream is its 'end'. */
   expel?: (
-    request: ExpelRequest__Output,
-    stream: grpc.ServerDuplexStream<ExpelRequest__Output, ExpelEvent>,
+    request: DrainRequest__Output,
+    stream: grpc.ServerDuplexStream<DrainRequest__Output, DrainEvent>,
   ) => void;
 }
 
@@ -96,42 +96,42 @@ export interface FakeAgent {
 }
 
 /** Starts the agent on a socket of its own and points KRG_SOCKET at it. Questions without an answer fail. */
-export async function startFakeAgent(answers: Answers): Promise<FakeAgent> {
-  const folder = mkdtempSync(path.join(tmpdir(), 'krg-fake-agent-'));
-  const socketPath = path.join(folder, 'krgd.sock');
+export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
+  const directory = mkdtempSync(path.join(tmpdir(), 'krg-fake-agent-'));
+  const socketPath = path.join(directory, 'krgd.sock');
   const server = new grpc.Server();
   const service = grpc.loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
   const handlers: LocalHandlers = {
-    ListProcesses: handler(answers.listProcesses),
-    Migrate: handler(answers.migrate),
-    Capabilities: handler(answers.capabilities),
-    Checkpoint: handler(answers.checkpoint),
-    Checkpoints: handler(answers.checkpoints),
-    RemoveCheckpoints: handler(undefined),
-    Restart: handler(answers.restart),
-    Jobs: handler(answers.jobs),
-    Nodes: handler(answers.nodes),
-    Inventories: handler(answers.inventories),
-    Log: handler(answers.log),
-    Config: handler(answers.config),
-    Balance: handler(answers.balance),
-    Scheduler: handler(answers.scheduler),
-    Why: handler(answers.why),
-    CreateToken: handler(answers.createToken),
-    ListTokens: handler(answers.listTokens),
-    RevokeToken: handler(answers.revokeToken),
-    Asking: handler(answers.asking),
-    Remove: handler(answers.remove),
-    Power: handler(answers.power),
-    Netboot: handler(answers.netboot),
-    Act: handler(answers.act),
-    Await: handler(answers.awaitEnd),
-    Destinations: handler(answers.destinations),
-    Past: handler(answers.past),
-    Watch: (stream) => answers.watch?.(stream),
-    Expel: (stream) =>
+    ListProcesses: unaryHandler(stubs.listProcesses),
+    Migrate: unaryHandler(stubs.migrate),
+    Capabilities: unaryHandler(stubs.capabilities),
+    Checkpoint: unaryHandler(stubs.checkpoint),
+    Checkpoints: unaryHandler(stubs.checkpoints),
+    RemoveCheckpoints: unaryHandler(undefined),
+    Restart: unaryHandler(stubs.restart),
+    Jobs: unaryHandler(stubs.jobs),
+    Nodes: unaryHandler(stubs.nodes),
+    Inventories: unaryHandler(stubs.inventories),
+    Log: unaryHandler(stubs.log),
+    Config: unaryHandler(stubs.config),
+    Balance: unaryHandler(stubs.balance),
+    Scheduler: unaryHandler(stubs.scheduler),
+    Why: unaryHandler(stubs.why),
+    CreateToken: unaryHandler(stubs.createToken),
+    ListTokens: unaryHandler(stubs.listTokens),
+    RevokeToken: unaryHandler(stubs.revokeToken),
+    PendingJoins: unaryHandler(stubs.joinRequests),
+    Remove: unaryHandler(stubs.remove),
+    Power: unaryHandler(stubs.power),
+    Netboot: unaryHandler(stubs.netboot),
+    Control: unaryHandler(stubs.act),
+    AwaitExit: unaryHandler(stubs.awaitEnd),
+    Destinations: unaryHandler(stubs.destinations),
+    History: unaryHandler(stubs.history),
+    Watch: (stream) => stubs.watch?.(stream),
+    Drain: (stream) =>
       void stream
-        .once('data', (request: ExpelRequest__Output) => answers.expel?.(request, stream))
+        .once('data', (request: DrainRequest__Output) => stubs.expel?.(request, stream))
         .on('error', () => undefined),
   };
   server.addService(service.krg.Local.service, handlers);
@@ -140,25 +140,25 @@ export async function startFakeAgent(answers: Answers): Promise<FakeAgent> {
       error ? reject(error) : resolve(),
     );
   });
-  const before = process.env['KRG_SOCKET'];
+  const previousSocket = process.env['KRG_SOCKET'];
   process.env['KRG_SOCKET'] = socketPath;
   return {
     socketPath,
     stop: () => {
       server.forceShutdown();
-      rmSync(folder, { recursive: true, force: true });
-      if (before === undefined) delete process.env['KRG_SOCKET'];
-      else process.env['KRG_SOCKET'] = before;
+      rmSync(directory, { recursive: true, force: true });
+      if (previousSocket === undefined) delete process.env['KRG_SOCKET'];
+      else process.env['KRG_SOCKET'] = previousSocket;
     },
   };
 }
 
-function handler<Request, Reply>(
-  answer: Answer<Request, Reply> | undefined,
+function unaryHandler<Request, Reply>(
+  stub: Stub<Request, Reply> | undefined,
 ): grpc.handleUnaryCall<Request, Reply> {
   return (call, callback) => {
-    if (answer === undefined) return callback({ code: grpc.status.UNIMPLEMENTED });
-    const reply = answer(call.request);
+    if (stub === undefined) return callback({ code: grpc.status.UNIMPLEMENTED });
+    const reply = stub(call.request);
     if (reply === 'silence') return;
     if (typeof reply === 'object' && reply !== null && 'details' in reply) callback(reply);
     else callback(null, reply as Reply);

@@ -1,7 +1,7 @@
 // The command line of krgcapset.
 import { parseCapsetArguments } from '../../../commands/capset-arguments';
 
-const nothing = {
+const DEFAULT_ARGUMENTS = {
   help: false,
   version: false,
   show: true,
@@ -12,30 +12,30 @@ const nothing = {
 };
 
 test.each([
-  [['-d', '+CAN_MIGRATE'], { changes: [{ which: 'inheritableEffective', spec: '+CAN_MIGRATE' }] }],
-  [['-d', '-CAN_MIGRATE'], { changes: [{ which: 'inheritableEffective', spec: '-CAN_MIGRATE' }] }],
-  [['-d-CAN_MIGRATE'], { changes: [{ which: 'inheritableEffective', spec: '-CAN_MIGRATE' }] }],
+  [['-d', '+CAN_MIGRATE'], { changes: [{ setName: 'inheritableEffective', spec: '+CAN_MIGRATE' }] }],
+  [['-d', '-CAN_MIGRATE'], { changes: [{ setName: 'inheritableEffective', spec: '-CAN_MIGRATE' }] }],
+  [['-d-CAN_MIGRATE'], { changes: [{ setName: 'inheritableEffective', spec: '-CAN_MIGRATE' }] }],
   [
     ['--inheritable-effective', '-CAN_MIGRATE'],
-    { changes: [{ which: 'inheritableEffective', spec: '-CAN_MIGRATE' }] },
+    { changes: [{ setName: 'inheritableEffective', spec: '-CAN_MIGRATE' }] },
   ],
-  [['--inheritable-effective=+A=B'], { changes: [{ which: 'inheritableEffective', spec: '+A=B' }] }],
+  [['--inheritable-effective=+A=B'], { changes: [{ setName: 'inheritableEffective', spec: '+A=B' }] }],
   [
     ['-k', '7', '-e', '+A,B', '-p', '01067', '-i', 'C', '-d', '-D'],
     {
       pid: 7,
       changes: [
-        { which: 'effective', spec: '+A,B' },
-        { which: 'permitted', spec: '01067' },
-        { which: 'inheritablePermitted', spec: 'C' },
-        { which: 'inheritableEffective', spec: '-D' },
+        { setName: 'effective', spec: '+A,B' },
+        { setName: 'permitted', spec: '01067' },
+        { setName: 'inheritablePermitted', spec: 'C' },
+        { setName: 'inheritableEffective', spec: '-D' },
       ],
     },
   ],
   [['-sk', '7'], { show: true, pid: 7 }],
-  [['-fk7', '-e3'], { force: true, pid: 7, changes: [{ which: 'effective', spec: '3' }] }],
+  [['-fk7', '-e3'], { force: true, pid: 7, changes: [{ setName: 'effective', spec: '3' }] }],
   [['--show', '--pid=7'], { show: true, pid: 7 }],
-  [['--eff', '3', '--for'], { force: true, changes: [{ which: 'effective', spec: '3' }] }],
+  [['--eff', '3', '--for'], { force: true, changes: [{ setName: 'effective', spec: '3' }] }],
   [['--lock', '-k', '7'], { pid: 7, lock: true }],
   [['-u'], { lock: false }],
   [['--help'], { help: true }],
@@ -47,13 +47,16 @@ test.each([
     ['-ff', '-d', '2'],
     {
       force: true,
-      changes: [{ which: 'inheritableEffective', spec: '2' }],
+      changes: [{ setName: 'inheritableEffective', spec: '2' }],
       notices: ['-f (or --force) were specified twice'],
     },
   ],
 ])('understands %j', (argv, expected) => {
-  const shows = !('changes' in expected || 'lock' in expected);
-  expect(parseCapsetArguments(argv)).toEqual({ ok: true, value: { ...nothing, show: shows, ...expected } });
+  const isShow = !('changes' in expected || 'lock' in expected);
+  expect(parseCapsetArguments(argv)).toEqual({
+    ok: true,
+    value: { ...DEFAULT_ARGUMENTS, show: isShow, ...expected },
+  });
 });
 
 test.each([
@@ -75,6 +78,6 @@ test.each([
   [['-l', '-u'], '--lock and --unlock at once; choose one'],
   [['-sl'], '--show only looks: change the sets first, then show them with a second command'],
   [['-k', '7', '-k', '8'], '-k (or --pid) was specified twice; name one process'],
-])('refuses %j', (argv, sentence) => {
-  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: { kind: 'bad-input', sentence } });
+])('refuses %j', (argv, message) => {
+  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: { kind: 'bad-input', message } });
 });

@@ -1,21 +1,30 @@
 // krgadm jobs, and the column of krgps that says when a program was saved.
 import type { Job } from '../../../proto';
 import { krgps } from '../../../commands/krgps';
-import { krgadmQuestion } from '../../../commands/krgadm/questions';
-import { formatAge, parseSpan } from '../../../text/time';
+import { krgadmInAgent } from '../../../commands/krgadm/questions';
+import { formatAge, parseDuration } from '../../../text/time';
 import { startFakeAgent, type FakeAgent } from '../cli/fake-agent';
 import { runTool } from '../cli/captured-terminal';
 import { sampleNode, sampleProcess } from '../cli/samples';
 
 const JOB: Job = {
-  ...{ pid: 65_614, uid: 0, command: './simulate 7', node: 1, savedMs: 180_000, sizeBytes: 43_000_000 },
-  ...{ nextMs: 360_000, state: 'runs', reason: '', members: [65_614, 65_615] },
+  ...{
+    pid: 65_614,
+    uid: 0,
+    command: './simulate 7',
+    node: 1,
+    checkpointAgeMs: 180_000,
+    sizeBytes: 43_000_000,
+  },
+  ...{ nextCheckpointMs: 360_000, state: 'runs', reason: '', treePids: [65_614, 65_615] },
 };
 let agent: FakeAgent;
 
 beforeAll(async () => {
   agent = await startFakeAgent({
-    jobs: () => ({ jobs: [{ ...JOB, pid: 65_700, node: 0, savedMs: 0, state: 'held', reason: 'why' }, JOB] }),
+    jobs: () => ({
+      jobs: [{ ...JOB, pid: 65_700, node: 0, checkpointAgeMs: 0, state: 'held', reason: 'why' }, JOB],
+    }),
     nodes: () => ({ nodes: [sampleNode({ id: 1, name: 'n1' })] }),
     listProcesses: () => ({
       processes: [65_614, 65_615, 65_616].map((pid) => sampleProcess({ pid, comm: 'sim' })),
@@ -25,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => agent.stop());
 
 test('a line for each, in order of PID', async () => {
-  expect(await runTool(krgadmQuestion, ['jobs'])).toEqual({
+  expect(await runTool(krgadmInAgent, ['jobs'])).toEqual({
     status: 0,
     err: '',
     out: [
@@ -49,7 +58,7 @@ test.each([
   ['30min', 1_800_000, '30min'],
   ['1.5h', 5_400_000, '1.5h'],
   ['2d', 172_800_000, '2d'],
-])('a time of %s', (text, ms, shown) => {
-  expect(parseSpan(text)).toBe(ms);
-  expect(formatAge(ms)).toBe(shown);
+])('a time of %s', (text, ms, formatted) => {
+  expect(parseDuration(text)).toBe(ms);
+  expect(formatAge(ms)).toBe(formatted);
 });

@@ -4,15 +4,15 @@ import { krgpkill } from '../../../cli/processes/krgpkill';
 import { parseUsers } from '../../../cli/arguments/user-names';
 import { parseRenice } from '../../../commands/krgrenice';
 import { shellStatus } from '../../../commands/krgwait';
-import { choose, compile, type ProcessPattern } from '../../../cli/processes/process-pattern';
+import { selectProcesses, compile, type ProcessPattern } from '../../../cli/processes/process-pattern';
 import {
   listSignals,
   parseSignal,
   signalName,
-  tableSignals,
+  formatSignalTable,
   translateSignal,
 } from '../../../commands/arguments/signal-names';
-import { replyOf } from '../../../agent/processes/waits';
+import { parseWaitOutput } from '../../../agent/processes/waits';
 import type { Process__Output } from '../../../proto';
 import { captureTerminal } from '../cli/captured-terminal';
 
@@ -45,7 +45,7 @@ test('names are listed and translated as by kill(1) of procps', () => {
   expect(listSignals()).toBe(
     'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT\nCHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH POLL PWR SYS\n',
   );
-  expect(tableSignals().split('\n')[0]).toBe(
+  expect(formatSignalTable().split('\n')[0]).toBe(
     ' 1 HUP      2 INT      3 QUIT     4 ILL      5 TRAP     6 ABRT     7 BUS',
   );
   expect(
@@ -93,11 +93,11 @@ test.each([
 test('krgrenice says what it lacks', () => {
   expect(parseRenice(['x', '7'], parseUsers)).toMatchObject({
     ok: false,
-    error: { sentence: '"x" is no priority; write a number from -20 to 19' },
+    error: { message: '"x" is no priority; write a number from -20 to 19' },
   });
   expect(parseRenice(['5'], parseUsers)).toMatchObject({
     ok: false,
-    error: { sentence: 'nobody to renice: name a PID such as 65601' },
+    error: { message: 'nobody to renice: name a PID such as 65601' },
   });
 });
 
@@ -106,7 +106,7 @@ const processes = [
   { pid: 2, ppid: 9, comm: 'gawk', args: [], uid: 7, ageMs: 3000 },
   { pid: 3, ppid: 2, comm: 'sleep', args: ['sleep', '9'], uid: 7, ageMs: 2000 },
 ] as unknown as readonly Process__Output[];
-const anybody: ProcessPattern = {
+const matchAll: ProcessPattern = {
   name: undefined,
   full: false,
   uids: [],
@@ -130,11 +130,11 @@ test.each([
   [{ only: 'oldest' as const, uids: [7] }, [2]],
   [{ olderMs: 2000 }, [2, 3]],
 ])('%p chooses %p', (pattern, pids) => {
-  expect(choose(processes, { ...anybody, ...pattern }, 4).map(({ pid }) => pid)).toEqual(pids);
+  expect(selectProcesses(processes, { ...matchAll, ...pattern }, 4).map(({ pid }) => pid)).toEqual(pids);
 });
 
 test('who looks is never chosen', () => {
-  expect(choose(processes, anybody, 2).map(({ pid }) => pid)).toEqual([1, 3]);
+  expect(selectProcesses(processes, matchAll, 2).map(({ pid }) => pid)).toEqual([1, 3]);
 });
 
 test.each([
@@ -157,8 +157,8 @@ test("a status of wait(2) is the shell's", () => {
 });
 
 test('what krg-act says becomes an answer', () => {
-  expect(replyOf(7, 'waiting\nended 1280\n')).toEqual({ known: true, status: 1280 });
-  expect(replyOf(7, 'waiting\nended\n')).toEqual({ known: false, status: 0 });
-  expect(replyOf(7, '').refusal?.kind).toBe('not-found');
-  expect(replyOf(7, 'waiting\n').refusal?.kind).toBe('failed');
+  expect(parseWaitOutput(7, 'waiting\nended 1280\n')).toEqual({ statusKnown: true, status: 1280 });
+  expect(parseWaitOutput(7, 'waiting\nended\n')).toEqual({ statusKnown: false, status: 0 });
+  expect(parseWaitOutput(7, '').refusal?.kind).toBe('not-found');
+  expect(parseWaitOutput(7, 'waiting\n').refusal?.kind).toBe('failed');
 });

@@ -6,25 +6,25 @@ import { captureTerminal, runTool } from '../cli/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../cli/fake-agent';
 
 let agent: FakeAgent;
-let asked: CapabilityRequest__Output[] = [];
+let requests: CapabilityRequest__Output[] = [];
 let reply: CapabilityReply = {};
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     capabilities: (request) => {
-      asked.push(request);
+      requests.push(request);
       return reply;
     },
   });
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
+  requests = [];
   reply = { sets: defaultSets() };
 });
 
-const changesAsked = (): unknown =>
-  asked.filter(({ changes }) => changes.length > 0).map(({ changes }) => changes);
+const requestedChanges = (): unknown =>
+  requests.filter(({ changes }) => changes.length > 0).map(({ changes }) => changes);
 
 test.each([[['--show']], [[]]])('%j shows the sets of its parent as Kerrighed did', async (argv) => {
   expect(await runTool(krgcapset, argv)).toEqual({
@@ -44,13 +44,13 @@ test.each([[['--show']], [[]]])('%j shows the sets of its parent as Kerrighed di
       '',
     ].join('\n'),
   });
-  expect(asked).toEqual([{ pid: process.ppid, changes: [], deputy: false, actor: null }]);
+  expect(requests).toEqual([{ pid: process.ppid, changes: [], deputy: false, actor: null }]);
 });
 
 test('changes several sets of a process at once and is silent about it', async () => {
   const argv = ['-k', '65601', '-d', '+CAN_MIGRATE', '-i', '-DISTANT_FORK', '-e', '03'];
   expect(await runTool(krgcapset, argv)).toEqual({ status: 0, out: '', err: '' });
-  expect(asked.at(-1)).toEqual({
+  expect(requests.at(-1)).toEqual({
     pid: 65601,
     deputy: false,
     actor: null,
@@ -78,12 +78,12 @@ test('names what it does not know, goes on with the rest and exits 1', async () 
       )
       .join(''),
   });
-  expect(changesAsked()).toEqual([[{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }]]);
+  expect(requestedChanges()).toEqual([[{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }]]);
 });
 
 test('a set is never emptied because all of its names are unknown', async () => {
   expect((await runTool(krgcapset, ['-f', '-e', 'FOO'])).status).toBe(1);
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });
 
 test('says of what it gives and krg does not act on why that changes nothing, and gives it', async () => {
@@ -94,7 +94,7 @@ test('says of what it gives and krg does not act on why that changes nothing, an
       'krgcapset: USE_REMOTE_MEMORY is kept, inherited and shown, but has no effect: krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows\n' +
       'krgcapset: DEBUG is kept, inherited and shown, but has no effect: there is nothing that it switches on\n',
   });
-  expect(changesAsked()).toEqual([
+  expect(requestedChanges()).toEqual([
     [{ set: 'inheritable_effective', spec: '+USE_REMOTE_MEMORY,CAN_MIGRATE,DEBUG' }],
   ]);
   expect((await runTool(krgcapset, ['-d', '-USE_REMOTE_MEMORY'])).err).toBe('');
@@ -104,7 +104,7 @@ test('says of what it gives and krg does not act on why that changes nothing, an
 });
 
 test('shows why the agent refused', async () => {
-  reply = { refusal: { kind: 'not-permitted', sentence: 'process 65601 is not yours' } };
+  reply = { refusal: { kind: 'not-permitted', message: 'process 65601 is not yours' } };
   expect(await runTool(krgcapset, ['-k', '65601', '-d', '2'])).toEqual({
     status: 1,
     out: '',
@@ -130,7 +130,7 @@ test.each([
   expect(await krgcapset(argv, terminal, () => Promise.resolve(answer))).toBe(status);
   expect(terminal.out()).toBe(question);
   expect(terminal.err()).toBe(err);
-  expect(changesAsked()).toHaveLength(changes);
+  expect(requestedChanges()).toHaveLength(changes);
 });
 
 test('asks nothing when forced, or when the right is not at stake', async () => {

@@ -35,13 +35,13 @@ const PROCESSES = [
 ];
 
 let agent: FakeAgent;
-let asked: ListRequest__Output[] = [];
+let requests: ListRequest__Output[] = [];
 let unreachable: string[] = [];
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     listProcesses: (request) => {
-      asked.push(request);
+      requests.push(request);
       const processes = PROCESSES.filter(
         (process) => request.pids.length === 0 || request.pids.includes(process.pid),
       );
@@ -52,7 +52,7 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
+  requests = [];
   unreachable = [];
 });
 
@@ -98,7 +98,7 @@ test('prints no header line when all headers are empty or none is wanted', async
 test('asks for reasons only when they are shown', async () => {
   await runTool(krgps, ['-o', 'pid,comm']);
   await runTool(krgps, ['-e', '-o', 'pid,cantmove']);
-  expect(asked.map((request) => request.withReasons)).toEqual([false, true]);
+  expect(requests.map((request) => request.withReasons)).toEqual([false, true]);
 });
 
 test('prints the header and exits 1 when no process matches', async () => {
@@ -107,7 +107,7 @@ test('prints the header and exits 1 when no process matches', async () => {
     out: 'PID NODE\n',
     err: '',
   });
-  expect(asked[0]?.pids).toEqual([7, 8]);
+  expect(requests[0]?.pids).toEqual([7, 8]);
 });
 
 test('names nodes that did not answer and still succeeds', async () => {
@@ -125,10 +125,10 @@ test.each([
   [['-p', '0'], 'krgps: "0" is not a PID; write a number such as 65601'],
   [['-z'], "krgps: unknown option '-z'; see krgps --help"],
   [['aux'], 'krgps: too many arguments. Expected 0 arguments but got 1'],
-])('refuses %j with one sentence and exit status 2', async (argv, sentence) => {
+])('refuses %j with one sentence and exit status 2', async (argv, message) => {
   const { status, out, err } = await runTool(krgps, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
-  expect(err.startsWith(sentence)).toBe(true);
+  expect(err.startsWith(message)).toBe(true);
   expect(err.match(/\n/g)).toHaveLength(1);
 });
 

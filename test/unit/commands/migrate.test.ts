@@ -6,13 +6,13 @@ import { startFakeAgent, type FakeAgent } from '../cli/fake-agent';
 import { sampleNode } from '../cli/samples';
 
 let agent: FakeAgent;
-let asked: MigrateRequest__Output[] = [];
+let requests: MigrateRequest__Output[] = [];
 let reply: MigrateReply = {};
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     migrate: (request) => {
-      asked.push(request);
+      requests.push(request);
       return reply;
     },
     nodes: () => ({ nodes: [sampleNode({ id: 2, name: 'beta' })] }),
@@ -20,13 +20,13 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
-  reply = { node: 2, frozenMs: 41.26, totalMs: 180 };
+  requests = [];
+  reply = { node: 2, downtimeMs: 41.26, totalMs: 180 };
 });
 
 test('moves a process and is silent about it', async () => {
   expect(await runTool(migrate, ['65601', 'beta'])).toEqual({ status: 0, out: '', err: '' });
-  expect(asked).toMatchObject([
+  expect(requests).toMatchObject([
     {
       pid: 65601,
       target: 'beta',
@@ -46,13 +46,13 @@ test('says where it runs and how long that took when asked to', async () => {
 test('--trace shows where the time went; what ran beside another step counts once', async () => {
   reply = {
     node: 2,
-    frozenMs: 60,
+    downtimeMs: 60,
     totalMs: 100,
     steps: [
-      { name: 'describe', node: 1, ms: 20, besideMs: 0 },
-      { name: 'dump', node: 1, ms: 40.04, besideMs: 0 },
-      { name: 'go', node: 2, ms: 10, besideMs: 0 },
-      { name: 'deputies', node: 1, ms: 15, besideMs: 10 },
+      { name: 'describe', node: 1, ms: 20, overlapMs: 0 },
+      { name: 'dump', node: 1, ms: 40.04, overlapMs: 0 },
+      { name: 'go', node: 2, ms: 10, overlapMs: 0 },
+      { name: 'deputies', node: 1, ms: 15, overlapMs: 10 },
     ],
   };
   expect((await runTool(migrate, ['--trace', '65601', '2'])).out).toBe(
@@ -71,19 +71,19 @@ test('--trace shows where the time went; what ran beside another step counts onc
 });
 
 test('--trace of a move that was none shows an empty table', async () => {
-  reply = { node: 2, frozenMs: 0, totalMs: 0 };
+  reply = { node: 2, downtimeMs: 0, totalMs: 0 };
   expect((await runTool(migrate, ['--trace', '65601', '2'])).out).toContain('total   -    0.0     -\n');
 });
 
 test.each(['auto', 'copy', 'postcopy', 'precopy'])('--mode %s is passed on', async (mode) => {
   await runTool(migrate, ['--mode', mode, '65601', '2']);
-  expect(asked).toMatchObject([{ mode }]);
+  expect(requests).toMatchObject([{ mode }]);
 });
 
 test('--trace says how the memory went and why', async () => {
   reply = {
     node: 2,
-    frozenMs: 60,
+    downtimeMs: 60,
     totalMs: 100,
     mode: 'postcopy',
     modeReason: '1.0 GiB would be frozen for 2.0 s\u001b',
@@ -97,7 +97,7 @@ test('shows why it was refused and exits 1', async () => {
   reply = {
     refusal: {
       kind: 'cannot-move',
-      sentence: 'process 65601 shares memory with process 65600, which does not move',
+      message: 'process 65601 shares memory with process 65600, which does not move',
     },
   };
   expect(await runTool(migrate, ['65601', '2'])).toEqual({
@@ -108,7 +108,7 @@ test('shows why it was refused and exits 1', async () => {
 });
 
 test('exits 2 when the agent calls the input bad', async () => {
-  reply = { refusal: { kind: 'bad-input', sentence: '99 is not a node id; ids are 1 to 63' } };
+  reply = { refusal: { kind: 'bad-input', message: '99 is not a node id; ids are 1 to 63' } };
   expect(await runTool(migrate, ['65601', '99'])).toMatchObject({
     status: 2,
     err: 'migrate: 99 is not a node id; ids are 1 to 63\n',
@@ -127,5 +127,5 @@ test.each([
   [[], "migrate: missing required argument 'pid'; see migrate --help\n"],
 ])('refuses %j without asking the agent', async (argv, err) => {
   expect(await runTool(migrate, argv)).toEqual({ status: 2, out: '', err });
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });

@@ -7,12 +7,12 @@ import { startFakeAgent, type FakeAgent } from '../cli/fake-agent';
 import { sampleNode, sampleProcess } from '../cli/samples';
 
 let agent: FakeAgent;
-let asked: CapabilityRequest__Output[] = [];
+let requests: CapabilityRequest__Output[] = [];
 let reply: CapabilityReply = {};
 beforeAll(async () => {
   agent = await startFakeAgent({
     capabilities: (request) => {
-      asked.push(request);
+      requests.push(request);
       return reply;
     },
     nodes: () => ({
@@ -29,7 +29,7 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
+  requests = [];
   reply = {};
 });
 
@@ -40,7 +40,7 @@ test.each([
   ['deny', 'none', 'none'],
 ])('%s %s goes to the agent as ids', async (verb, list, spec) => {
   expect(await runTool(krgadm, [verb, '65601', list])).toEqual({ status: 0, out: '', err: '' });
-  expect(asked).toEqual([{ pid: 65_601, changes: [{ set: verb, spec }], deputy: false, actor: null }]);
+  expect(requests).toEqual([{ pid: 65_601, changes: [{ set: verb, spec }], deputy: false, actor: null }]);
 });
 
 test('what follows from it is printed', async () => {
@@ -57,9 +57,9 @@ test.each([
   ],
   [['deny', '65601', 'all'], 'there is no node called "all"; the nodes are 1 (node1), 2 (node2), 3 (node3)'],
   [['deny', 'x', '1'], '"x" is not a PID; write a number such as 65601'],
-])('%j is wrong, and nothing is asked for', async (argv, sentence) => {
-  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${sentence}\n` });
-  expect(asked).toEqual([]);
+])('%j is wrong, and nothing is asked for', async (argv, message) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${message}\n` });
+  expect(requests).toEqual([]);
 });
 
 test('krgps shows both sets by names', async () => {

@@ -4,31 +4,34 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROCESS_COLUMNS } from '../../../text/process-columns';
 import { psColumn } from '../../../text/ps-columns';
-import { partOf } from '../../../agent/procfs/row-format';
+import { partNumberOf } from '../../../agent/procfs/row-format';
 
-const source = (name: string): string => readFileSync(join(__dirname, '../../../native', name), 'utf8');
-const words = (constant: string): string[] =>
-  (new RegExp(`${constant}\\[\\] =\\s*((?:"[^"]*"\\s*)+);`).exec(source('view/needs.c'))?.[1] ?? '')
+const readNativeSource = (name: string): string =>
+  readFileSync(join(__dirname, '../../../native', name), 'utf8');
+const readCStringList = (constant: string): string[] =>
+  (new RegExp(`${constant}\\[\\] =\\s*((?:"[^"]*"\\s*)+);`).exec(readNativeSource('view/needs.c'))?.[1] ?? '')
     .replace(/"\s*"|"/g, '')
     .trim()
     .split(' ');
 
 test('the columns of krg’s own form are those that native/view/needs.c takes for it', () => {
   const names = PROCESS_COLUMNS.flatMap(({ key, aliases }) => [key, ...aliases]);
-  expect([...words('OWN_COLUMNS'), ...words('KRG_COLUMNS')].sort()).toEqual([...names].sort());
-});
-
-test('a column that ps reads from three files is one of ps’s or of both', () => {
-  const known = new Set(words('OWN_COLUMNS'));
-  expect(words('PLAIN_COLUMNS').filter((name) => !known.has(name) && psColumn(name) === undefined)).toEqual(
-    [],
+  expect([...readCStringList('OWN_COLUMNS'), ...readCStringList('KRG_COLUMNS')].sort()).toEqual(
+    [...names].sort(),
   );
 });
 
+test('a column that ps reads from three files is one of ps’s or of both', () => {
+  const ownColumns = new Set(readCStringList('OWN_COLUMNS'));
+  expect(
+    readCStringList('PLAIN_COLUMNS').filter((name) => !ownColumns.has(name) && psColumn(name) === undefined),
+  ).toEqual([]);
+});
+
 test('files travel under the numbers under which native/cluster-proc/rows.c reads them', () => {
-  const list = /view_files\[[^\]]*\] = \{([^;]*)\};/.exec(source('cluster-proc/rows.c'))?.[1] ?? '';
+  const list = /view_files\[[^\]]*\] = \{([^;]*)\};/.exec(readNativeSource('cluster-proc/rows.c'))?.[1] ?? '';
   const names = [...list.matchAll(/\{"(\w+)", 0\d+\}/g)].map(([, name = '']) => name);
-  expect(names.map(partOf)).toEqual(names.map((_name, index) => 6 + index));
-  expect(partOf('kmsg')).toBeUndefined();
-  expect(partOf('mem')).toBeUndefined();
+  expect(names.map(partNumberOf)).toEqual(names.map((_name, index) => 6 + index));
+  expect(partNumberOf('kmsg')).toBeUndefined();
+  expect(partNumberOf('mem')).toBeUndefined();
 });

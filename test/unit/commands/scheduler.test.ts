@@ -4,8 +4,8 @@ import type { NodeScheduler, SchedulerReply, WhyReply } from '../../../proto';
 import { runTool } from '../cli/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../cli/fake-agent';
 
-const knob = (value: string): NonNullable<NodeScheduler['knobs']> => [
-  { name: 'move-tries', value, defaultValue: '3', reason: 'nodes asked in a row' },
+const tunables = (value: string): NonNullable<NodeScheduler['knobs']> => [
+  { name: 'migration-attempts', value, defaultValue: '3', reason: 'nodes asked in a row' },
 ];
 const node = (id: number, name: string, value = '3'): NodeScheduler => ({
   id,
@@ -14,29 +14,29 @@ const node = (id: number, name: string, value = '3'): NodeScheduler => ({
   balance: true,
   speed: id,
   speedReason: 'set by hand',
-  knobs: knob(value),
+  knobs: tunables(value),
 });
 
 let agent: FakeAgent;
 let reply: SchedulerReply;
-let answer: WhyReply;
-let asked: unknown[] = [];
+let whyReply: WhyReply;
+let requests: unknown[] = [];
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     scheduler: (request) => {
-      asked.push(request);
+      requests.push(request);
       return reply;
     },
     why: ({ pid }) => {
-      asked.push(pid);
-      return answer;
+      requests.push(pid);
+      return whyReply;
     },
   });
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
+  requests = [];
   reply = { nodes: [node(1, 'alpha'), node(2, 'beta')] };
 });
 
@@ -50,41 +50,43 @@ test('nodes that are set alike are shown together, each with its speed', async (
       'policy         balance balance processes move by themselves',
       'speed of alpha 1.00            set by hand',
       'speed of beta  2.00            set by hand',
-      'move-tries     3       3       nodes asked in a row',
+      'migration-attempts     3       3       nodes asked in a row',
       '',
     ].join('\n'),
   );
-  expect(asked).toEqual([{ node: '', settings: [] }]);
+  expect(requests).toEqual([{ node: '', settings: [] }]);
 });
 
 test('nodes that differ are shown apart, and one that is silent is named', async () => {
   reply = { nodes: [node(1, 'alpha'), node(2, 'beta', '5')], unreachable: ['gamma'] };
   const { out, err, status } = await runTool(krgadm, ['scheduler', 'show', '--node', 'x']);
-  expect(out).toMatch(/^alpha:\n[^]*\n\nbeta:\n[^]*move-tries +5 +3/);
+  expect(out).toMatch(/^alpha:\n[^]*\n\nbeta:\n[^]*migration-attempts +5 +3/);
   expect({ err, status }).toEqual({ err: 'krgadm: node gamma did not answer\n', status: 1 });
-  expect(asked).toMatchObject([{ node: 'x' }]);
+  expect(requests).toMatchObject([{ node: 'x' }]);
 });
 
 test('--json is for programs', async () => {
   const { out } = await runTool(krgadm, ['scheduler', 'show', '--json']);
   expect(JSON.parse(out)).toMatchObject({
-    nodes: [{ name: 'alpha', knobs: { 'move-tries': { value: '3', default: '3' } } }, { speed: 2 }],
+    nodes: [{ name: 'alpha', knobs: { 'migration-attempts': { value: '3', default: '3' } } }, { speed: 2 }],
     unreachable: [],
   });
 });
 
 test('settings go to the agent as they are written', async () => {
-  expect(await runTool(krgadm, ['scheduler', 'set', 'policy=mosix', 'move-tries=2', '--node', '2'])).toEqual({
+  expect(
+    await runTool(krgadm, ['scheduler', 'set', 'policy=mosix', 'migration-attempts=2', '--node', '2']),
+  ).toEqual({
     status: 0,
     out: '',
     err: '',
   });
-  expect(asked).toEqual([
+  expect(requests).toEqual([
     {
       node: '2',
       settings: [
         { name: 'policy', value: 'mosix' },
-        { name: 'move-tries', value: '2' },
+        { name: 'migration-attempts', value: '2' },
       ],
     },
   ]);
@@ -97,11 +99,11 @@ test.each([
   [['why', 'init'], '"init" is not a PID; write a number such as 65601'],
 ])('%j is refused before anybody is asked', async (argv, sentence) => {
   expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${sentence}\n` });
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });
 
 test('what the agent refuses is told with its exit status', async () => {
-  reply = { refusal: { kind: 'bad-input', sentence: 'there is no policy "best"' } };
+  reply = { refusal: { kind: 'bad-input', message: 'there is no policy "best"' } };
   expect(await runTool(krgadm, ['scheduler', 'set', 'policy=best'])).toEqual({
     status: 2,
     out: '',
@@ -110,13 +112,13 @@ test('what the agent refuses is told with its exit status', async () => {
 });
 
 test('why prints a sentence a line', async () => {
-  answer = { sentences: ['It is here', 'It stays'] };
+  whyReply = { reasons: ['It is here', 'It stays'] };
   expect(await runTool(krgadm, ['why', '65601'])).toEqual({
     status: 0,
     out: 'It is here.\nIt stays.\n',
     err: '',
   });
-  answer = { refusal: { kind: 'not-found', sentence: 'there is no process 65601' } };
+  whyReply = { refusal: { kind: 'not-found', message: 'there is no process 65601' } };
   expect(await runTool(krgadm, ['why', '65601'])).toEqual({
     status: 1,
     out: '',

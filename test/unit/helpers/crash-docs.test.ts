@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { markdownTable } from '../../helpers/crash-rows';
-import { cellsOf, MOMENTS } from '../../helpers/crash-table';
+import { cellsOf, MIGRATION_FAILPOINTS } from '../../helpers/crash-table';
 
 const page = readFileSync(join(__dirname, '../../../docs/migration.md'), 'utf8');
 
@@ -11,13 +11,15 @@ test('docs/migration.md shows the table that the tests play', () => {
 });
 
 test('docs/migration.md names every moment, in order', () => {
-  expect([...page.matchAll(/^\d+\. `([a-z]+-[a-z]+)`:/gm)].map((match) => match[1])).toEqual(MOMENTS);
+  expect([...page.matchAll(/^\d+\. `([a-z]+-[a-z]+)`:/gm)].map((match) => match[1])).toEqual(
+    MIGRATION_FAILPOINTS,
+  );
 });
 
 test('a row has a letter for each moment, and a dash is no cell', () => {
   expect(cellsOf('S--- ---- --- --- --K')).toEqual([
-    { moment: 'home-described', expected: 'source' },
-    { moment: 'home-done', expected: 'killed' },
+    { failpoint: 'home-described', expected: 'source' },
+    { failpoint: 'home-done', expected: 'killed' },
   ]);
   expect(() => cellsOf('SSS')).toThrow(/17 letters/);
 });

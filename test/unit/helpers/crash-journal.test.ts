@@ -2,12 +2,12 @@
 import { expectedOutput, readJournal } from '../../helpers/crash-journal';
 
 test('a journal in order tells the last count and every stay', () => {
-  expect(readJournal('1 n1\n2 n1\n3 n2\n4 n1\n')).toEqual({ last: 4, stays: ['n1', 'n2', 'n1'] });
-  expect(readJournal('')).toEqual({ last: 0, stays: [] });
+  expect(readJournal('1 n1\n2 n1\n3 n2\n4 n1\n')).toEqual({ lastCount: 4, visitedNodes: ['n1', 'n2', 'n1'] });
+  expect(readJournal('')).toEqual({ lastCount: 0, visitedNodes: [] });
 });
 
 test('a line that is being written does not count yet', () => {
-  expect(readJournal('1 n1\n2 n')).toEqual({ last: 1, stays: ['n1'] });
+  expect(readJournal('1 n1\n2 n')).toEqual({ lastCount: 1, visitedNodes: ['n1'] });
 });
 
 test.each([

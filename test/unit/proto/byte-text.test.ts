@@ -1,5 +1,5 @@
 // Names in any encoding as text, and back.
-import { bytesOf, isPlain, textOf } from '../../../proto/byte-text';
+import { bytesOf, isValidUtf8, textOf } from '../../../proto/byte-text';
 
 test.each([
   ['plain', Buffer.from('/sys/fs/cgroup/a b'), '/sys/fs/cgroup/a b'],
@@ -10,7 +10,7 @@ test.each([
     Buffer.concat([Buffer.from('ü'), Buffer.of(0xfc, 0xf0, 0x9f), Buffer.from('🐟')]),
     'ü\udcfc\udcf0\udc9f🐟',
   ],
-])('%s', (_what, bytes, text) => {
+])('%s', (_label, bytes, text) => {
   expect(textOf(bytes)).toBe(text);
   expect(bytesOf(text)).toEqual(bytes);
   expect(JSON.parse(JSON.stringify(text))).toBe(text);
@@ -22,5 +22,5 @@ test('every sequence of bytes comes back', () => {
       const bytes = Buffer.of(first, second, 0x80, 0xbf, first, 0x41);
       expect(bytesOf(textOf(bytes)).equals(bytes)).toBe(true);
     }
-  expect([isPlain('ü🐟'), isPlain(textOf(Buffer.of(0xfc)))]).toEqual([true, false]);
+  expect([isValidUtf8('ü🐟'), isValidUtf8(textOf(Buffer.of(0xfc)))]).toEqual([true, false]);
 });

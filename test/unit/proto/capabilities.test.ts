@@ -32,9 +32,9 @@ const legalSets = fc
     };
   });
 
-const sentence = (sets: CapabilitySets, which: SetName, spec: string): string => {
+const describeChange = (sets: CapabilitySets, which: SetName, spec: string): string => {
   const changed = applyChange(sets, which, spec);
-  return changed.ok ? 'accepted' : `${changed.error.kind}: ${changed.error.sentence}`;
+  return changed.ok ? 'accepted' : `${changed.error.kind}: ${changed.error.message}`;
 };
 
 test('the bits are Kerrighed 3.x, then krg', () => {
@@ -72,7 +72,7 @@ test('by default a process may change its sets, and nothing else of it is in eff
 
 test('-d +CAN_MIGRATE in a shell makes its children migratable, not the shell', () => {
   const shell = applyChange(defaultSets(), 'inheritableEffective', '+CAN_MIGRATE');
-  if (!shell.ok) throw new Error(shell.error.sentence);
+  if (!shell.ok) throw new Error(shell.error.message);
   expect(hasCapability(shell.value.effective, 'CAN_MIGRATE')).toBe(false);
   expect(hasCapability(inheritAtFork(shell.value).effective, 'CAN_MIGRATE')).toBe(true);
 });
@@ -146,7 +146,7 @@ test.each([
     'failed: CHANGE_KERRIGHED_CAP would be in the inheritable effective set but not in the inheritable permitted set',
   ],
 ] as const)('%s %s from the defaults is refused', (which, spec, expected) => {
-  expect(sentence(defaultSets(), which, spec)).toBe(expected);
+  expect(describeChange(defaultSets(), which, spec)).toBe(expected);
 });
 
 test.each([
@@ -161,39 +161,39 @@ test.each([
   '+ CAN_MIGRATE',
   '-1',
 ])('%j names no capability', (spec) => {
-  expect(sentence(defaultSets(), 'effective', spec)).toMatch(/^bad-input: Unrecognized capability: /);
+  expect(describeChange(defaultSets(), 'effective', spec)).toMatch(/^bad-input: Unrecognized capability: /);
 });
 
 test('all changes of one command are judged together', () => {
   const dropped = applyChanges(defaultSets(), [
-    { which: 'permitted', spec: '-CAN_MIGRATE' },
-    { which: 'inheritablePermitted', spec: '-CAN_MIGRATE' },
+    { setName: 'permitted', spec: '-CAN_MIGRATE' },
+    { setName: 'inheritablePermitted', spec: '-CAN_MIGRATE' },
   ]);
   expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o11065, inheritablePermitted: 0o11065 } });
 });
 
 test('what was dropped from the permitted set cannot come back, nor be used', () => {
-  const poorer = {
+  const reducedSets = {
     effective: 0o1,
     permitted: 0o11065,
     inheritableEffective: 0o1,
     inheritablePermitted: 0o11065,
   };
-  expect(sentence(poorer, 'permitted', '+CAN_MIGRATE')).toBe(
+  expect(describeChange(reducedSets, 'permitted', '+CAN_MIGRATE')).toBe(
     'not-permitted: CAN_MIGRATE was dropped from the permitted set, and what is dropped cannot come back',
   );
-  expect(sentence(poorer, 'effective', '+CAN_MIGRATE')).toBe(
+  expect(describeChange(reducedSets, 'effective', '+CAN_MIGRATE')).toBe(
     'failed: CAN_MIGRATE would be in the effective set but not in the permitted set',
   );
-  expect(sentence(poorer, 'inheritableEffective', '+CAN_MIGRATE')).toBe(
+  expect(describeChange(reducedSets, 'inheritableEffective', '+CAN_MIGRATE')).toBe(
     'failed: CAN_MIGRATE would be in the inheritable effective set but not in the inheritable permitted set',
   );
 });
 
 test('without CHANGE_KERRIGHED_CAP nothing changes any more', () => {
-  const stuck = { ...defaultSets(), effective: 0 };
-  expect(mayChangeSets(stuck)).toBe(false);
-  expect(sentence(stuck, 'effective', '+CAN_MIGRATE')).toBe(
+  const frozenSets = { ...defaultSets(), effective: 0 };
+  expect(mayChangeSets(frozenSets)).toBe(false);
+  expect(describeChange(frozenSets, 'effective', '+CAN_MIGRATE')).toBe(
     'not-permitted: this process has given up CHANGE_KERRIGHED_CAP',
   );
 });
@@ -213,7 +213,7 @@ test('whatever is asked, legal sets stay legal and permitted never grows', () =>
   fc.assert(
     fc.property(legalSets, which, spec, (sets, set, text) => {
       const changed = applyChange(sets, set, text);
-      if (!changed.ok) return expect(changed.error.sentence).toMatch(/^[^\n]+$/);
+      if (!changed.ok) return expect(changed.error.message).toMatch(/^[^\n]+$/);
       const { effective, permitted, inheritableEffective, inheritablePermitted } = changed.value;
       expect(
         [

@@ -10,12 +10,12 @@ const anySets: fc.Arbitrary<CapabilitySets> = fc.record({
   inheritableEffective: mask,
   inheritablePermitted: mask,
 });
-const aSet = fc.option(
+const anyNodeSet = fc.option(
   fc
     .uniqueArray(fc.integer({ min: 1, max: 255 }), { minLength: 1 })
     .map((nodes) => nodes.sort((left, right) => left - right)),
 );
-const aPid = fc.integer({ min: 1, max: 4_194_303 });
+const anyPid = fc.integer({ min: 1, max: 4_194_303 });
 
 test('the name of the defaults', () => {
   expect(encodeSets(65_602, defaultSets(), false, 3)).toBe('e1.p11067.d1.i11067.l0@65602.3');
@@ -24,13 +24,13 @@ test('the name of the defaults', () => {
 test('a name leads back to what it was made of, and is a plain file name', () => {
   fc.assert(
     fc.property(
-      aPid,
+      anyPid,
       anySets,
       fc.boolean(),
       fc.nat(),
       fc.boolean(),
-      aSet,
-      aSet,
+      anyNodeSet,
+      anyNodeSet,
       (ownerPid, sets, locked, serial, filtered, allow, deny) => {
         const nodes = { ...(allow === null ? {} : { allow }), ...(deny === null ? {} : { deny }) };
         const name = encodeSets(ownerPid, sets, locked, serial, filtered, nodes);
@@ -43,7 +43,7 @@ test('a name leads back to what it was made of, and is a plain file name', () =>
 
 test('the owner has the sets as written, all others what a child inherits, at any depth', () => {
   fc.assert(
-    fc.property(aPid, aPid, anySets, fc.integer({ min: 1, max: 9 }), (owner, other, sets, depth) => {
+    fc.property(anyPid, anyPid, anySets, fc.integer({ min: 1, max: 9 }), (owner, other, sets, depth) => {
       const name = encodeSets(owner, sets, false, 0);
       expect(effectiveSetsFor(name, owner)).toEqual(sets);
       let descendant = sets;
@@ -69,12 +69,12 @@ test.each([
 });
 
 test('who moves by itself unasked has CAN_MIGRATE from then on, with all it starts, unless it was given up', () => {
-  const given = withMigration('', 65_602);
+  const granted = withMigration('', 65_602);
   for (const pid of [65_602, 65_603]) {
-    const { effective, permitted } = effectiveSetsFor(given, pid) ?? defaultSets();
+    const { effective, permitted } = effectiveSetsFor(granted, pid) ?? defaultSets();
     expect([hasCapability(effective, 'CAN_MIGRATE'), permitted]).toEqual([true, defaultSets().permitted]);
   }
-  expect(withMigration(given, 1)).toBe(given);
+  expect(withMigration(granted, 1)).toBe(granted);
   const denied = encodeSets(65_602, defaultSets(), true, 7, true, { deny: [2] });
   expect(decodeSets(withMigration(denied, 1))).toMatchObject({
     ownerPid: 65_602,
@@ -82,6 +82,11 @@ test('who moves by itself unasked has CAN_MIGRATE from then on, with all it star
     filtered: true,
     nodes: { deny: [2] },
   });
-  const without = encodeSets(65_602, { ...defaultSets(), permitted: 1, inheritablePermitted: 1 }, false, 7);
-  expect(withMigration(without, 65_602)).toBe(without);
+  const notPermitted = encodeSets(
+    65_602,
+    { ...defaultSets(), permitted: 1, inheritablePermitted: 1 },
+    false,
+    7,
+  );
+  expect(withMigration(notPermitted, 65_602)).toBe(notPermitted);
 });

@@ -19,7 +19,7 @@ test('a result is either a value or a refusal', () => {
   expect(half(4)).toEqual({ ok: true, value: 2 });
   expect(half(3)).toEqual({
     ok: false,
-    error: { kind: 'bad-input', sentence: '3 is odd', facts: { count: 3 } },
+    error: { kind: 'bad-input', message: '3 is odd', facts: { count: 3 } },
   });
 });
 
@@ -39,23 +39,23 @@ test('codes of another version are recognised as unknown', () => {
 test('a refusal takes its kind and message from the table, and users see its code', () => {
   const locked = refusal('locked-by-user', { pid: 70 });
   expect(locked).toEqual(refusalLike('locked-by-user', 70, 'krgcapset --unlock --pid 70'));
-  expect(formatRefusal(locked)).toBe(`${locked.sentence} [locked-by-user]`);
+  expect(formatRefusal(locked)).toBe(`${locked.message} [locked-by-user]`);
 });
 
 test('adding context keeps the code and the original message', () => {
   const cause = refusal('pid-in-use', { pid: 70 });
   expect(withContext('n2', cause)).toEqual({
     ...cause,
-    sentence: `n2: ${cause.sentence}`,
-    detail: cause.sentence,
+    message: `n2: ${cause.message}`,
+    detail: cause.message,
   });
 });
 
 test('a received refusal keeps a known code and drops an unknown one', () => {
   const known = withContext('n2', refusal('pid-in-use', { pid: 70 }));
   expect(decodeRefusal(known)).toEqual(known);
-  expect(decodeRefusal({ kind: 'new', code: 'toString', sentence: 'no' })).toEqual({
+  expect(decodeRefusal({ kind: 'new', code: 'toString', message: 'no' })).toEqual({
     kind: 'failed',
-    sentence: 'no',
+    message: 'no',
   });
 });

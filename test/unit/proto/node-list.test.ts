@@ -53,8 +53,8 @@ test.each([
     'not-found',
     'there is no node called "-3"; the nodes are 1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)',
   ],
-])('%j is refused as %s', (text, code, sentence) => {
-  expect(ids(text)).toMatchObject({ kind: code, sentence });
+])('%j is refused as %s', (text, code, message) => {
+  expect(ids(text)).toMatchObject({ kind: code, message });
 });
 
 test('one node by id or by name, and the object that was passed comes back', () => {
@@ -73,10 +73,10 @@ test('a number is an id even when a node has it as its name', () => {
 
 test('nothing, an unknown node in an empty cluster, and a huge list are refused with a sentence', () => {
   expect(parseNode('', NODES)).toMatchObject({
-    error: { sentence: 'no node was named; give an id such as 2 or a name' },
+    error: { message: 'no node was named; give an id such as 2 or a name' },
   });
   expect(parseNode('4', [])).toMatchObject({
-    error: { sentence: 'there is no node with id 4; no node is known' },
+    error: { message: 'there is no node with id 4; no node is known' },
   });
   expect(parseNodeList('1,'.repeat(3_000), NODES)).toMatchObject({ error: { kind: 'bad-input' } });
 });
@@ -84,7 +84,7 @@ test('nothing, an unknown node in an empty cluster, and a huge list are refused 
 test('a large cluster is not listed whole', () => {
   const many = Array.from({ length: 20 }, (_, index) => ({ id: index + 1, name: `n${index + 1}` }));
   const unknown = parseNode('x', many);
-  expect(unknown.ok ? '' : unknown.error.sentence).toMatch(/ 8 \(n8\) and 12 more$/);
+  expect(unknown.ok ? '' : unknown.error.message).toMatch(/ 8 \(n8\) and 12 more$/);
 });
 
 test('any text gives nodes that exist, each once, or one sentence in one line', () => {
@@ -95,7 +95,7 @@ test('any text gives nodes that exist, each once, or one sentence in one line', 
         expect(list.value.length).toBeGreaterThan(0);
         expect(new Set(list.value).size).toBe(list.value.length);
       } else {
-        expect(list.error.sentence).toMatch(/^[^\n]{10,}$/);
+        expect(list.error.message).toMatch(/^[^\n]{10,}$/);
       }
     }),
   );

@@ -3,18 +3,18 @@ import fc from 'fast-check';
 import {
   decodeNodes,
   encodeNodes,
-  jointSets,
+  intersectNodeSets,
   mayRunOn,
-  setsText,
+  formatNodeSets,
   withNodes,
   type NodeSets,
 } from '../../../proto/node-sets';
 
 const node = fc.integer({ min: 1, max: 255 });
-const aSet = fc.uniqueArray(node, { minLength: 1, maxLength: 10 });
-const someSets: fc.Arbitrary<NodeSets> = fc.record({
-  allow: fc.option(aSet, { nil: undefined }),
-  deny: fc.option(aSet, { nil: undefined }),
+const anyNodeSet = fc.uniqueArray(node, { minLength: 1, maxLength: 10 });
+const anyNodeSets: fc.Arbitrary<NodeSets> = fc.record({
+  allow: fc.option(anyNodeSet, { nil: undefined }),
+  deny: fc.option(anyNodeSet, { nil: undefined }),
 });
 const nameOf = (id: number): string => `n${id}`;
 
@@ -26,12 +26,12 @@ test.each<[NodeSets, boolean]>([
   [{ deny: [1] }, true],
   [{ allow: [2], deny: [2] }, false],
   [{ allow: [] }, false],
-])('%j: node 2 is %s', (sets, may) => expect(mayRunOn(sets, 2)).toBe(may));
+])('%j: node 2 is %s', (sets, isAllowed) => expect(mayRunOn(sets, 2)).toBe(isAllowed));
 
 test('what moves as one may run where each of it may', () => {
   fc.assert(
-    fc.property(fc.array(someSets, { maxLength: 4 }), node, (sets, id) => {
-      expect(mayRunOn(jointSets(sets), id)).toBe(sets.every((one) => mayRunOn(one, id)));
+    fc.property(fc.array(anyNodeSets, { maxLength: 4 }), node, (sets, id) => {
+      expect(mayRunOn(intersectNodeSets(sets), id)).toBe(sets.every((nodeSets) => mayRunOn(nodeSets, id)));
     }),
   );
 });
@@ -46,14 +46,14 @@ test('all 255 nodes can be written down and read back, in few characters', () =>
 });
 
 test('one set is replaced, the other stays, and a word takes it back', () => {
-  const known = [1, 2, 3];
-  const allowed = withNodes({ deny: [1] }, 'allow', '3,2,3', known);
+  const knownNodes = [1, 2, 3];
+  const allowed = withNodes({ deny: [1] }, 'allow', '3,2,3', knownNodes);
   expect(allowed).toEqual({ ok: true, value: { deny: [1], allow: [2, 3] } });
-  expect(withNodes({ allow: [2], deny: [1] }, 'deny', 'none', known)).toEqual({
+  expect(withNodes({ allow: [2], deny: [1] }, 'deny', 'none', knownNodes)).toEqual({
     ok: true,
     value: { allow: [2] },
   });
-  expect(withNodes({ allow: [2], deny: [1] }, 'allow', 'all', known)).toEqual({
+  expect(withNodes({ allow: [2], deny: [1] }, 'allow', 'all', knownNodes)).toEqual({
     ok: true,
     value: { deny: [1] },
   });
@@ -64,15 +64,15 @@ test.each([
   ['deny', '1,2,3', 'no node would be left that it may run on: allow another one, or deny fewer'],
   ['deny', '7', 'there is no node 7'],
   ['allow', 'none', 'there is no node NaN'],
-] as const)('%s %s is refused where 1 is denied', (which, spec, sentence) => {
+] as const)('%s %s is refused where 1 is denied', (which, spec, message) => {
   expect(withNodes({ deny: [1] }, which, spec, [1, 2, 3])).toEqual({
     ok: false,
-    error: { kind: 'bad-input', sentence },
+    error: { kind: 'bad-input', message },
   });
 });
 
 test('they are told in words', () => {
-  expect(setsText({}, nameOf)).toBeUndefined();
-  expect(setsText({ allow: [2, 3] }, nameOf)).toBe('allows only n2, n3');
-  expect(setsText({ allow: [2], deny: [1, 3] }, nameOf)).toBe('allows only n2 and denies n1, n3');
+  expect(formatNodeSets({}, nameOf)).toBeUndefined();
+  expect(formatNodeSets({ allow: [2, 3] }, nameOf)).toBe('allows only n2, n3');
+  expect(formatNodeSets({ allow: [2], deny: [1, 3] }, nameOf)).toBe('allows only n2 and denies n1, n3');
 });

@@ -1,19 +1,19 @@
 // What is refused of a message before anybody reads it, and that nothing is that real ones say.
-import { nonsenseIn, requestTypes } from '../../../proto/nonsense';
+import { validateMessage, requestTypes } from '../../../proto/nonsense';
 
-const unit = { pid: 131_172, incarnation: 1, move: 12 };
+const unit = { pid: 131_172, generation: 1, migrationId: 12 };
 
 test.each<[string, object, string | undefined]>([
   ['UnitRef', unit, undefined],
   ['UnitRef', { ...unit, pid: 2 ** 30 }, 'pid is no PID'],
-  ['UnitRef', { ...unit, move: NaN }, 'move is no number of an attempt'],
-  ['UnitRef', { ...unit, move: 0.5 }, 'move is no number of an attempt'],
+  ['UnitRef', { ...unit, migrationId: NaN }, 'move is no number of an attempt'],
+  ['UnitRef', { ...unit, migrationId: 0.5 }, 'move is no number of an attempt'],
   [
     'PrepareRequest',
     {
       description: {
-        unit,
-        members: [{ pid: 131_172, args: ['a', ''] }],
+        tree: unit,
+        processes: [{ pid: 131_172, args: ['a', ''] }],
         files: [{ path: '/a', inode: 2 ** 64 }],
       },
       limitRunnable: Infinity,
@@ -22,12 +22,12 @@ test.each<[string, object, string | undefined]>([
   ], // some file systems number so
   [
     'PrepareRequest',
-    { description: { unit, members: [{ pid: 131_172, args: ['a\0b'] }] } },
+    { description: { tree: unit, members: [{ pid: 131_172, args: ['a\0b'] }] } },
     'description.members.args has a zero in it',
   ],
   [
     'PrepareRequest',
-    { description: { unit, criuVersion: 'x'.repeat(131_073) } },
+    { description: { tree: unit, criuVersion: 'x'.repeat(131_073) } },
     'description.criuVersion is too long',
   ],
   ['PrepareRequest', { limitRunnable: NaN }, 'limitRunnable is no number'],
@@ -39,10 +39,10 @@ test.each<[string, object, string | undefined]>([
   ['ListRequest', { pids: new Array(65_537).fill(1) }, 'pids has too many entries'],
   ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined], // the alias of a process from before krg
   // a user may have any number
-  ['ActRequest', { act: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
+  ['ActRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
   ['Empty', {}, undefined],
-])('%s %j: %j', (type, message, why) => {
-  expect(nonsenseIn(type, message)).toBe(why);
+])('%s %j: %j', (type, message, expectedError) => {
+  expect(validateMessage(type, message)).toBe(expectedError);
 });
 
 test('the messages of every call are known', () => {

@@ -6,19 +6,19 @@ import {
   alias,
   guestRange,
   homeNode,
-  isBornInGuest,
+  isGuestRangePid,
   isClusterPid,
   isNodeId,
   localPart,
-  nativeRange,
+  localRange,
   parseAlias,
-  mostNodes,
-  nativePid,
+  maxNodes,
+  localPid,
   pidMax,
   setClusterSize,
 } from '../../../proto/pid';
 
-const aNode = fc.integer({ min: MIN_NODE, max: 63 });
+const anyNode = fc.integer({ min: MIN_NODE, max: 63 });
 const anyPid = fc.integer({ min: 0, max: pidMax() - 1 });
 
 afterEach(() => setClusterSize(63));
@@ -26,7 +26,7 @@ afterEach(() => setClusterSize(63));
 test.each(CLUSTER_SIZES)('a cluster for %i nodes fills the PIDs Linux has, exactly', (size) => {
   setClusterSize(size);
   expect(pidMax()).toBe(4_194_304);
-  expect(mostNodes()).toBe(size);
+  expect(maxNodes()).toBe(size);
   expect(guestRange(size).high).toBe(pidMax() - 1);
   expect(() => guestRange(size + 1)).toThrow(`not in 1..${size}`);
 });
@@ -35,7 +35,7 @@ test.each(CLUSTER_SIZES)('of %i nodes every range tells its home, and touches no
   setClusterSize(size);
   let last = 2 ** 22 / (size + 1) - 1; // of the processes from before krg
   for (let node = 1; node <= size; node += 1) {
-    for (const { low, high } of [nativeRange(node), guestRange(node)]) {
+    for (const { low, high } of [localRange(node), guestRange(node)]) {
       expect(low).toBeGreaterThan(last);
       expect([homeNode(low), homeNode(high)]).toEqual([node, node]);
       last = high;
@@ -44,33 +44,38 @@ test.each(CLUSTER_SIZES)('of %i nodes every range tells its home, and touches no
 });
 
 test("a process from before krg has an alias where its PID is another node's to give", () => {
-  expect(nativePid(2, 131_200)).toBe(131_200);
-  expect(nativePid(2, 300)).toBe(300);
-  expect(nativePid(2, 812_300)).toBe(alias(2, 812_300));
-  expect(nativePid(2, 2 * 65_536 + 40_000)).toBe(alias(2, 2 * 65_536 + 40_000)); // of the guest range
+  expect(localPid(2, 131_200)).toBe(131_200);
+  expect(localPid(2, 300)).toBe(300);
+  expect(localPid(2, 812_300)).toBe(alias(2, 812_300));
+  expect(localPid(2, 2 * 65_536 + 40_000)).toBe(alias(2, 2 * 65_536 + 40_000)); // of the guest range
 });
 
 test('node 1 gives out 65600 to 98303, and its guests 98304 to 131071', () => {
-  expect(nativeRange(1)).toEqual({ low: 65_600, high: 98_303 });
+  expect(localRange(1)).toEqual({ low: 65_600, high: 98_303 });
   expect(guestRange(1)).toEqual({ low: 98_304, high: 131_071 });
 });
 
 test('a PID is of the guest namespace of one node, or was born outside of any', () => {
   fc.assert(
-    fc.property(aNode, fc.integer({ min: 0, max: 65_535 }), aNode, (node, local, other) => {
-      expect(isBornInGuest(node * 65_536 + local, other)).toBe(local >= 32_768 && node === other);
+    fc.property(anyNode, fc.integer({ min: 0, max: 65_535 }), anyNode, (node, local, other) => {
+      expect(isGuestRangePid(node * 65_536 + local, other)).toBe(local >= 32_768 && node === other);
     }),
   );
 });
 
 test('every PID of a range tells its home', () => {
   fc.assert(
-    fc.property(aNode, fc.double({ min: 0, max: 1, noNaN: true }), fc.boolean(), (node, where, guest) => {
-      const { low, high } = guest ? guestRange(node) : nativeRange(node);
-      const pid = low + Math.floor(where * (high - low));
-      expect(homeNode(pid)).toBe(node);
-      expect(isClusterPid(pid)).toBe(true);
-    }),
+    fc.property(
+      anyNode,
+      fc.double({ min: 0, max: 1, noNaN: true }),
+      fc.boolean(),
+      (node, fraction, guest) => {
+        const { low, high } = guest ? guestRange(node) : localRange(node);
+        const pid = low + Math.floor(fraction * (high - low));
+        expect(homeNode(pid)).toBe(node);
+        expect(isClusterPid(pid)).toBe(true);
+      },
+    ),
   );
 });
 
@@ -93,12 +98,12 @@ test.each([-1, 1.5, Number.NaN, 4_194_304, Infinity])('%d is no PID at all', (pi
 
 test('an alias is above every PID and leads back', () => {
   fc.assert(
-    fc.property(aNode, anyPid, (node, pid) => {
-      const shown = alias(node, pid);
-      expect(shown).toBeGreaterThanOrEqual(pidMax());
-      expect(shown).toBeLessThan(2 ** 31);
-      expect(shown).toBe((node << 22) | pid);
-      expect(parseAlias(shown)).toEqual({ node, pid });
+    fc.property(anyNode, anyPid, (node, pid) => {
+      const aliasPid = alias(node, pid);
+      expect(aliasPid).toBeGreaterThanOrEqual(pidMax());
+      expect(aliasPid).toBeLessThan(2 ** 31);
+      expect(aliasPid).toBe((node << 22) | pid);
+      expect(parseAlias(aliasPid)).toEqual({ node, pid });
     }),
   );
 });
@@ -116,7 +121,7 @@ test('a plain PID, a fraction and a number above all aliases are no alias', () =
 test('an impossible node or PID is a broken invariant and throws', () => {
   for (const node of [0, 256, 1.5, -1, Number.NaN]) {
     expect(isNodeId(node)).toBe(false);
-    expect(() => nativeRange(node)).toThrow(/not in 1\.\.63/);
+    expect(() => localRange(node)).toThrow(/not in 1\.\.63/);
     expect(() => alias(node, 5)).toThrow(/not in 1\.\.63/);
   }
   expect(() => alias(1, pidMax())).toThrow(/22 bits/);

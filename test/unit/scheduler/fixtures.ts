@@ -1,7 +1,7 @@
 // Ready-made nodes, processes, news and views for scheduler tests. Every function takes what the test is
 // about.
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type SchedulerConfig } from '../../../scheduler/config/config';
-import type { BoardEntry, WireEntry } from '../../../scheduler/gossip/news';
+import type { LoadEntry, WireEntry } from '../../../scheduler/gossip/news';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
 import type { Decision } from '../../../scheduler/state/decisions';
 import type { NodeSample, ProcessSample } from '../../../scheduler/load/samples';
@@ -27,7 +27,7 @@ export const aNode = (node: Partial<NodeSample> = {}): NodeSample => ({
   speed: 1,
   freeMemoryBytes: 8 * GIB,
   totalMemoryBytes: 16 * GIB,
-  personPresent: false,
+  hasInteractiveUser: false,
   guests: 0,
   maxGuests: Infinity,
   ...node,
@@ -37,16 +37,16 @@ export const aProcess = (pid: number, process: Partial<ProcessSample> = {}): Pro
   pid,
   name: 'awk',
   load: 0.5,
-  movable: true,
+  migratable: true,
   rssBytes: 2 ** 20,
   arrivedAtMs: -60_000,
-  bornAtMs: -60_000,
-  moves: 0,
-  moveCostMs: 100,
+  startedAtMs: -60_000,
+  migrationCount: 0,
+  migrationCostMs: 100,
   ...process,
 });
 
-export const anEntry = (nodeId: number, entry: Partial<BoardEntry> = {}): BoardEntry => ({
+export const anEntry = (nodeId: number, entry: Partial<LoadEntry> = {}): LoadEntry => ({
   nodeId,
   name: `n${nodeId}`,
   bootEpoch: 1,
@@ -60,7 +60,7 @@ export const anEntry = (nodeId: number, entry: Partial<BoardEntry> = {}): BoardE
   freeMemoryBytes: 8 * GIB,
   totalMemoryBytes: 16 * GIB,
   degraded: false,
-  person: false,
+  interactive: false,
   admission: 'open',
   sampledAtMs: 0,
   ...entry,
@@ -74,7 +74,7 @@ export const aWireEntry = (nodeId: number, entry: Partial<WireEntry> = {}): Wire
 /** n1 as it sees itself with these processes, all busy, and these others, all alive. */
 export function aView(
   processes: readonly ProcessSample[],
-  others: readonly BoardEntry[],
+  peers: readonly LoadEntry[],
   view: Partial<ClusterView> = {},
 ): ClusterView {
   const runnable = processes.length;
@@ -83,48 +83,48 @@ export function aView(
     nodeName: 'n1',
     node: aNode({ runnable }),
     meanRunnable: runnable,
-    lastingRunnable: runnable,
-    comingRunnable: runnable,
-    lastBirthAtMs: -Infinity,
-    turn: 1,
+    sustainedRunnable: runnable,
+    projectedRunnable: runnable,
+    lastPlacementAtMs: -Infinity,
+    lastChosenNode: 1,
     leaving: new Set(),
     processes,
     smoothedLoads: new Map(processes.map(({ pid, load }) => [pid, load])),
-    refusals: new Map(),
-    board: new Map(others.map((entry) => [entry.nodeId, entry])),
-    members: new Map(others.map(({ nodeId }) => [nodeId, 'alive'])),
-    expectations: new Map(),
-    shunned: new Map(),
+    processBackoffs: new Map(),
+    loadTable: new Map(peers.map((entry) => [entry.nodeId, entry])),
+    members: new Map(peers.map(({ nodeId }) => [nodeId, 'alive'])),
+    assumedLoads: new Map(),
+    nodeBackoffs: new Map(),
     ...view,
   };
 }
 
 /** As many processes that want a whole CPU of a node with one. */
-export const hogs = (count: number, more: Partial<ProcessSample> = {}): ProcessSample[] =>
+export const busyProcesses = (count: number, overrides: Partial<ProcessSample> = {}): ProcessSample[] =>
   Array.from({ length: count }, (_, index) =>
-    aProcess(65_601 + index, { load: 1 / count, cpuMs: 20_000, ...more }),
+    aProcess(65_601 + index, { load: 1 / count, cpuMs: 20_000, ...overrides }),
   );
 
 /** The decision of this kind among these; throws when there is none. */
-export function theOne<K extends Decision['kind']>(
+export function findDecision<K extends Decision['kind']>(
   decisions: readonly Decision[],
   kind: K,
 ): Extract<Decision, { kind: K }> {
-  const found = decisions.find(
+  const match = decisions.find(
     (decision): decision is Extract<Decision, { kind: K }> => decision.kind === kind,
   );
-  if (found === undefined) throw new Error(`no ${kind} among ${JSON.stringify(decisions)}`);
-  return found;
+  if (match === undefined) throw new Error(`no ${kind} among ${JSON.stringify(decisions)}`);
+  return match;
 }
 
-export const kinds = (decisions: readonly Decision[]): string[] => decisions.map(({ kind }) => kind);
+export const kindsOf = (decisions: readonly Decision[]): string[] => decisions.map(({ kind }) => kind);
 
 // What is told names a part of a board: listed, for tests to look at.
-const spelledOut = (decision: Decision): Decision =>
+const withListedEntries = (decision: Decision): Decision =>
   decision.kind === 'gossip' ? { ...decision, entries: [...decision.entries] } : decision;
 
 /** A scheduler with a clock that a test moves by hand. */
-export class Driver {
+export class SchedulerDriver {
   now = 0;
 
   constructor(
@@ -137,11 +137,11 @@ export class Driver {
     this.now += afterMs;
     const next = step(this.state, event, this.now, this.rng);
     this.state = next.state;
-    return next.decisions.map(spelledOut);
+    return next.decisions.map(withListedEntries);
   }
 
   /** A second passes with these processes, all busy on one CPU; the others tell anew what they told last. */
-  second(processes: readonly ProcessSample[], node: Partial<NodeSample> = {}): readonly Decision[] {
+  sampleSecond(processes: readonly ProcessSample[], node: Partial<NodeSample> = {}): readonly Decision[] {
     return this.send(
       { kind: 'sample', node: aNode({ runnable: processes.length, ...node }), processes },
       1_000,
@@ -154,8 +154,8 @@ export class Driver {
   }
 
   /** Node n says now, as its next word, that it has so many runnable. */
-  hear(nodeId: number, upperRunnable: number, entry: Partial<WireEntry> = {}): readonly Decision[] {
-    const seq = (this.state.board.get(nodeId)?.seq ?? 0) + 1;
+  receiveLoad(nodeId: number, upperRunnable: number, entry: Partial<WireEntry> = {}): readonly Decision[] {
+    const seq = (this.state.loadTable.get(nodeId)?.seq ?? 0) + 1;
     return this.send({
       kind: 'gossip',
       from: nodeId,

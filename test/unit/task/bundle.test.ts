@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { bundleTask } from '../../../task/bundle';
 
-const folder = mkdtempSync(join(tmpdir(), 'krg-bundle-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), 'krg-bundle-'));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const write = (path: string, text: string): string => {
-  const file = join(folder, path);
+  const file = join(directory, path);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, text);
   return file;
@@ -16,15 +16,15 @@ const write = (path: string, text: string): string => {
 
 test('a program becomes one file, the same wherever it lies', async () => {
   const hashes = new Set<string>();
-  for (const place of ['one', 'deep/er/two']) {
-    write(`${place}/node_modules/left/index.js`, 'module.exports = (text) => text.padStart(9);');
+  for (const subdirectory of ['one', 'deep/er/two']) {
+    write(`${subdirectory}/node_modules/left/index.js`, 'module.exports = (text) => text.padStart(9);');
     write(
-      `${place}/part.mjs`,
+      `${subdirectory}/part.mjs`,
       'import left from "left"; import { readFileSync } from "node:fs"; export const part = () => left(String(readFileSync));',
     );
     const bundle = await bundleTask(
       write(
-        `${place}/main.ts`,
+        `${subdirectory}/main.ts`,
         'import { defineTask } from "krg/task"; import { part } from "./part.mjs"; export default defineTask({ init: (): number => 1, run: part });',
       ),
     );
@@ -47,5 +47,5 @@ test('what cannot become a task is refused in a sentence', async () => {
   await expect(bundleTask(write('bad/three.js', '\nimport "absent"'))).rejects.toThrow(
     'three.js:2: Could not resolve "absent"',
   );
-  await expect(bundleTask(join(folder, 'none.ts'))).rejects.toThrow(/^there is no file .*none\.ts/);
+  await expect(bundleTask(join(directory, 'none.ts'))).rejects.toThrow(/^there is no file .*none\.ts/);
 });

@@ -1,27 +1,28 @@
 // Messages between a runner and whoever started it.
 import {
   encodeMessage,
-  isFromRunner,
+  isValidRunnerMessage,
   MessageReader,
-  MOST_SAID_BYTES,
-  withShortTexts,
+  MAX_RUNNER_JSON_BYTES,
+  truncateTexts,
   type FromRunner,
 } from '../../../task/messages';
-import { argument, printed } from '../../../task/printed';
+import { parseArgument, formatResult } from '../../../task/printed';
 
 test('messages come out whole however their bytes are cut', () => {
-  const said = [
+  const sent = [
     { type: 'began' },
-    { type: 'checkpoint', sealed: Buffer.from('abcdef'), outputBytes: 3, reason: 'move', stopped: true },
+    { type: 'checkpoint', sealed: Buffer.from('abcdef'), outputBytes: 3, reason: 'move', isStopped: true },
     { type: 'checkpoint', sealed: Buffer.alloc(0), outputBytes: 0, reason: 'start', stopped: false },
     { type: 'late', ms: 7 },
   ];
-  const bytes = Buffer.concat(said.flatMap(encodeMessage));
+  const bytes = Buffer.concat(sent.flatMap(encodeMessage));
   for (let step = 1; step <= bytes.length; step++) {
     const reader = new MessageReader<FromRunner>();
-    const heard = [];
-    for (let at = 0; at < bytes.length; at += step) heard.push(...reader.push(bytes.subarray(at, at + step)));
-    expect(heard).toEqual(said);
+    const received = [];
+    for (let offset = 0; offset < bytes.length; offset += step)
+      received.push(...reader.push(bytes.subarray(offset, offset + step)));
+    expect(received).toEqual(sent);
   }
 });
 
@@ -35,15 +36,15 @@ test('impossible lengths are errors, not a wait for gigabytes', () => {
 
 test('a runner says its texts cut to what the agent reads of them', () => {
   const text = '\u0001'.repeat(2 ** 20);
-  const said = { type: 'failed', message: text, stack: text, began: true };
-  const read = (message: typeof said): unknown[] =>
-    new MessageReader(undefined, MOST_SAID_BYTES).push(Buffer.concat(encodeMessage(message)));
-  expect(() => read(said)).toThrow('is impossible');
-  expect(read(withShortTexts(said))).toHaveLength(1);
+  const sent = { type: 'failed', message: text, stack: text, began: true };
+  const read = (message: typeof sent): unknown[] =>
+    new MessageReader(undefined, MAX_RUNNER_JSON_BYTES).push(Buffer.concat(encodeMessage(message)));
+  expect(() => read(sent)).toThrow('is impossible');
+  expect(read(truncateTexts(sent))).toHaveLength(1);
 });
 
 test('what no runner says is not heard', () => {
-  expect(isFromRunner({ type: 'late', ms: 1 })).toBe(true);
+  expect(isValidRunnerMessage({ type: 'late', ms: 1 })).toBe(true);
   for (const message of [
     { type: 'exit' },
     { type: 'error' },
@@ -51,7 +52,7 @@ test('what no runner says is not heard', () => {
     { type: 'late', ms: '1' },
     { type: 'checkpoint', sealed: {}, outputBytes: 1, reason: 'move', stopped: true },
   ]) {
-    expect(isFromRunner(message)).toBe(false);
+    expect(isValidRunnerMessage(message)).toBe(false);
   }
 });
 
@@ -70,7 +71,7 @@ test.each([
   [new Float64Array([1, 2.5]), '[1,2.5]'],
   [self, '<ref *1> { self: [Circular *1] }'],
 ])('%#: a result is printed as its user reads it', (result, text) => {
-  expect(printed(result)).toBe(text);
+  expect(formatResult(result)).toBe(text);
 });
 
 test.each([
@@ -83,6 +84,6 @@ test.each([
   ['007', '007'],
   ['12345678901234567890', '12345678901234567890'],
   ['', ''],
-])('the word %s of the command line', (word, value) => {
-  expect(argument(word)).toEqual(value);
+])('the word %s of the command line', (arg, value) => {
+  expect(parseArgument(arg)).toEqual(value);
 });

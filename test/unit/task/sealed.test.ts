@@ -1,59 +1,66 @@
 // Signed checkpoints of tasks: damaged, forged, and by other versions.
 import fc from 'fast-check';
-import { HEAD_BYTES, deriveKey, open, seal, sign, unseal } from '../../../task/sealed';
+import {
+  HEADER_BYTES,
+  deriveKey,
+  verifyCheckpoint,
+  seal,
+  signCheckpoint,
+  unseal,
+} from '../../../task/sealed';
 import { mulberry32 } from '../../helpers/random';
 
 const key = deriveKey(Buffer.from('secret of a cluster'), 'uid 1000');
 const bundleHash = 'ab'.repeat(32);
-const sealed = seal({ i: 1, name: 'x'.repeat(300) }, { key, bundleHash, incarnation: 3 });
+const signed = seal({ i: 1, name: 'x'.repeat(300) }, { key, bundleHash, generation: 3 });
 
 test('a checkpoint says who wrote it and gives the state again', () => {
-  expect(unseal(sealed, { key })).toEqual({
+  expect(unseal(signed, { key })).toEqual({
     ok: true,
     value: {
       state: { i: 1, name: 'x'.repeat(300) },
       bundleHash,
-      incarnation: 3,
+      generation: 3,
       writer: { node: process.versions.node, v8: process.versions.v8 },
     },
   });
 });
 
 test('each kind of no is told apart', () => {
-  const changed = (at: number): Buffer => {
-    const bytes = Buffer.from(sealed);
-    bytes[at] = (bytes[at] ?? 0) ^ 1;
+  const flipBitAt = (offset: number): Buffer => {
+    const bytes = Buffer.from(signed);
+    bytes[offset] = (bytes[offset] ?? 0) ^ 1;
     return bytes;
   };
-  const sentenceOf = (bytes: Buffer, by = key): string | undefined => {
-    const opened = open(bytes, { key: by });
-    return opened.ok ? undefined : opened.error.sentence;
+  const errorMessageOf = (bytes: Buffer, verifyKey = key): string | undefined => {
+    const opened = verifyCheckpoint(bytes, { key: verifyKey });
+    return opened.ok ? undefined : opened.error.message;
   };
-  expect(sentenceOf(Buffer.from('{}'))).toBe('this is no checkpoint of a task');
-  expect(sentenceOf(changed(8 + 1))).toMatch(
+  expect(errorMessageOf(Buffer.from('{}'))).toBe('this is no checkpoint of a task');
+  expect(errorMessageOf(flipBitAt(8 + 1))).toMatch(
     /^the checkpoint has format 257, and this krg reads formats up to 1/,
   );
-  expect(sentenceOf(sealed, deriveKey(Buffer.from('secret of a cluster'), 'uid 1001'))).toMatch(
+  expect(errorMessageOf(signed, deriveKey(Buffer.from('secret of a cluster'), 'uid 1001'))).toMatch(
     /^the checkpoint was not written by this cluster/,
   );
-  expect(sentenceOf(changed(24))).toMatch(/^the checkpoint was not written by this cluster/);
-  expect(sentenceOf(changed(HEAD_BYTES + 9))).toMatch(/^the checkpoint is damaged/);
-  expect(sentenceOf(sealed.subarray(0, -1))).toMatch(
+  expect(errorMessageOf(flipBitAt(24))).toMatch(/^the checkpoint was not written by this cluster/);
+  expect(errorMessageOf(flipBitAt(HEADER_BYTES + 9))).toMatch(/^the checkpoint is damaged/);
+  expect(errorMessageOf(signed.subarray(0, -1))).toMatch(
     /^the checkpoint is damaged: it should have \d+ bytes of state, and has \d+$/,
   );
 });
 
 test('what a newer V8 wrote is refused by both versions', () => {
-  const newer = Buffer.from(sealed);
-  newer[HEAD_BYTES + 1] = 99; // the version V8 gives its format
-  const opened = open(
-    sign(newer, { key, bundleHash, incarnation: 3, writer: { node: '40.1.0', v8: '20.1' } }),
+  const newer = Buffer.from(signed);
+  newer[HEADER_BYTES + 1] = 99; // the version V8 gives its format
+  const opened = verifyCheckpoint(
+    signCheckpoint(newer, { key, bundleHash, generation: 3, writer: { node: '40.1.0', v8: '20.1' } }),
     { key, reader: { node: '20.0.0', v8: '11.3' } },
   );
   expect(opened).toMatchObject({
     ok: false,
     error: {
-      sentence: expect.stringContaining(
+      message: expect.stringContaining(
         'written by Node.js 40.1.0 (V8 20.1), and Node.js 20.0.0 (V8 11.3) here is too old',
       ) as string,
     },
@@ -62,31 +69,31 @@ test('what a newer V8 wrote is refused by both versions', () => {
 
 test('of 100,000 checkpoints that were damaged or forged none is taken', () => {
   const random = mulberry32(1);
-  const below = (limit: number): number => Math.floor(random() * limit);
-  const forger = Buffer.alloc(32, 9);
-  const ways: ReadonlyArray<(bytes: Buffer) => Buffer> = [
+  const randomBelow = (limit: number): number => Math.floor(random() * limit);
+  const forgerKey = Buffer.alloc(32, 9);
+  const corruptions: ReadonlyArray<(bytes: Buffer) => Buffer> = [
     (bytes) => {
-      const at = below(bytes.length);
-      bytes[at] = (bytes[at] ?? 0) ^ (1 + below(255));
+      const offset = randomBelow(bytes.length);
+      bytes[offset] = (bytes[offset] ?? 0) ^ (1 + randomBelow(255));
       return bytes;
     },
-    (bytes) => bytes.subarray(0, below(bytes.length)),
-    (bytes) => Buffer.concat([bytes, Buffer.alloc(1 + below(9))]),
+    (bytes) => bytes.subarray(0, randomBelow(bytes.length)),
+    (bytes) => Buffer.concat([bytes, Buffer.alloc(1 + randomBelow(9))]),
     (bytes) => {
-      bytes.writeUInt32LE(below(2 ** 32), below(bytes.length - 4));
+      bytes.writeUInt32LE(randomBelow(2 ** 32), randomBelow(bytes.length - 4));
       return bytes;
     },
-    (bytes) => sign(bytes, { key: forger, bundleHash, incarnation: below(9) }),
+    (bytes) => signCheckpoint(bytes, { key: forgerKey, bundleHash, generation: randomBelow(9) }),
   ];
-  let taken = 0;
+  let acceptedCount = 0;
   for (let round = 0; round < 100_000; round++) {
-    const bytes = ways[round % ways.length]?.(Buffer.from(sealed)) ?? sealed;
-    if (open(bytes, { key }).ok && !bytes.equals(sealed)) taken++;
+    const bytes = corruptions[round % corruptions.length]?.(Buffer.from(signed)) ?? signed;
+    if (verifyCheckpoint(bytes, { key }).ok && !bytes.equals(signed)) acceptedCount++;
   }
-  expect(taken).toBe(0);
+  expect(acceptedCount).toBe(0);
 }, 30_000);
 
-const few = { maxLength: 4 };
+const shortLength = { maxLength: 4 };
 const leaf = fc.oneof(
   fc.string(),
   fc.double(),
@@ -96,20 +103,20 @@ const leaf = fc.oneof(
   fc.constant(null),
   fc.date(),
   fc.constant(/a+b/giu),
-  fc.uint8Array(few),
-  fc.float64Array(few),
-  fc.uint8Array(few).map((bytes) => Buffer.from(bytes)),
-  fc.uint8Array(few).map((bytes) => bytes.buffer),
+  fc.uint8Array(shortLength),
+  fc.float64Array(shortLength),
+  fc.uint8Array(shortLength).map((bytes) => Buffer.from(bytes)),
+  fc.uint8Array(shortLength).map((bytes) => bytes.buffer),
 );
 const { state: anyState } = fc.letrec<{ state: unknown }>((tie) => ({
   state: fc.oneof(
     { maxDepth: 3 },
     leaf,
-    fc.array(tie('state'), few),
+    fc.array(tie('state'), shortLength),
     fc.sparseArray(tie('state'), { maxNumElements: 4 }),
-    fc.dictionary(fc.string(few), tie('state'), { maxKeys: 4 }),
-    fc.array(fc.tuple(tie('state'), tie('state')), few).map((entries) => new Map(entries)),
-    fc.array(tie('state'), few).map((values) => new Set(values)),
+    fc.dictionary(fc.string(shortLength), tie('state'), { maxKeys: 4 }),
+    fc.array(fc.tuple(tie('state'), tie('state')), shortLength).map((entries) => new Map(entries)),
+    fc.array(tie('state'), shortLength).map((values) => new Set(values)),
   ),
 }));
 
@@ -117,11 +124,11 @@ const { state: anyState } = fc.letrec<{ state: unknown }>((tie) => ({
  * Objects in the order in which they are met, each once: the places at which they are met again make up the
  * identities.
  */
-function shapeOf(value: unknown, met = new Map<object, number>()): unknown {
+function shapeOf(value: unknown, visited = new Map<object, number>()): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  const known = met.get(value);
-  if (known !== undefined) return { again: known };
-  met.set(value, met.size);
+  const visitIndex = visited.get(value);
+  if (visitIndex !== undefined) return { again: visitIndex };
+  visited.set(value, visited.size);
   const name =
     Object.prototype.toString.call(value) +
     String(Object.getPrototypeOf(value) === null) +
@@ -133,28 +140,31 @@ function shapeOf(value: unknown, met = new Map<object, number>()): unknown {
   if (name.startsWith('[object Map]'))
     return [
       name,
-      [...(value as Map<unknown, unknown>)].map(([key, inner]) => [shapeOf(key, met), shapeOf(inner, met)]),
+      [...(value as Map<unknown, unknown>)].map(([key, inner]) => [
+        shapeOf(key, visited),
+        shapeOf(inner, visited),
+      ]),
     ];
   if (name.startsWith('[object Set]'))
-    return [name, [...(value as Set<unknown>)].map((inner) => shapeOf(inner, met))];
+    return [name, [...(value as Set<unknown>)].map((inner) => shapeOf(inner, visited))];
   if (name.startsWith('[object Date]')) return [name, (value as Date).getTime()];
   if (name.startsWith('[object RegExp]')) return [name, (value as RegExp).source];
-  return [name, Object.entries(value).map(([key, inner]) => [key, shapeOf(inner, met)])];
+  return [name, Object.entries(value).map(([key, inner]) => [key, shapeOf(inner, visited)])];
 }
 
 test('any state comes back the same, with its identities and cycles', () => {
   fc.assert(
     fc.property(
       fc.array(anyState, { minLength: 1, maxLength: 6 }),
-      fc.array(fc.tuple(fc.nat(), fc.nat()), few),
+      fc.array(fc.tuple(fc.nat(), fc.nat()), shortLength),
       (parts, ties) => {
         const state: { parts: unknown[]; ties: unknown[]; self?: unknown } = {
           parts,
-          ties: ties.map(([one, other]) => [parts[one % parts.length], parts[other % parts.length]]),
+          ties: ties.map(([left, right]) => [parts[left % parts.length], parts[right % parts.length]]),
         };
         state.self = new Map([[state, parts]]);
-        const back = unseal(seal(state, { key, bundleHash, incarnation: 0 }), { key });
-        expect(back.ok && shapeOf(back.value.state)).toEqual(shapeOf(state));
+        const restored = unseal(seal(state, { key, bundleHash, generation: 0 }), { key });
+        expect(restored.ok && shapeOf(restored.value.state)).toEqual(shapeOf(state));
       },
     ),
     { numRuns: 100 },

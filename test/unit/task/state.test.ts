@@ -41,44 +41,44 @@ class Point {
   }
 }
 
-const parsers = codec({
+const parserCodec = codec({
   type: Parser,
   toState: ({ left, owner }) => ({ left, owner }),
   fromState: ({ left, owner }) => new Parser(left, owner),
 });
 
 test('identities, cycles and shared memory are as they were', () => {
-  const one: { self?: object; both: Map<object, object>; wide: Float64Array; bytes: Uint8Array } = {
+  const original: { self?: object; both: Map<object, object>; wide: Float64Array; bytes: Uint8Array } = {
     both: new Map(),
     wide: new Float64Array([1, 2]),
     bytes: new Uint8Array(0),
   };
-  one.self = one;
-  one.bytes = new Uint8Array(one.wide.buffer, 8);
-  one.both.set(one, one.both);
-  const back = again(one);
-  expect(back.self).toBe(back);
-  expect(back.both.get(back)).toBe(back.both);
-  expect(back.bytes.buffer).toBe(back.wide.buffer);
-  expect([back.bytes.byteOffset, back.wide[1]]).toEqual([8, 2]);
+  original.self = original;
+  original.bytes = new Uint8Array(original.wide.buffer, 8);
+  original.both.set(original, original.both);
+  const restored = again(original);
+  expect(restored.self).toBe(restored);
+  expect(restored.both.get(restored)).toBe(restored.both);
+  expect(restored.bytes.buffer).toBe(restored.wide.buffer);
+  expect([restored.bytes.byteOffset, restored.wide[1]]).toEqual([8, 2]);
 });
 
 test('what v8 makes something else of is put right', () => {
   const found = /b/g;
   found.exec('abab');
-  const back = again({
+  const restored = again({
     bare: Object.assign(Object.create(null) as object, { a: 1 }),
     text: Buffer.from('krg'),
     found,
     where: new URL('http://a.b/c'),
     why: new RangeError('far', { cause: new Error('near') }),
   });
-  expect(Object.getPrototypeOf(back.bare)).toBeNull();
-  expect(back.text.toString('hex')).toBe('6b7267');
-  expect(back.found.exec('abab')?.index).toBe(3);
-  expect(back.where.pathname).toBe('/c');
-  expect(back.why).toBeInstanceOf(RangeError);
-  expect(back.why.cause).toMatchObject({
+  expect(Object.getPrototypeOf(restored.bare)).toBeNull();
+  expect(restored.text.toString('hex')).toBe('6b7267');
+  expect(restored.found.exec('abab')?.index).toBe(3);
+  expect(restored.where.pathname).toBe('/c');
+  expect(restored.why).toBeInstanceOf(RangeError);
+  expect(restored.why.cause).toMatchObject({
     message: 'near',
     stack: expect.stringContaining('state.test.ts') as string,
   });
@@ -87,7 +87,7 @@ test('what v8 makes something else of is put right', () => {
 test('instances come back through their codecs, one for one, in place', () => {
   const parser = new Parser('abc');
   parser.next();
-  const back = again(
+  const restored = again(
     {
       first: parser,
       again: new Map([
@@ -95,26 +95,26 @@ test('instances come back through their codecs, one for one, in place', () => {
         [new Parser('z'), new Set()],
       ]),
     },
-    [parsers, Point],
+    [parserCodec, Point],
   );
-  expect([...back.again.keys()][0]).toBe(back.first);
-  expect(back.first.next()).toBe('b');
-  const [point, same] = [...(back.again.get(back.first) ?? [])];
+  expect([...restored.again.keys()][0]).toBe(restored.first);
+  expect(restored.first.next()).toBe('b');
+  const [point, same] = [...(restored.again.get(restored.first) ?? [])];
   expect(point).toEqual(new Point(1, 2));
-  expect(same).toBe(back.first);
+  expect(same).toBe(restored.first);
 });
 
 test('an instance may know the state it is in, and one that contains itself is refused', () => {
   const owner: { parser?: Parser } = {};
   owner.parser = new Parser('abc', owner);
-  const back = again(owner, [parsers]);
-  expect(back.parser?.owner).toBe(back);
-  expect(() => again({ first: owner.parser }, [parsers])).toThrow(
+  const restored = again(owner, [parserCodec]);
+  expect(restored.parser?.owner).toBe(restored);
+  expect(() => again({ first: owner.parser }, [parserCodec])).toThrow(
     'an instance of Parser in the state contains itself through toState()',
   );
 });
 
-const refused: ReadonlyArray<[unknown, string]> = [
+const invalidStates: ReadonlyArray<[unknown, string]> = [
   [
     { queue: [0, 1, 2, { parser: new Parser('') }] },
     'state.queue[3].parser is an instance of Parser: give it a toState/fromState pair',
@@ -159,8 +159,8 @@ const refused: ReadonlyArray<[unknown, string]> = [
   [() => 1, 'state is a function'],
 ];
 
-test.each(refused)('%#: what would be lost is refused with its path', (state, sentence) => {
-  expect(() => new StateFormat().write(state)).toThrow(sentence);
+test.each(invalidStates)('%#: what would be lost is refused with its path', (state, expectedMessage) => {
+  expect(() => new StateFormat().write(state)).toThrow(expectedMessage);
 });
 
 test('what toState() gives is looked at as well; two codecs of one name are refused', () => {
@@ -168,7 +168,7 @@ test('what toState() gives is looked at as well; two codecs of one name are refu
   expect(() => new StateFormat([bad]).write({ a: new Parser('') })).toThrow(
     /^what toState\(\) gave.*\.call is a function/,
   );
-  expect(() => new StateFormat([bad, parsers])).toThrow('two codecs are called Parser');
+  expect(() => new StateFormat([bad, parserCodec])).toThrow('two codecs are called Parser');
 });
 
 test('a chain too long for the stack is a sentence', () => {

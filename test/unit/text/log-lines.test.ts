@@ -1,6 +1,6 @@
 // Lines of the logs of several nodes merged and printed.
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../../text/log-lines';
-import { nameBookOf } from '../../../text/name-book';
+import { createNameResolver } from '../../../text/name-book';
 import { sampleEntry, sampleNode } from '../cli/samples';
 
 test('merges by time and keeps the order of each node when its clock was set back', () => {
@@ -22,22 +22,22 @@ test('an entry is fresh once, though the window of newest entries slides and nod
     never,
   ];
   const other = sampleEntry({ node: 2, text: 'a', timeMs: 0 });
-  expect(follower.fresh([a, b, other])).toEqual([a, other, b]);
-  expect(follower.fresh([a, b, other])).toEqual([]);
-  expect(follower.fresh([b, c])).toEqual([c]);
-  expect(follower.fresh([])).toEqual([]);
-  expect(follower.fresh([c, d, other])).toEqual([d]);
+  expect(follower.takeNew([a, b, other])).toEqual([a, other, b]);
+  expect(follower.takeNew([a, b, other])).toEqual([]);
+  expect(follower.takeNew([b, c])).toEqual([c]);
+  expect(follower.takeNew([])).toEqual([]);
+  expect(follower.takeNew([c, d, other])).toEqual([d]);
 });
 
 test('the same entry written twice in one millisecond is two entries', () => {
   const follower = new LogFollower();
   const entry = sampleEntry();
-  follower.fresh([entry]);
-  expect(follower.fresh([entry, { ...entry }])).toEqual([entry]);
+  follower.takeNew([entry]);
+  expect(follower.takeNew([entry, { ...entry }])).toEqual([entry]);
 });
 
 test('a line says when, where, what kind and what', () => {
-  const names = nameBookOf([sampleNode({ id: 1, name: 'alpha' })], () => new Map());
+  const names = createNameResolver([sampleNode({ id: 1, name: 'alpha' })], () => new Map());
   const line = formatEntry(sampleEntry({ timeMs: 1_000_000_123, kind: 'note', text: 'two\nlines' }), names);
   expect(line).toMatch(/^1970-01-1[123] \d\d:\d\d:40\.123 alpha note two\?lines$/);
   expect(formatEntry(sampleEntry({ node: 9 }), names)).toContain(' 9 note ');
@@ -48,7 +48,7 @@ test('the id of a move stands at the end, and tells its lines from others', () =
   expect(
     formatEntry(
       entry,
-      nameBookOf([sampleNode({ id: 1 })], () => new Map()),
+      createNameResolver([sampleNode({ id: 1 })], () => new Map()),
     ),
   ).toMatch(/ 65602 \(awk\) was not moved \[mk3\]$/);
   expect([isAbout('mk3', entry), isAbout('mk', entry), isAbout('mk3', sampleEntry({ text: 'mk3' }))]).toEqual(
@@ -64,6 +64,6 @@ test.each([
   ['65602', { text: 'waited 65602.5 s' }, false],
   ['5602', { text: '65602 ended' }, false],
   ['65602', { text: 'it ends with 65602.' }, true],
-])('of process %s: %j is %s', (pid, fields, is) => {
-  expect(isAbout(pid, sampleEntry(fields))).toBe(is);
+])('of process %s: %j is %s', (pid, fields, expected) => {
+  expect(isAbout(pid, sampleEntry(fields))).toBe(expected);
 });

@@ -3,7 +3,7 @@ import { formatCpuTime } from '../../../text/time';
 import { parsePasswd } from '../../../text/name-book';
 import { commandLine } from '../../../text/process-columns';
 import { layoutTable, type TableColumn } from '../../../text/table';
-import { cut, formatBytes, printable } from '../../../text/printable';
+import { truncate, formatBytes, printable } from '../../../text/printable';
 import { sampleProcess } from '../cli/samples';
 
 const NUMBER: TableColumn = { header: 'N', align: 'right' };
@@ -45,8 +45,8 @@ test('text from elsewhere cannot steer the terminal', () => {
 });
 
 test('characters are never cut in half', () => {
-  expect(cut('a😀b', 2)).toBe('a😀');
-  expect(cut('abc', 5)).toBe('abc');
+  expect(truncate('a😀b', 2)).toBe('a😀');
+  expect(truncate('abc', 5)).toBe('abc');
 });
 
 test.each([

@@ -10,30 +10,30 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasScreen, openBrowser } from '../../../web/browser';
-import { viewers } from '../../../web/krgview';
+import { hasDisplay, openBrowser } from '../../../web/browser';
+import { allowedUids } from '../../../web/krgview';
 import { eventually } from '../../helpers/eventually';
 
 const ADDRESS = 'http://127.0.0.1:80/#secret';
 
 test('the browser gets a private file, and no argument has the address', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'krg-browser-'));
-  const told = join(folder, 'told');
+  const directory = mkdtempSync(join(tmpdir(), 'krg-browser-'));
+  const outputFile = join(directory, 'told');
   writeFileSync(
-    join(folder, 'xdg-open'),
-    `#!/bin/sh\nstat -c %a "$1" > ${told}.new; cat "$1" >> ${told}.new; mv ${told}.new ${told}\n`,
+    join(directory, 'xdg-open'),
+    `#!/bin/sh\nstat -c %a "$1" > ${outputFile}.new; cat "$1" >> ${outputFile}.new; mv ${outputFile}.new ${outputFile}\n`,
   );
-  chmodSync(join(folder, 'xdg-open'), 0o755);
-  const remove = openBrowser(ADDRESS, { PATH: `${folder}:/usr/bin:/bin`, XDG_RUNTIME_DIR: folder });
+  chmodSync(join(directory, 'xdg-open'), 0o755);
+  const remove = openBrowser(ADDRESS, { PATH: `${directory}:/usr/bin:/bin`, XDG_RUNTIME_DIR: directory });
   await eventually(
-    () => Promise.resolve(existsSync(told)),
-    (isThere) => isThere,
+    () => Promise.resolve(existsSync(outputFile)),
+    (isPresent) => isPresent,
   );
-  const text = readFileSync(told, 'utf8');
+  const text = readFileSync(outputFile, 'utf8');
   expect(text).toMatch(/^600\n/);
   expect(text).toContain(`url=${ADDRESS}"`);
   remove();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 test.each(['/nonexistent', ''])('a runtime directory %j keeps nobody from the page', (XDG_RUNTIME_DIR) => {
@@ -47,8 +47,8 @@ test.each([
   [{ WAYLAND_DISPLAY: 'wayland-0' }, 1000, true],
   [{}, 1000, false],
   [{ DISPLAY: ':0' }, 0, false],
-])('with %j and uid %i there is a browser: %s', (environment, uid, isThere) => {
-  expect(hasScreen(environment, uid)).toBe(isThere);
+])('with %j and uid %i there is a browser: %s', (environment, uid, isPresent) => {
+  expect(hasDisplay(environment, uid)).toBe(isPresent);
 });
 
 test.each([
@@ -57,5 +57,5 @@ test.each([
   [{ SUDO_UID: '1000' }, 1001, [1001]],
   [{ SUDO_UID: 'anna' }, 0, [0]],
 ])('with %j and uid %i the browsers of %j may come in', (environment, uid, uids) => {
-  expect(viewers(environment, uid)).toEqual(uids);
+  expect(allowedUids(environment, uid)).toEqual(uids);
 });

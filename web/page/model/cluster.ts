@@ -2,74 +2,74 @@
 import type { EntryRow, FeedMessage, NodeRow, ProcessRow, ViewerRow } from '../../wire';
 
 /** CPUs; who wants less is not on the stage. */
-export const COMPUTES = 0.05;
+export const MIN_BUSY_DEMAND = 0.05;
 export const HUES = 6;
-const MOST_ENTRIES = 6_000;
-const NOBODY: ViewerRow = { name: '', node: 0, refused: {} };
+const MAX_ENTRIES = 6_000;
+const NO_VIEWER: ViewerRow = { name: '', node: 0, refused: {} };
 
 export class Cluster {
   readonly nodes = new Map<number, NodeRow>();
   readonly processes = new Map<number, ProcessRow>();
   entries: readonly EntryRow[] = [];
-  trouble = '';
-  viewer = NOBODY;
+  agentError = '';
+  viewer = NO_VIEWER;
   /** When something was heard last, and how far the server's clock is ahead of ours. */
-  heardMs = 0;
-  #aheadMs = 0;
+  lastUpdateMs = 0;
+  #clockOffsetMs = 0;
   readonly #hues = new Map<number, number>();
-  readonly #sent = new Map<number, number>();
+  readonly #pendingTargets = new Map<number, number>();
 
-  hear(message: FeedMessage, nowMs: number): void {
-    if (message.isWhole) {
+  apply(message: FeedMessage, nowMs: number): void {
+    if (message.isSnapshot) {
       this.nodes.clear();
       this.processes.clear();
     }
     // What has gone and come again is in both lists.
-    for (const id of message.nodesGone) this.nodes.delete(id);
-    for (const pid of message.gone) this.processes.delete(pid);
+    for (const id of message.removedNodes) this.nodes.delete(id);
+    for (const pid of message.removedPids) this.processes.delete(pid);
     for (const node of message.nodes) this.nodes.set(node.id, node);
     for (const process of message.processes) this.processes.set(process.pid, process);
-    if (message.entries.length > 0) this.remember(message.entries);
+    if (message.entries.length > 0) this.mergeEntries(message.entries);
     this.viewer = message.viewer ?? this.viewer;
-    this.trouble = message.trouble;
-    this.#aheadMs = message.nowMs - nowMs;
-    if (message.trouble === '') this.heardMs = nowMs;
+    this.agentError = message.agentError;
+    this.#clockOffsetMs = message.nowMs - nowMs;
+    if (message.agentError === '') this.lastUpdateMs = nowMs;
   }
 
   /** Has a process stand where it was sent, until it is there or `settle` says that it did not go. */
-  send(pid: number, node: number): void {
-    this.#sent.set(pid, node);
+  setPendingTarget(pid: number, node: number): void {
+    this.#pendingTargets.set(pid, node);
   }
 
-  settle(pid: number): void {
-    this.#sent.delete(pid);
+  clearPendingTarget(pid: number): void {
+    this.#pendingTargets.delete(pid);
   }
 
   /** All that is told one by one, and where it is or soon will be. */
   get shown(): ProcessRow[] {
     return [...this.processes.values()].map((process) => {
-      const node = this.#sent.get(process.pid) ?? process.node;
-      return node === process.node ? process : { ...process, node, isMoving: true };
+      const node = this.#pendingTargets.get(process.pid) ?? process.node;
+      return node === process.node ? process : { ...process, node, isMigrating: true };
     });
   }
 
   /** Entries of the journal, some of which may be known. */
-  remember(entries: readonly EntryRow[]): void {
+  mergeEntries(entries: readonly EntryRow[]): void {
     const nameOf = ({ timeMs, node, text }: EntryRow): string => `${timeMs} ${node} ${text}`;
     const all = new Map([...this.entries, ...entries].map((entry) => [nameOf(entry), entry]));
-    const inOrder = [...all.values()].sort((one, other) => one.timeMs - other.timeMs);
-    this.entries = inOrder.slice(-MOST_ENTRIES);
+    const inOrder = [...all.values()].sort((a, b) => a.timeMs - b.timeMs);
+    this.entries = inOrder.slice(-MAX_ENTRIES);
   }
 
   get ordered(): NodeRow[] {
-    return [...this.nodes.values()].sort((one, other) => one.id - other.id);
+    return [...this.nodes.values()].sort((a, b) => a.id - b.id);
   }
 
   /** A list that was asked for, with what is known since; those that compute most first. */
-  freshened(processes: readonly ProcessRow[]): ProcessRow[] {
+  withLatest(processes: readonly ProcessRow[]): ProcessRow[] {
     return processes
       .map((process) => this.processes.get(process.pid) ?? process)
-      .sort((one, other) => other.wants - one.wants || one.pid - other.pid);
+      .sort((a, b) => b.demand - a.demand || a.pid - b.pid);
   }
 
   name(id: number): string {
@@ -78,27 +78,27 @@ export class Cluster {
 
   /** What the cluster's clock says. */
   clock(nowMs: number): number {
-    return nowMs + this.#aheadMs;
+    return nowMs + this.#clockOffsetMs;
   }
 
   /**
    * Which homes have a colour: all of a small cluster; of a large one those that have most away, for as long as they
    * have any.
    */
-  colours(processes: Iterable<ProcessRow>): ReadonlyMap<number, number> {
+  colors(processes: Iterable<ProcessRow>): ReadonlyMap<number, number> {
     const hues = this.#hues;
     if (this.nodes.size <= HUES) {
       hues.clear();
       this.ordered.forEach(({ id }, index) => hues.set(id, index));
       return hues;
     }
-    const away = new Map<number, number>();
-    for (const { home, node, wants } of processes)
-      if (home !== node && wants > 0) away.set(home, (away.get(home) ?? 0) + wants);
-    for (const home of hues.keys()) if (!away.has(home)) hues.delete(home);
+    const remoteDemand = new Map<number, number>();
+    for (const { home, node, demand } of processes)
+      if (home !== node && demand > 0) remoteDemand.set(home, (remoteDemand.get(home) ?? 0) + demand);
+    for (const home of hues.keys()) if (!remoteDemand.has(home)) hues.delete(home);
     const taken = new Set(hues.values());
     const free = Array.from({ length: HUES }, (_, hue) => hue).filter((hue) => !taken.has(hue));
-    const waiting = [...away].filter(([home]) => !hues.has(home)).sort((one, other) => other[1] - one[1]);
+    const waiting = [...remoteDemand].filter(([home]) => !hues.has(home)).sort((a, b) => b[1] - a[1]);
     free.forEach((hue, index) => {
       const home = waiting[index]?.[0];
       if (home !== undefined) hues.set(home, hue);
@@ -108,47 +108,50 @@ export class Cluster {
 }
 
 /** One line of figures for the whole cluster. */
-export interface Sums {
+export interface ClusterTotals {
   readonly computing: number;
-  readonly away: number;
+  readonly remoteCount: number;
   readonly usedCpus: number;
   readonly cpus: number;
   /** Per cent; 100: every CPU has the same to do. */
   readonly balanced: number;
 }
 
-export function sumUp(nodes: readonly NodeRow[], processes: Iterable<ProcessRow>): Sums {
-  const there = nodes.filter(isThere);
-  const busy = [...processes].filter(({ wants }) => wants >= COMPUTES);
-  const loads = there.map(({ load, cpus }) => load / cpus);
+export function computeTotals(nodes: readonly NodeRow[], processes: Iterable<ProcessRow>): ClusterTotals {
+  const reachable = nodes.filter(isReachable);
+  const busy = [...processes].filter(({ demand }) => demand >= MIN_BUSY_DEMAND);
+  const loads = reachable.map(({ load, cpus }) => load / cpus);
   const mean = sum(loads) / Math.max(1, loads.length);
-  const apart = sum(loads.map((load) => Math.abs(load - mean)));
+  const deviation = sum(loads.map((load) => Math.abs(load - mean)));
   return {
     computing: busy.length,
-    away: busy.filter(({ home, node }) => home !== node).length,
-    usedCpus: Math.round(sum(there.map(({ load, cpus }) => Math.min(load, cpus)))),
-    cpus: sum(there.map(({ cpus }) => cpus)),
-    balanced: mean < COMPUTES ? 100 : Math.max(0, Math.round(100 * (1 - apart / (2 * loads.length * mean)))),
+    remoteCount: busy.filter(({ home, node }) => home !== node).length,
+    usedCpus: Math.round(sum(reachable.map(({ load, cpus }) => Math.min(load, cpus)))),
+    cpus: sum(reachable.map(({ cpus }) => cpus)),
+    balanced:
+      mean < MIN_BUSY_DEMAND
+        ? 100
+        : Math.max(0, Math.round(100 * (1 - deviation / (2 * loads.length * mean)))),
   };
 }
 
-export function isThere({ state }: NodeRow): boolean {
+export function isReachable({ state }: NodeRow): boolean {
   return state === 'online' || state === 'suspect';
 }
 
 /** How a node is, as a class for its looks and as a word; '' when there is nothing to say. */
 export interface Health {
-  readonly look: '' | 'gone' | 'suspect' | 'draining' | 'closed';
-  readonly word: string;
+  readonly className: '' | 'gone' | 'suspect' | 'draining' | 'closed';
+  readonly label: string;
 }
 
 export function healthOf({ state, admission, silentS }: NodeRow): Health {
-  if (state === 'dead' || state === 'left') return { look: 'gone', word: state };
-  if (state === 'unreachable') return { look: 'gone', word: 'not heard of' };
-  if (state === 'suspect') return { look: 'suspect', word: `silent ${silentS} s` };
-  if (admission === 'draining') return { look: 'draining', word: 'emptying' };
-  if (admission === 'blocked') return { look: 'closed', word: 'takes no guests' };
-  return { look: '', word: '' };
+  if (state === 'dead' || state === 'left') return { className: 'gone', label: state };
+  if (state === 'unreachable') return { className: 'gone', label: 'not heard of' };
+  if (state === 'suspect') return { className: 'suspect', label: `silent ${silentS} s` };
+  if (admission === 'draining') return { className: 'draining', label: 'emptying' };
+  if (admission === 'blocked') return { className: 'closed', label: 'takes no guests' };
+  return { className: '', label: '' };
 }
 
 export function sum(values: readonly number[]): number {
@@ -156,7 +159,11 @@ export function sum(values: readonly number[]): number {
 }
 
 /** Whether a process goes by these words, in lower case: its name, its PID, the nodes it is on and from. */
-export function isMeant({ comm, pid, home, node }: ProcessRow, words: string, cluster: Cluster): boolean {
+export function matchesQuery(
+  { comm, pid, home, node }: ProcessRow,
+  query: string,
+  cluster: Cluster,
+): boolean {
   const names = [cluster.name(home), cluster.name(node)].map((name) => name.toLowerCase());
-  return comm.toLowerCase().includes(words) || String(pid).startsWith(words) || names.includes(words);
+  return comm.toLowerCase().includes(query) || String(pid).startsWith(query) || names.includes(query);
 }

@@ -1,6 +1,6 @@
 // The last hour: how loaded the cluster was, how unequal, and what computed where at any moment of it. Pure.
 import type { NodeLoads, NodeRow, ProcessRow, SpanRow } from '../../wire';
-import { isThere, sum } from './cluster';
+import { isReachable, sum } from './cluster';
 
 export const STEP_MS = 5_000;
 const HOUR_MS = 3_600_000;
@@ -9,86 +9,92 @@ const HOUR_MS = 3_600_000;
 export interface Curve {
   readonly t: number[];
   readonly mean: number[];
-  readonly least: number[];
-  readonly most: number[];
+  readonly min: number[];
+  readonly max: number[];
 }
 
 type Cpus = ReadonlyMap<number, number>;
 
 /** The load of a node then; undefined when nothing is known of it. */
-export function loadAt({ beginMs, everyMs, load }: NodeLoads, ms: number): number | undefined {
-  return load[Math.floor((ms - beginMs) / everyMs)];
+export function loadAt({ startMs, intervalMs, load }: NodeLoads, ms: number): number | undefined {
+  return load[Math.floor((ms - startMs) / intervalMs)];
 }
 
 /** The whole cluster, step by step. */
-export function curve(loads: readonly NodeLoads[], cpus: Cpus): Curve {
-  const made: Curve = { t: [], mean: [], least: [], most: [] };
-  const known = loads.filter(({ load, node }) => load.length > 0 && cpus.has(node));
-  if (known.length === 0) return made;
-  const endMs = Math.max(...known.map(({ beginMs, everyMs, load }) => beginMs + everyMs * load.length));
-  const beginMs = Math.max(endMs - HOUR_MS, Math.min(...known.map((node) => node.beginMs)));
-  for (let ms = beginMs; ms < endMs; ms += STEP_MS) {
-    const there = known.flatMap((node) => {
+export function buildCurve(loads: readonly NodeLoads[], cpus: Cpus): Curve {
+  const result: Curve = { t: [], mean: [], min: [], max: [] };
+  const withSamples = loads.filter(({ load, node }) => load.length > 0 && cpus.has(node));
+  if (withSamples.length === 0) return result;
+  const endMs = Math.max(
+    ...withSamples.map(({ startMs, intervalMs, load }) => startMs + intervalMs * load.length),
+  );
+  const startMs = Math.max(endMs - HOUR_MS, Math.min(...withSamples.map((node) => node.startMs)));
+  for (let ms = startMs; ms < endMs; ms += STEP_MS) {
+    const samples = withSamples.flatMap((node) => {
       const load = loadAt(node, ms);
       return load === undefined ? [] : [{ load, cpus: cpus.get(node.node) ?? 1 }];
     });
-    addTo(made, ms, there);
+    addTo(result, ms, samples);
   }
-  return made;
+  return result;
 }
 
 /** Adds how the cluster is now; the first moments leave. */
-export function extend(known: Curve, nodes: readonly NodeRow[], nowMs: number): void {
-  addTo(known, nowMs, nodes.filter(isThere));
-  while ((known.t[0] ?? Infinity) < (nowMs - HOUR_MS) / 1000)
-    for (const column of Object.values(known) as number[][]) column.shift();
+export function extendCurve(loadCurve: Curve, nodes: readonly NodeRow[], nowMs: number): void {
+  addTo(loadCurve, nowMs, nodes.filter(isReachable));
+  while ((loadCurve.t[0] ?? Infinity) < (nowMs - HOUR_MS) / 1000)
+    for (const column of Object.values(loadCurve) as number[][]) column.shift();
 }
 
 function addTo(
-  { t, mean, least, most }: Curve,
+  { t, mean, min, max }: Curve,
   ms: number,
   nodes: readonly { readonly load: number; readonly cpus: number }[],
 ): void {
   if (nodes.length === 0) return;
-  const each = nodes.map(({ load, cpus }) => load / cpus).sort((one, other) => one - other);
-  const apart = each.length > 10 ? Math.floor(each.length / 10) : 0; // of many nodes one is always full
+  const perCpu = nodes.map(({ load, cpus }) => load / cpus).sort((a, b) => a - b);
+  const trimCount = perCpu.length > 10 ? Math.floor(perCpu.length / 10) : 0; // of many nodes one is always full
   const percent = (value = 0): number => Math.round(100 * value);
   t.push(Math.round(ms / 1000));
   mean.push(percent(sum(nodes.map(({ load }) => load)) / sum(nodes.map(({ cpus }) => cpus))));
-  least.push(percent(each[apart]));
-  most.push(percent(each[each.length - 1 - apart]));
+  min.push(percent(perCpu[trimCount]));
+  max.push(percent(perCpu[perCpu.length - 1 - trimCount]));
 }
 
 /** The cluster as it was. */
-export interface Moment {
+export interface Snapshot {
   readonly ms: number;
   readonly nodes: readonly NodeRow[];
   readonly processes: readonly ProcessRow[];
 }
 
-export interface Hour {
+export interface ClusterHistory {
   readonly loads: readonly NodeLoads[];
   readonly spans: readonly SpanRow[];
 }
 
 /** Of `nodes`, which are there now, and of what computed then. */
-export function momentOf({ loads, spans }: Hour, nodes: readonly NodeRow[], ms: number): Moment {
-  const by = new Map(loads.map((node) => [node.node, node]));
+export function snapshotAt(
+  { loads, spans }: ClusterHistory,
+  nodes: readonly NodeRow[],
+  ms: number,
+): Snapshot {
+  const loadsByNode = new Map(loads.map((node) => [node.node, node]));
   return {
     ms,
     nodes: nodes.map((node) => {
-      const known = by.get(node.id);
-      const load = known === undefined ? undefined : loadAt(known, ms);
+      const nodeLoads = loadsByNode.get(node.id);
+      const load = nodeLoads === undefined ? undefined : loadAt(nodeLoads, ms);
       const state = load === undefined ? 'unreachable' : 'online';
       const unknown = { memUsed: 0, memTotal: 0, idle: 0 };
       return { ...node, ...unknown, load: load ?? 0, state, admission: 'open' };
     }),
     processes: spans
-      .filter(({ beginMs, endMs }) => beginMs <= ms && (endMs === 0 || ms < endMs))
-      .sort((one, other) => one.pid - other.pid)
-      .map(({ pid, node, home, comm, wants, rssMib }) => ({
-        ...{ pid, node, home, comm, wants, rssMib },
-        ...{ ppid: 0, nmigs: 0, isLocked: false, isMoving: false },
+      .filter(({ startMs, endMs }) => startMs <= ms && (endMs === 0 || ms < endMs))
+      .sort((a, b) => a.pid - b.pid)
+      .map(({ pid, node, home, comm, demand, rssMib }) => ({
+        ...{ pid, node, home, comm, demand, rssMib },
+        ...{ ppid: 0, nmigs: 0, isLocked: false, isMigrating: false },
       })),
   };
 }

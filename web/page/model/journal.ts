@@ -10,37 +10,39 @@ const KINDS: Readonly<Record<Exclude<Tab, 'All'>, readonly string[]>> = {
   Nodes: ['node', 'note'],
 };
 /** Kinds that are not worth a line among all. */
-const SELDOM = ['decision', 'birth', 'note'];
-const MOST = 80;
-const SAME_MS = 5_000;
+const HIDDEN_KINDS = ['decision', 'birth', 'note'];
+const MAX_SHOWN = 80;
+const DEDUP_WINDOW_MS = 5_000;
 
 /** The newest first. What several nodes write down of another within some seconds is said once. */
-export function choose(entries: readonly EntryRow[], tab: Tab, untilMs: number): EntryRow[] {
+export function selectEntries(entries: readonly EntryRow[], tab: Tab, untilMs: number): EntryRow[] {
   const last = new Map<string, number>();
-  return explained(entries)
-    .filter(({ timeMs, kind }) => timeMs <= untilMs && isOf(kind, tab))
+  return withDecisionReasons(entries)
+    .filter(({ timeMs, kind }) => timeMs <= untilMs && belongsToTab(kind, tab))
     .filter(({ text, timeMs }) => {
       const before = last.get(text) ?? -Infinity;
       last.set(text, timeMs);
-      return timeMs - before > SAME_MS;
+      return timeMs - before > DEDUP_WINDOW_MS;
     })
-    .slice(-MOST)
+    .slice(-MAX_SHOWN)
     .reverse();
 }
 
 // Of a move that the scheduler has made its decision says more.
-function explained(entries: readonly EntryRow[]): EntryRow[] {
+function withDecisionReasons(entries: readonly EntryRow[]): EntryRow[] {
   const decided = new Map<number, string>();
   return entries.map((entry) => {
-    const { kind, pid, text, move } = entry;
+    const { kind, pid, text, migration } = entry;
     if (kind === 'decision') decided.set(pid, text);
-    const reason = move?.reason === 'balancing' ? decided.get(pid) : undefined;
-    return move === undefined || reason === undefined ? entry : { ...entry, move: { ...move, reason } };
+    const reason = migration?.reason === 'balancing' ? decided.get(pid) : undefined;
+    return migration === undefined || reason === undefined
+      ? entry
+      : { ...entry, migration: { ...migration, reason } };
   });
 }
 
-function isOf(kind: string, tab: Tab): boolean {
-  return tab === 'All' ? !SELDOM.includes(kind) : KINDS[tab].includes(kind);
+function belongsToTab(kind: string, tab: Tab): boolean {
+  return tab === 'All' ? !HIDDEN_KINDS.includes(kind) : KINDS[tab].includes(kind);
 }
 
 /** The scheduler's sentence begins with the comparison and ends with names that stand above already. */

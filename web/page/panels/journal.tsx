@@ -3,8 +3,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EntryRow } from '../../wire';
 import type { Cluster } from '../model/cluster';
-import { choose, reasonOf, TABS, type Tab } from '../model/journal';
-import { clock } from '../model/words';
+import { selectEntries, reasonOf, TABS, type Tab } from '../model/journal';
+import { formatClock } from '../model/words';
 import type { Picked } from '../stage/drag';
 
 interface JournalProps {
@@ -16,7 +16,7 @@ interface JournalProps {
 
 export function Journal({ cluster, pick, untilMs = Infinity }: JournalProps): JSX.Element {
   const [tab, setTab] = useState<Tab>('All');
-  const shown = choose(cluster.entries, tab, untilMs);
+  const shown = selectEntries(cluster.entries, tab, untilMs);
   return (
     <div class="panel journal">
       <div class="head">
@@ -44,7 +44,7 @@ export function Journal({ cluster, pick, untilMs = Infinity }: JournalProps): JS
 }
 
 function Entry({
-  entry: { timeMs, kind, text, move, pid },
+  entry: { timeMs, kind, text, migration, pid },
   cluster,
   pick,
 }: {
@@ -52,23 +52,23 @@ function Entry({
   readonly cluster: Cluster;
   readonly pick: (picked: Picked) => void;
 }): JSX.Element {
-  const words =
-    move === undefined ? (
+  const content =
+    migration === undefined ? (
       <span class="words">{text}</span>
     ) : (
       <span class="words">
-        <b>{move.comm}</b> {cluster.name(move.source)} <span class="arrow">→</span>{' '}
-        {cluster.name(move.target)}
-        <span class="ms">{move.frozenMs} ms</span>
-        <small>{reasonOf(move.reason)}</small>
+        <b>{migration.comm}</b> {cluster.name(migration.source)} <span class="arrow">→</span>{' '}
+        {cluster.name(migration.target)}
+        <span class="ms">{migration.downtimeMs} ms</span>
+        <small>{reasonOf(migration.reason)}</small>
       </span>
     );
   const Frame = pid === 0 ? 'div' : 'button';
   return (
     <li class={kind}>
       <Frame class="entry" onClick={pid === 0 ? undefined : () => pick({ pid })}>
-        <time>{clock(timeMs)}</time>
-        {words}
+        <time>{formatClock(timeMs)}</time>
+        {content}
       </Frame>
     </li>
   );

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Actions, SignalName } from '../actions';
 
-export function More({
+export function MoreActions({
   pids,
   actions,
 }: {
@@ -11,9 +11,9 @@ export function More({
   readonly actions: Actions;
 }): JSX.Element {
   const [isOpen, setOpen] = useState(false);
-  const signal = (name: SignalName, look = ''): JSX.Element => (
+  const signal = (name: SignalName, className = ''): JSX.Element => (
     <button
-      class={look}
+      class={className}
       onClick={() => {
         setOpen(false);
         void actions.signal(pids, name);
@@ -32,7 +32,7 @@ export function More({
           <button
             onClick={() => {
               setOpen(false);
-              void actions.move(pids, 'balance');
+              void actions.migrate(pids, 'balance');
             }}
           >
             Move where it is best <kbd>B</kbd>

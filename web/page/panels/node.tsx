@@ -1,10 +1,10 @@
 // One machine, and what runs there.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { NodeRow, ProcessesAnswer, ProcessRow } from '../../wire';
-import { COMPUTES, healthOf, isThere } from '../model/cluster';
-import { capital, memory, span } from '../model/words';
-import { ask } from '../server';
+import type { NodeRow, ProcessesResponse, ProcessRow } from '../../wire';
+import { MIN_BUSY_DEMAND, healthOf, isReachable } from '../model/cluster';
+import { capitalize, formatMemory, formatDuration } from '../model/words';
+import { query } from '../server';
 import { Head, type PanelProps } from './panel';
 import { Rows } from './rows';
 
@@ -12,31 +12,31 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
   const { cluster, actions, close } = props;
   const [all, setAll] = useState<readonly ProcessRow[]>();
   const busy = [...cluster.processes.values()].filter(
-    (process) => process.node === node.id && process.wants >= COMPUTES,
+    (process) => process.node === node.id && process.demand >= MIN_BUSY_DEMAND,
   );
   const health = healthOf(node);
   const refusal = cluster.viewer.refused['Expel'];
   const showAll = async (): Promise<void> => {
-    const answer = await ask<ProcessesAnswer>('processes', { node: node.id });
+    const answer = await query<ProcessesResponse>('processes', { node: node.id });
     if (answer.ok) setAll(answer.processes);
-    else actions.refuse(answer.sentence);
+    else actions.notifyError(answer.message);
   };
   return (
     <div class="panel node-panel">
       <Head title={node.name} about={node.address} close={close} />
-      {health.word !== '' && (
+      {health.label !== '' && (
         <p class="stuck">
-          <b>{capital(health.word)}.</b> {adviceOf(node)}
+          <b>{capitalize(health.label)}.</b> {adviceOf(node)}
         </p>
       )}
       <div class="acts">
         <button
           class="main"
           disabled={
-            busy.length === 0 || !isThere(node) || node.admission === 'draining' || refusal !== undefined
+            busy.length === 0 || !isReachable(node) || node.admission === 'draining' || refusal !== undefined
           }
           title={refusal ?? 'Sends all that may move by itself to other nodes'}
-          onClick={() => void actions.empty(node.id)}
+          onClick={() => void actions.drain(node.id)}
         >
           Empty it
         </button>
@@ -46,15 +46,15 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
         <Fact name="CPUs">{node.cpus}</Fact>
         <Fact name="Speed">{node.speed.toFixed(2)}</Fact>
         <Fact name="Memory">
-          {memory(node.memUsed)}
-          <small> of {memory(node.memTotal)}</small>
+          {formatMemory(node.memUsed)}
+          <small> of {formatMemory(node.memTotal)}</small>
         </Fact>
       </dl>
       <h3>{all === undefined ? `${busy.length} computing` : `${all.length} processes`}</h3>
       <Rows
         {...props}
-        processes={cluster.freshened(all ?? busy)}
-        about={({ wants }) => (wants >= COMPUTES ? wants.toFixed(1) : 'idle')}
+        processes={cluster.withLatest(all ?? busy)}
+        about={({ demand }) => (demand >= MIN_BUSY_DEMAND ? demand.toFixed(1) : 'idle')}
       />
       {(node.idle > 0 || all !== undefined) && (
         <button class="text" onClick={() => (all === undefined ? void showAll() : setAll(undefined))}>
@@ -81,8 +81,8 @@ function Fact({
 }
 
 function adviceOf(node: NodeRow): string {
-  if (!isThere(node))
-    return `Last heard of ${span(node.silentS * 1000)} ago. What ran here is lost; what was born here and runs elsewhere goes on.`;
+  if (!isReachable(node))
+    return `Last heard of ${formatDuration(node.silentS * 1000)} ago. What ran here is lost; what was born here and runs elsewhere goes on.`;
   if (node.state === 'suspect') return 'If it stays silent it is taken for dead.';
   return node.admission === 'blocked' ? `krgadm node noblock ${node.name} lets guests in.` : '';
 }

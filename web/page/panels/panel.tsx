@@ -8,11 +8,11 @@ export interface PanelProps {
   readonly cluster: Cluster;
   readonly actions: Actions;
   /** The class of a home's colour. */
-  readonly colour: (home: number) => string;
+  readonly color: (home: number) => string;
   readonly pick: (picked: Picked) => void;
   readonly close: () => void;
   /** Asks where to. */
-  readonly onMove: (pids: readonly number[]) => void;
+  readonly onMigrate: (pids: readonly number[]) => void;
 }
 
 export function Head({

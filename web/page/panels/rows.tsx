@@ -3,21 +3,21 @@ import type { JSX } from 'preact';
 import type { ProcessRow } from '../../wire';
 import type { PanelProps } from './panel';
 
-const MOST = 200;
+const MAX_ROWS = 200;
 
-interface RowsProps extends Pick<PanelProps, 'colour' | 'pick'> {
+interface RowsProps extends Pick<PanelProps, 'color' | 'pick'> {
   readonly processes: readonly ProcessRow[];
   /** What stands at the end of its row. */
   readonly about: (process: ProcessRow) => string;
 }
 
-export function Rows({ processes, about, colour, pick }: RowsProps): JSX.Element {
+export function Rows({ processes, about, color, pick }: RowsProps): JSX.Element {
   return (
     <ul class="rows">
-      {processes.slice(0, MOST).map((process) => (
+      {processes.slice(0, MAX_ROWS).map((process) => (
         <li key={process.pid}>
           <button onClick={() => pick({ pid: process.pid })}>
-            <i class={`dot ${colour(process.home)}`} />
+            <i class={`dot ${color(process.home)}`} />
             <b>{process.comm}</b>
             <span>{process.pid}</span>
             <span>{about(process)}</span>

@@ -3,7 +3,7 @@ import type { ProcessRow } from '../../wire';
 import { element } from './element';
 
 const FLIGHT_MS = 750;
-const BIRTH_MS = 400;
+const APPEAR_MS = 400;
 
 export interface Box {
   readonly x: number;
@@ -17,11 +17,11 @@ export interface Load {
   /** PID, or node and colour of a block. */
   readonly key: number | string;
   readonly node: number;
-  readonly wants: number;
+  readonly demand: number;
   /** Of a block: none. */
   readonly process?: ProcessRow;
   readonly processes: number;
-  readonly colour: string;
+  readonly color: string;
 }
 
 export class Brick {
@@ -31,12 +31,12 @@ export class Brick {
   node: number | undefined;
   load: Load;
   /** Of the drawing it was in last. */
-  mark = 0;
+  renderPass = 0;
   isFlying = false;
   #landing: ReturnType<typeof setTimeout> | undefined;
   #name: HTMLElement | undefined;
   #about: HTMLElement | undefined;
-  readonly #told = new Map<string, string>();
+  readonly #rendered = new Map<string, string>();
 
   constructor(load: Load, isNew: boolean) {
     this.load = load;
@@ -45,7 +45,7 @@ export class Brick {
     if (load.process !== undefined) this.root.dataset['pid'] = String(load.process.pid);
     if (!isNew) return;
     this.root.classList.add('new');
-    setTimeout(() => this.root.classList.remove('new'), BIRTH_MS);
+    setTimeout(() => this.root.classList.remove('new'), APPEAR_MS);
   }
 
   put(box: Box): void {
@@ -59,15 +59,17 @@ export class Brick {
   }
 
   /** The classes that change; those for motion stay. */
-  dress(look: string): void {
-    this.#set('look', look, () => {
-      const kept = ['lifted', 'new', 'held'].filter((word) => this.root.classList.contains(word));
-      this.root.className = ['brick', look, ...kept].join(' ');
+  setClasses(classes: string): void {
+    this.#set('look', classes, () => {
+      const preserved = ['lifted', 'new', 'held'].filter((className) =>
+        this.root.classList.contains(className),
+      );
+      this.root.className = ['brick', classes, ...preserved].join(' ');
     });
   }
 
   /** Texts are made where there is room for them: most bricks of a large cluster are one element. */
-  letter(name: string, about: string): void {
+  setText(name: string, about: string): void {
     if (this.#name === undefined || this.#about === undefined) {
       if (name === '') return;
       this.#name = this.root.appendChild(element('b', ''));
@@ -95,9 +97,9 @@ export class Brick {
     }, FLIGHT_MS + 100);
   }
 
-  #set(key: string, value: string, act: () => void): void {
-    if (this.#told.get(key) === value) return;
-    this.#told.set(key, value);
-    act();
+  #set(key: string, value: string, update: () => void): void {
+    if (this.#rendered.get(key) === value) return;
+    this.#rendered.set(key, value);
+    update();
   }
 }

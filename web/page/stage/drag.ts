@@ -1,6 +1,6 @@
 // Pointing, picking and dragging on the stage. Pointer events, not the browser's own drag and drop: that knows no
 // touch, no looks and no Escape in time. The node under the pointer is arithmetic.
-import type { DestinationsAnswer } from '../../wire';
+import type { DestinationsResponse } from '../../wire';
 import { element } from './element';
 import type { Stage } from './stage';
 
@@ -8,7 +8,7 @@ export interface Picked {
   readonly pid?: number | undefined;
   readonly node?: number | undefined;
   /** Beside what is picked already. */
-  readonly isMore?: boolean;
+  readonly isAdditive?: boolean;
 }
 
 export interface Drop {
@@ -31,36 +31,36 @@ export interface Listener {
   onHover(hover: Hover | undefined): void;
   onFocus(pid: number): void;
   onDrop(drop: Drop): void;
-  destinationsOf(pid: number): Promise<DestinationsAnswer>;
+  destinationsOf(pid: number): Promise<DestinationsResponse>;
 }
 
-interface Dragged {
+interface DragState {
   readonly pids: readonly number[];
   readonly from: number;
   readonly isAll: boolean;
   readonly ghost: HTMLElement;
   readonly why: HTMLElement;
-  reasons: DestinationsAnswer;
+  reasons: DestinationsResponse;
   over: number | undefined;
 }
 
-const BEGINS_PX = 5;
+const DRAG_THRESHOLD_PX = 5;
 const CLICK_PX = 8;
 
-export class Dragging {
-  #dragged: Dragged | undefined;
+export class DragController {
+  #dragged: DragState | undefined;
   #hovered: number | undefined;
 
   constructor(
     private readonly stage: Stage,
     private readonly listener: Listener,
   ) {
-    const { host } = stage;
-    host.addEventListener('pointerdown', (event) => this.#press(event));
-    host.addEventListener('pointermove', (event) => this.#hover(event));
-    host.addEventListener('pointerleave', () => this.#hover(undefined));
-    host.addEventListener('keydown', (event) => this.#key(event));
-    host.addEventListener('focusin', ({ target }) => {
+    const { container } = stage;
+    container.addEventListener('pointerdown', (event) => this.#press(event));
+    container.addEventListener('pointermove', (event) => this.#hover(event));
+    container.addEventListener('pointerleave', () => this.#hover(undefined));
+    container.addEventListener('keydown', (event) => this.#key(event));
+    container.addEventListener('focusin', ({ target }) => {
       const pid = pidOf(brickOf(target));
       if (pid !== undefined) listener.onFocus(pid);
     });
@@ -80,7 +80,7 @@ export class Dragging {
   #key(event: KeyboardEvent): void {
     if (!event.key.startsWith('Arrow')) return;
     event.preventDefault();
-    this.stage.neighbour(event.target as Element, event.key)?.focus();
+    this.stage.neighbor(event.target as Element, event.key)?.focus();
   }
 
   #press(event: PointerEvent): void {
@@ -90,26 +90,31 @@ export class Dragging {
     const node = this.stage.nodeAt(...this.#pointOf(event));
     const isTitle = brick === null && (event.target as Element).closest('.plate') !== null;
     const canDrag = event.pointerType !== 'touch' && (pid !== undefined || isTitle);
-    const far = (next: PointerEvent): number =>
+    const distanceTo = (next: PointerEvent): number =>
       Math.hypot(next.clientX - event.clientX, next.clientY - event.clientY);
     const over = new AbortController();
     const { signal } = over;
     const move = (next: PointerEvent): void => {
       if (this.#dragged === undefined) {
-        if (!canDrag || node === undefined || this.stage.view?.isPast === true || far(next) < BEGINS_PX)
+        if (
+          !canDrag ||
+          node === undefined ||
+          this.stage.view?.isHistory === true ||
+          distanceTo(next) < DRAG_THRESHOLD_PX
+        )
           return;
-        this.#begin(pid, node, brick);
+        this.#startDrag(pid, node, brick);
       }
       this.#drag(next);
     };
     const end = (next?: PointerEvent): void => {
       over.abort();
       if (this.#dragged !== undefined) this.#drop(next !== undefined);
-      else if (next !== undefined && far(next) < CLICK_PX)
+      else if (next !== undefined && distanceTo(next) < CLICK_PX)
         this.listener.onPick({
           pid,
           node: pid === undefined ? node : undefined,
-          isMore: next.shiftKey || next.ctrlKey || next.metaKey,
+          isAdditive: next.shiftKey || next.ctrlKey || next.metaKey,
         });
     };
     addEventListener('pointermove', move, { signal });
@@ -119,7 +124,7 @@ export class Dragging {
     if (event.pointerType !== 'touch') event.preventDefault();
   }
 
-  #begin(pid: number | undefined, from: number, brick: HTMLElement | null): void {
+  #startDrag(pid: number | undefined, from: number, brick: HTMLElement | null): void {
     const { stage, listener } = this;
     const picked = stage.view?.picked ?? new Set<number>();
     const pids = pid === undefined ? [] : picked.has(pid) ? [...picked] : [pid];
@@ -130,13 +135,13 @@ export class Dragging {
     const reasons = { cantmove: '', reasons: {} };
     this.#dragged = { pids, from, isAll: pid === undefined, ghost, why, over: undefined, reasons };
     listener.onHover(undefined);
-    stage.host.classList.add('dragging');
-    for (const each of pids) stage.bricks.get(each)?.root.classList.add('held');
-    void this.#ask(this.#dragged, pid);
+    stage.container.classList.add('dragging');
+    for (const selectedPid of pids) stage.bricks.get(selectedPid)?.root.classList.add('held');
+    void this.#fetchDestinations(this.#dragged, pid);
   }
 
   // Greys the nodes that cannot have it, before it is dropped.
-  async #ask(dragged: Dragged, pid: number | undefined): Promise<void> {
+  async #fetchDestinations(dragged: DragState, pid: number | undefined): Promise<void> {
     const { stage, listener } = this;
     if (pid !== undefined) dragged.reasons = await listener.destinationsOf(pid);
     if (this.#dragged !== dragged) return;
@@ -144,7 +149,7 @@ export class Dragging {
     for (const [id, machine] of stage.machines)
       machine.refuse(id === from ? undefined : this.#refusalOf(id) || undefined);
     if (stage.view !== undefined) stage.show(stage.view);
-    this.#aim();
+    this.#updateDropHint();
   }
 
   #titleOf(pids: readonly number[], from: number): string {
@@ -164,43 +169,43 @@ export class Dragging {
     dragged.ghost.style.transform = `translate(${event.clientX + 10}px,${event.clientY + 8}px)`;
     const id = this.stage.nodeAt(...this.#pointOf(event));
     if (id === dragged.over) return;
-    if (dragged.over !== undefined) this.stage.machines.get(dragged.over)?.aim(false);
+    if (dragged.over !== undefined) this.stage.machines.get(dragged.over)?.setDropTarget(false);
     dragged.over = id;
-    this.#aim();
+    this.#updateDropHint();
   }
 
   // Says what a drop here would do.
-  #aim(): void {
+  #updateDropHint(): void {
     if (this.#dragged === undefined) return;
     const { over, from, ghost, why } = this.#dragged;
     const target = over === from ? undefined : over;
     const refusal = target === undefined ? '' : this.#refusalOf(target);
-    why.textContent = refusal === '' && target !== undefined ? this.#wish(target) : refusal;
+    why.textContent = refusal === '' && target !== undefined ? this.#dropLabel(target) : refusal;
     ghost.classList.toggle('no', refusal !== '');
-    if (target !== undefined) this.stage.machines.get(target)?.aim(refusal === '');
+    if (target !== undefined) this.stage.machines.get(target)?.setDropTarget(refusal === '');
   }
 
-  #wish(target: number): string {
+  #dropLabel(target: number): string {
     const { isAll = false, from = 0 } = this.#dragged ?? {};
     const name = (id: number): string => this.stage.view?.name(id) ?? '';
     return isAll ? `empty ${name(from)}` : `to ${name(target)}`;
   }
 
-  #drop(isMeant: boolean): void {
+  #drop(isCommitted: boolean): void {
     if (this.#dragged === undefined) return;
     const { pids, from, isAll, ghost, over } = this.#dragged;
     const refusal = over === undefined ? '' : this.#refusalOf(over);
     this.#dragged = undefined;
     ghost.remove();
     const { stage } = this;
-    stage.host.classList.remove('dragging');
+    stage.container.classList.remove('dragging');
     for (const machine of stage.machines.values()) {
       machine.refuse(undefined);
-      machine.aim(false);
+      machine.setDropTarget(false);
     }
     for (const pid of pids) stage.bricks.get(pid)?.root.classList.remove('held');
     if (stage.view !== undefined) stage.show(stage.view);
-    if (isMeant && over !== undefined && over !== from)
+    if (isCommitted && over !== undefined && over !== from)
       this.listener.onDrop({ pids, from, to: over, isAll, refusal });
   }
 

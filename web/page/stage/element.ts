@@ -2,16 +2,16 @@
 
 export function element<K extends keyof HTMLElementTagNameMap>(
   tag: K,
-  look: string,
+  className: string,
   text = '',
 ): HTMLElementTagNameMap[K] {
-  const made = document.createElement(tag);
-  made.className = look;
-  made.textContent = text;
-  return made;
+  const created = document.createElement(tag);
+  created.className = className;
+  created.textContent = text;
+  return created;
 }
 
 /** Whether the person wants nothing to move. */
-export function isCalm(): boolean {
+export function prefersReducedMotion(): boolean {
   return matchMedia('(prefers-reduced-motion: reduce)').matches;
 }

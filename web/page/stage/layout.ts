@@ -32,11 +32,11 @@ export interface Seat {
 }
 
 /** A process is a brick as wide as the CPU it wants; `units` are quarters of a seat. */
-export interface Place {
+export interface BrickPosition {
   readonly row: number;
   readonly from: number;
   readonly units: number;
-  readonly high: number;
+  readonly rowSpan: number;
 }
 
 type Loads = ReadonlyMap<number, number>;
@@ -65,10 +65,10 @@ export function grid(count: number, width: number, height: number, isTouch = fal
   else
     for (let columns = 2; columns <= count; columns += 1)
       if (score(cells(columns)) > score(best)) best = cells(columns);
-  const least = isTouch ? 40 : 30;
-  if (best.w < least || best.h < least) {
-    const narrow = cells(Math.max(1, Math.floor((width + gap) / (least + gap))));
-    best = { ...narrow, h: Math.max(narrow.h, least * 1.2) };
+  const minSize = isTouch ? 40 : 30;
+  if (best.w < minSize || best.h < minSize) {
+    const narrow = cells(Math.max(1, Math.floor((width + gap) / (minSize + gap))));
+    best = { ...narrow, h: Math.max(narrow.h, minSize * 1.2) };
   }
   const w = Math.min(best.w, Math.max(440, width * 0.31));
   const h = Math.min(best.h, Math.max(520, height * 0.6));
@@ -102,12 +102,15 @@ export function seats(
   nodes: readonly Machine[],
   loads: Loads,
 ): Seat {
-  const room = h - PLATE[size] - 2;
+  const availableHeight = h - PLATE[size] - 2;
   const cpus = Math.max(1, ...nodes.map((node) => node.cpus));
-  const most = Math.max(cpus, ...nodes.map(({ id }) => loads.get(id) ?? 0));
+  const maxLoad = Math.max(cpus, ...nodes.map(({ id }) => loads.get(id) ?? 0));
   let best = { columns: 1, h: 0, score: -Infinity };
   for (let columns = 1; columns <= cpus; columns += 1) {
-    const seatH = Math.min(TALLEST[size], room / rowsFor(columns, { cpus, most, room, size }));
+    const seatH = Math.min(
+      TALLEST[size],
+      availableHeight / rowsFor(columns, { cpus, maxLoad, availableHeight, size }),
+    );
     const even = nodes.filter((node) => node.cpus % columns === 0).length / nodes.length; // no single seat on top of a full block
     const score = (1 + 0.3 * even) * legibility(w / columns, seatH, size);
     if (score > best.score * 1.02) best = { columns, h: Math.max(2, Math.floor(seatH)), score };
@@ -124,13 +127,18 @@ export function seats(
 // enough to read.
 function rowsFor(
   columns: number,
-  { cpus, most, room, size }: { cpus: number; most: number; room: number; size: Size },
+  {
+    cpus,
+    maxLoad,
+    availableHeight,
+    size,
+  }: { cpus: number; maxLoad: number; availableHeight: number; size: Size },
 ): number {
   const isSmall = size === 's' || size === 'xs';
   const seated = Math.ceil(cpus / columns);
   const full = Math.min(
-    Math.ceil(most / columns) + 0.4,
-    Math.max((isSmall ? 1.35 : 1.7) * seated, room / 18),
+    Math.ceil(maxLoad / columns) + 0.4,
+    Math.max((isSmall ? 1.35 : 1.7) * seated, availableHeight / 18),
   );
   return Math.max(seated + (size === 'xs' ? 0.3 : 0.6), full);
 }
@@ -145,23 +153,23 @@ function legibility(seatW: number, seatH: number, size: Size): number {
  * Bricks of one node from the floor up, each in the lowest row that has room. Large ones first: else a small one that
  * holds a large one up would leave free seats below what stands above them. `wants` in the order in which they came.
  */
-export function stack(wants: readonly number[], columns: number): Place[] {
+export function stack(demands: readonly number[], columns: number): BrickPosition[] {
   const width = columns * QUARTER;
   const rows: number[] = [];
-  const places: Place[] = [];
-  const sizes = wants.map((want, index) => ({ index, units: Math.max(1, Math.round(want * QUARTER)) }));
+  const positions: BrickPosition[] = [];
+  const sizes = demands.map((demand, index) => ({ index, units: Math.max(1, Math.round(demand * QUARTER)) }));
   for (const { index, units: all } of sizes.sort((a, b) => b.units - a.units || a.index - b.index)) {
     const units = Math.min(all, width);
-    const high = Math.ceil(all / width);
-    let row = high > 1 ? -1 : rows.findIndex((used) => used + units <= width);
+    const rowSpan = Math.ceil(all / width);
+    let row = rowSpan > 1 ? -1 : rows.findIndex((used) => used + units <= width);
     if (row < 0) {
       row = rows.length;
-      rows.push(...Array.from({ length: high }, () => 0));
+      rows.push(...Array.from({ length: rowSpan }, () => 0));
     }
-    places[index] = { row, from: rows[row] ?? 0, units, high };
-    for (let level = row; level < row + high; level += 1) rows[level] = (rows[level] ?? 0) + units;
+    positions[index] = { row, from: rows[row] ?? 0, units, rowSpan };
+    for (let level = row; level < row + rowSpan; level += 1) rows[level] = (rows[level] ?? 0) + units;
   }
-  return places;
+  return positions;
 }
 
 /** How high a machine of a single row must be: its seats, what stands above them, and some air. */

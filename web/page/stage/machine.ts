@@ -1,18 +1,18 @@
 // The elements of one machine: its seats, its plate with name and figures. They are touched only when something about
 // them has changed.
 import type { NodeRow } from '../../wire';
-import { healthOf, isThere } from '../model/cluster';
-import { count } from '../model/words';
+import { healthOf, isReachable } from '../model/cluster';
+import { pluralize } from '../model/words';
 import { plateHeight, type Grid, type Seat } from './layout';
 import { element } from './element';
 
-export interface MachineFacts {
+export interface MachineStats {
   /** CPUs that what runs there wants. */
   readonly load: number;
   readonly computing: number;
   /** Processes from elsewhere, and its own that are elsewhere. */
   readonly guests: number;
-  readonly away: number;
+  readonly remoteCount: number;
 }
 
 export class Machine {
@@ -26,8 +26,8 @@ export class Machine {
   readonly #memory = element('span', 'memory');
   readonly #fill = element('i', '');
   readonly #more = element('span', 'more');
-  readonly #told = new Map<string, string>();
-  #look = '';
+  readonly #rendered = new Map<string, string>();
+  #classes = '';
   /** Why what is being dragged cannot go there; undefined: it can. */
   #refusal: string | undefined;
 
@@ -42,22 +42,22 @@ export class Machine {
 
   /** Whether what stands on it is shown faintly. */
   get isFaint(): boolean {
-    return this.#refusal !== undefined || /gone|suspect/.test(this.#look);
+    return this.#refusal !== undefined || /gone|suspect/.test(this.#classes);
   }
 
-  draw(node: NodeRow, at: { x: number; y: number }, grid: Grid, seat: Seat, facts: MachineFacts): void {
+  draw(node: NodeRow, at: { x: number; y: number }, grid: Grid, seat: Seat, stats: MachineStats): void {
     this.#place(at, grid, seat, node.cpus);
     const health = healthOf(node);
     const isLarge = grid.size === 'l' || grid.size === 'xl';
-    const isOver = facts.load > node.cpus * 1.05;
-    this.#set('look', `machine ${health.look}${isOver ? ' over' : ''}`, (look) => {
-      this.#look = look;
-      this.#dress();
+    const isOverloaded = stats.load > node.cpus * 1.05;
+    this.#set('look', `machine ${health.className}${isOverloaded ? ' over' : ''}`, (classes) => {
+      this.#classes = classes;
+      this.#applyClasses();
     });
     this.#set('name', node.name, (name) => (this.#name.textContent = name));
     this.#set('node', String(node.id), (id) => (this.plate.dataset['node'] = id));
-    this.#set('state', health.word, (word) => (this.#state.textContent = word));
-    this.#set('load', isThere(node) ? loadText(node, facts, isLarge) : '', (text) => {
+    this.#set('state', health.label, (stateLabel) => (this.#state.textContent = stateLabel));
+    this.#set('load', isReachable(node) ? loadText(node, stats, isLarge) : '', (text) => {
       this.#load.textContent = text;
     });
     this.#set('memory', (node.memUsed / Math.max(1, node.memTotal)).toFixed(2), (share) => {
@@ -65,8 +65,8 @@ export class Machine {
       this.#memory.classList.toggle('short', Number(share) > 0.92);
     });
     if (isLarge)
-      this.#set('more', this.#refusal ?? moreOf(node, facts), (text) => (this.#more.textContent = text));
-    const label = `${node.name}, ${health.word || 'online'}, ${facts.computing} computing on ${count(node.cpus, 'CPU')}`;
+      this.#set('more', this.#refusal ?? moreOf(node, stats), (text) => (this.#more.textContent = text));
+    const label = `${node.name}, ${health.label || 'online'}, ${stats.computing} computing on ${pluralize(node.cpus, 'CPU')}`;
     this.#set('label', label, () => {
       this.root.setAttribute('aria-label', label);
       this.plate.title = isLarge ? '' : label;
@@ -82,17 +82,17 @@ export class Machine {
   refuse(refusal: string | undefined): void {
     this.#refusal = refusal;
     if (refusal !== undefined) this.#set('more', refusal, (text) => (this.#more.textContent = text));
-    this.#dress();
+    this.#applyClasses();
   }
 
-  aim(isTarget: boolean): void {
+  setDropTarget(isTarget: boolean): void {
     this.root.classList.toggle('target', isTarget);
   }
 
-  #dress(): void {
+  #applyClasses(): void {
     const aimed = this.root.classList.contains('target') ? ['target'] : [];
     const refused = this.#refusal === undefined ? [] : ['cannot'];
-    this.root.className = [this.#look, ...refused, ...aimed].join(' ');
+    this.root.className = [this.#classes, ...refused, ...aimed].join(' ');
   }
 
   #place({ x, y }: { x: number; y: number }, { w, h, size }: Grid, seat: Seat, cpus: number): void {
@@ -125,23 +125,23 @@ export class Machine {
     });
   }
 
-  #set(key: string, value: string, act: (value: string) => void): void {
-    if (this.#told.get(key) === value) return;
-    this.#told.set(key, value);
-    act(value);
+  #set(key: string, value: string, update: (value: string) => void): void {
+    if (this.#rendered.get(key) === value) return;
+    this.#rendered.set(key, value);
+    update(value);
   }
 }
 
-function loadText({ cpus }: NodeRow, { load }: MachineFacts, isLarge: boolean): string {
+function loadText({ cpus }: NodeRow, { load }: MachineStats, isLarge: boolean): string {
   return isLarge ? `${load.toFixed(1)} / ${cpus}` : load.toFixed(load >= 10 ? 0 : 1);
 }
 
-function moreOf({ memUsed, memTotal, idle }: NodeRow, { guests, away }: MachineFacts): string {
+function moreOf({ memUsed, memTotal, idle }: NodeRow, { guests, remoteCount }: MachineStats): string {
   const gib = (mib: number): string => (mib / 1024).toFixed(mib < 10_240 ? 1 : 0);
   return [
     memTotal > 0 ? `${gib(memUsed)} of ${gib(memTotal)} GB` : '',
-    guests > 0 ? count(guests, 'guest') : '',
-    away > 0 ? `${away} away` : '',
+    guests > 0 ? pluralize(guests, 'guest') : '',
+    remoteCount > 0 ? `${remoteCount} away` : '',
     idle > 0 ? `${idle} idle` : '',
   ]
     .filter((part) => part !== '')
@@ -152,12 +152,12 @@ const patterns = new Map<string, string>();
 
 function seatPattern({ w, h, gap }: Seat): string {
   const key = `${w} ${h} ${gap}`;
-  const known = patterns.get(key);
-  if (known !== undefined) return known;
+  const cached = patterns.get(key);
+  if (cached !== undefined) return cached;
   const round = h >= 12 ? 4 : h >= 7 ? 2 : 0;
   const seat = `<rect y="${gap}" width="${w - gap}" height="${h - gap}" rx="${round}" fill="#8492ab" fill-opacity=".15"/>`;
   const svg = `<svg xmlns="http://www.w3.org/2000/svg" width="${w}" height="${h}">${seat}</svg>`;
-  const made = `url("data:image/svg+xml,${encodeURIComponent(svg)}")`;
-  patterns.set(key, made);
-  return made;
+  const pattern = `url("data:image/svg+xml,${encodeURIComponent(svg)}")`;
+  patterns.set(key, pattern);
+  return pattern;
 }

@@ -1,9 +1,9 @@
 // The machines and what computes on them. One layer, one system of coordinates: a brick that moves to another machine
 // is the same element with another translation. No framework here: most of the stage does not change.
 import type { NodeRow, ProcessRow } from '../../wire';
-import { COMPUTES, sum } from '../model/cluster';
+import { MIN_BUSY_DEMAND, sum } from '../model/cluster';
 import { Brick, type Box, type Load } from './brick';
-import { element, isCalm } from './element';
+import { element, prefersReducedMotion } from './element';
 import {
   grid,
   neededHeight,
@@ -16,7 +16,7 @@ import {
   type Size,
 } from './layout';
 import { Machine } from './machine';
-import { Steady } from './steady';
+import { Hysteresis } from './steady';
 import { drawTrail, type Trail } from './trail';
 
 /** What is to be shown. */
@@ -25,20 +25,20 @@ export interface View {
   readonly processes: readonly ProcessRow[];
   readonly picked: ReadonlySet<number>;
   /** Which are not dimmed; undefined: all. */
-  readonly found: ((process: ProcessRow) => boolean) | undefined;
+  readonly filter: ((process: ProcessRow) => boolean) | undefined;
   /** The one in the order of Tab. */
   readonly focus: number | undefined;
-  readonly isPast: boolean;
+  readonly isHistory: boolean;
   readonly name: (node: number) => string;
-  readonly colour: (home: number) => string;
+  readonly color: (home: number) => string;
 }
 
 // On small machines they would be a tangle.
-const MOST_TRAILS: Readonly<Record<Size, number>> = { xl: 12, l: 12, m: 8, s: 0, xs: 0 };
+const MAX_TRAILS: Readonly<Record<Size, number>> = { xl: 12, l: 12, m: 8, s: 0, xs: 0 };
 /** Each is a layer of its own while it is on its way; the others are simply there. */
-const MOST_FLIGHTS = 16;
+const MAX_FLIGHTS = 16;
 /** Bricks; from then on only those that change machines glide. */
-const MANY = 150;
+const MANY_BRICKS = 150;
 
 export class Stage {
   readonly layer = element('div', 'layer');
@@ -48,56 +48,60 @@ export class Stage {
   grid: Grid | undefined;
   view: View | undefined;
   readonly #floor = element('div', 'floor');
-  #room = { width: 0, height: 0 };
+  #bounds = { width: 0, height: 0 };
   #isFresh = true;
-  #mark = 0;
+  #renderPass = 0;
   #flying = 0;
   readonly #arrivals = new Map<number, { readonly node: number; readonly at: number }>();
-  readonly #seat = new Steady<Seat & { readonly key: string }>(
+  readonly #seat = new Hysteresis<Seat & { readonly key: string }>(
     (next, shown) => next.key !== shown.key || next.h < shown.h,
     (next, shown) => next.h === shown.h && next.columns === shown.columns,
   );
-  readonly #height = new Steady<number>(
+  readonly #height = new Hysteresis<number>(
     (next, shown) => next > shown,
     (next, shown) => next === shown,
   );
 
-  constructor(readonly host: HTMLElement) {
+  constructor(readonly container: HTMLElement) {
     this.layer.append(this.#floor);
-    host.append(this.layer);
+    container.append(this.layer);
     // Asked while drawing, the host would have the whole page laid out in the middle of a change.
     new ResizeObserver(([entry]) => {
       if (entry === undefined) return;
-      this.#room = entry.contentRect;
+      this.#bounds = entry.contentRect;
       this.#isFresh = true;
       if (this.view !== undefined) this.show(this.view);
-    }).observe(host);
+    }).observe(container);
   }
 
   show(view: View): void {
     this.view = view;
     const { nodes } = view;
-    if (this.#room.width === 0 || nodes.length === 0) return;
+    if (this.#bounds.width === 0 || nodes.length === 0) return;
     const busy = this.#byNode(view.processes);
-    const movers = view.processes.filter((one) => one.home !== one.node);
-    const loads = new Map([...busy].map(([id, list]) => [id, sum(list.map(({ wants }) => wants))]));
-    const { grid: place, seat } = this.#measure(nodes, loads);
-    this.grid = place;
-    this.host.dataset['size'] = place.size;
-    this.layer.style.height = `${place.height}px`;
+    const remoteProcesses = view.processes.filter((process) => process.home !== process.node);
+    const loads = new Map([...busy].map(([id, list]) => [id, sum(list.map(({ demand }) => demand))]));
+    const { grid: machineGrid, seat } = this.#measure(nodes, loads);
+    this.grid = machineGrid;
+    this.container.dataset['size'] = machineGrid.size;
+    this.layer.style.height = `${machineGrid.height}px`;
     this.spots.clear();
     nodes.forEach((node, index) => {
-      const x = Math.round(place.left + (index % place.columns) * (place.w + place.gap));
-      const y = Math.round(place.top + Math.floor(index / place.columns) * (place.h + place.gap));
+      const x = Math.round(
+        machineGrid.left + (index % machineGrid.columns) * (machineGrid.w + machineGrid.gap),
+      );
+      const y = Math.round(
+        machineGrid.top + Math.floor(index / machineGrid.columns) * (machineGrid.h + machineGrid.gap),
+      );
       this.spots.set(node.id, { x, y });
       const facts = {
         load: loads.get(node.id) ?? 0,
         computing: busy.get(node.id)?.length ?? 0,
-        guests: movers.filter((one) => one.node === node.id).length,
-        away: movers.filter(({ home }) => home === node.id).length,
+        guests: remoteProcesses.filter((process) => process.node === node.id).length,
+        remoteCount: remoteProcesses.filter(({ home }) => home === node.id).length,
       };
       const machine = this.#machine(node.id);
-      machine.draw(node, { x, y }, place, seat, facts);
+      machine.draw(node, { x, y }, machineGrid, seat, facts);
       machine.plate.tabIndex = index === 0 ? 0 : -1; // arrows lead to the others
     });
     for (const [id, machine] of this.machines)
@@ -105,7 +109,7 @@ export class Stage {
         machine.root.remove();
         this.machines.delete(id);
       }
-    this.#drawBricks(busy, place, seat, view);
+    this.#drawBricks(busy, machineGrid, seat, view);
     this.#isFresh = false;
   }
 
@@ -121,10 +125,10 @@ export class Stage {
   }
 
   /** The nearest brick or title of a machine in the direction of an arrow key. */
-  neighbour(focused: Element | null, key: string): HTMLElement | undefined {
+  neighbor(focused: Element | null, key: string): HTMLElement | undefined {
     const [dx, dy] = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1] }[key] ?? [0, 1];
     const middle = ({ x, y, w, h }: Box): [number, number] => [x + w / 2, y + h / 2];
-    const far = ([x, y]: [number, number], [fromX, fromY]: [number, number]): number => {
+    const distance = ([x, y]: [number, number], [fromX, fromY]: [number, number]): number => {
       const along = (x - fromX) * (dx ?? 0) + (y - fromY) * (dy ?? 0);
       const aside = Math.abs((x - fromX) * (dy ?? 0)) + Math.abs((y - fromY) * (dx ?? 0));
       return along <= 1 ? Infinity : along + 2.5 * aside;
@@ -138,109 +142,119 @@ export class Stage {
     const from = all.find(({ root }) => root === focused);
     if (from === undefined) return all[0]?.root;
     const best = all
-      .map(({ root, at }) => ({ root, far: far(at, from.at) }))
-      .sort((one, other) => one.far - other.far)[0];
-    return best === undefined || best.far === Infinity ? undefined : best.root;
+      .map(({ root, at }) => ({ root, distance: distance(at, from.at) }))
+      .sort((a, b) => a.distance - b.distance)[0];
+    return best === undefined || best.distance === Infinity ? undefined : best.root;
   }
 
   #plateAt(
     id: number,
     { x, y }: { readonly x: number; readonly y: number },
   ): { root: HTMLElement; at: [number, number] }[] {
-    const { machines, grid: place } = this;
+    const { machines, grid: machineGrid } = this;
     const machine = machines.get(id);
-    if (machine === undefined || place === undefined) return [];
-    return [{ root: machine.plate, at: [x + place.w / 2, y + place.h - plateHeight(place.size) / 2] }];
+    if (machine === undefined || machineGrid === undefined) return [];
+    return [
+      {
+        root: machine.plate,
+        at: [x + machineGrid.w / 2, y + machineGrid.h - plateHeight(machineGrid.size) / 2],
+      },
+    ];
   }
 
   #measure(nodes: readonly NodeRow[], loads: ReadonlyMap<number, number>): { grid: Grid; seat: Seat } {
-    const { width, height } = this.#room;
+    const { width, height } = this.#bounds;
     const nowMs = performance.now();
-    const place = grid(nodes.length, width, height, matchMedia('(pointer: coarse)').matches);
-    const key = `${place.w} ${place.h} ${place.size}`;
-    const seat = this.#seat.next({ ...seats(place, nodes, loads), key }, nowMs, this.#isFresh);
-    if (place.rows > 1) return { grid: place, seat };
-    const needed = this.#height.next(neededHeight(place.size, seat, nodes, loads), nowMs, this.#isFresh);
-    const h = Math.min(place.h, needed);
-    return { grid: { ...place, h, top: Math.max(0, Math.round((height - h) * 0.55)) }, seat };
+    const machineGrid = grid(nodes.length, width, height, matchMedia('(pointer: coarse)').matches);
+    const key = `${machineGrid.w} ${machineGrid.h} ${machineGrid.size}`;
+    const seat = this.#seat.next({ ...seats(machineGrid, nodes, loads), key }, nowMs, this.#isFresh);
+    if (machineGrid.rows > 1) return { grid: machineGrid, seat };
+    const needed = this.#height.next(
+      neededHeight(machineGrid.size, seat, nodes, loads),
+      nowMs,
+      this.#isFresh,
+    );
+    const h = Math.min(machineGrid.h, needed);
+    return { grid: { ...machineGrid, h, top: Math.max(0, Math.round((height - h) * 0.55)) }, seat };
   }
 
   // In the order in which they came to the node, so that nobody changes places while nothing happens.
   #byNode(processes: readonly ProcessRow[]): Map<number, ProcessRow[]> {
-    const by = new Map<number, ProcessRow[]>();
+    const byNode = new Map<number, ProcessRow[]>();
     const arrivals = this.#arrivals;
     if (arrivals.size > 20_000) arrivals.clear();
     for (const process of processes) {
-      if (process.wants < COMPUTES) continue;
-      const list = by.get(process.node);
-      if (list === undefined) by.set(process.node, [process]);
+      if (process.demand < MIN_BUSY_DEMAND) continue;
+      const list = byNode.get(process.node);
+      if (list === undefined) byNode.set(process.node, [process]);
       else list.push(process);
       if (arrivals.get(process.pid)?.node === process.node) continue;
       arrivals.delete(process.pid);
-      arrivals.set(process.pid, { node: process.node, at: (this.#mark += 1) });
+      arrivals.set(process.pid, { node: process.node, at: (this.#renderPass += 1) });
     }
     const at = ({ pid }: ProcessRow): number => arrivals.get(pid)?.at ?? 0;
-    for (const list of by.values()) list.sort((one, other) => at(one) - at(other));
-    return by;
+    for (const list of byNode.values()) list.sort((a, b) => at(a) - at(b));
+    return byNode;
   }
 
   #machine(id: number): Machine {
-    const known = this.machines.get(id);
-    if (known !== undefined) return known;
+    const existing = this.machines.get(id);
+    if (existing !== undefined) return existing;
     const machine = new Machine();
     this.#floor.append(machine.root);
     this.machines.set(id, machine);
     return machine;
   }
 
-  #drawBricks(busy: ReadonlyMap<number, ProcessRow[]>, place: Grid, seat: Seat, view: View): void {
-    const mark = (this.#mark += 1);
+  #drawBricks(busy: ReadonlyMap<number, ProcessRow[]>, machineGrid: Grid, seat: Seat, view: View): void {
+    const renderPass = (this.#renderPass += 1);
     const trails: Trail[] = [];
     for (const [id, machine] of this.machines) {
       const processes = busy.get(id) ?? [];
       const loads = processes.map((process) => loadOf(process, view));
       const { boxes, isAbove } = seat.isMerged
-        ? piled(merged(loads), place, seat)
-        : seated(loads, place, seat, view.nodes.find((node) => node.id === id)?.cpus ?? 1);
+        ? piled(merged(loads), machineGrid, seat)
+        : seated(loads, machineGrid, seat, view.nodes.find((node) => node.id === id)?.cpus ?? 1);
       const spot = this.spots.get(id) ?? { x: 0, y: 0 };
       for (const { load, box } of boxes)
         this.#drawBrick(
           load,
           { ...box, x: box.x + spot.x, y: box.y + spot.y },
-          mark,
+          renderPass,
           trails,
           machine.isFaint,
         );
       machine.showRim(isAbove);
     }
-    this.host.classList.toggle('many', this.bricks.size > MANY);
+    this.container.classList.toggle('many', this.bricks.size > MANY_BRICKS);
     for (const [key, brick] of this.bricks)
-      if (brick.mark !== mark) {
+      if (brick.renderPass !== renderPass) {
         brick.root.remove();
         this.bricks.delete(key);
       }
-    if (!isCalm()) for (const trail of trails.slice(0, MOST_TRAILS[place.size])) drawTrail(this.layer, trail);
+    if (!prefersReducedMotion())
+      for (const trail of trails.slice(0, MAX_TRAILS[machineGrid.size])) drawTrail(this.layer, trail);
   }
 
-  #drawBrick(load: Load, box: Box, mark: number, trails: Trail[], isFaint: boolean): void {
+  #drawBrick(load: Load, box: Box, renderPass: number, trails: Trail[], isFaint: boolean): void {
     const { view } = this;
     if (view === undefined) return;
     const brick = this.#brick(load);
     const isElsewhere = brick.node !== undefined && brick.node !== load.node;
-    if (isElsewhere && !this.#isFresh && !view.isPast && this.#flying < MOST_FLIGHTS) {
-      trails.push({ from: middleOf(brick.box), to: middleOf(box), colour: load.colour });
+    if (isElsewhere && !this.#isFresh && !view.isHistory && this.#flying < MAX_FLIGHTS) {
+      trails.push({ from: middleOf(brick.box), to: middleOf(box), color: load.color });
       if (!brick.isFlying) this.#flying += 1;
       brick.fly(() => (this.#flying -= 1));
     }
-    Object.assign(brick, { load, mark, node: load.node });
+    Object.assign(brick, { load, renderPass, node: load.node });
     brick.put(box);
-    write(brick, load, isFaint, view);
+    renderBrick(brick, load, isFaint, view);
   }
 
   #brick(load: Load): Brick {
-    const known = this.bricks.get(load.key);
-    if (known !== undefined) return known;
-    const brick = new Brick(load, !this.#isFresh && this.bricks.size < MANY);
+    const existing = this.bricks.get(load.key);
+    if (existing !== undefined) return existing;
+    const brick = new Brick(load, !this.#isFresh && this.bricks.size < MANY_BRICKS);
     this.bricks.set(load.key, brick);
     this.layer.append(brick.root);
     return brick;
@@ -257,32 +271,32 @@ interface Arranged {
 function seated(loads: readonly Load[], { h, size }: Grid, seat: Seat, cpus: number): Arranged {
   const floor = h - plateHeight(size);
   const full = Math.ceil(cpus / seat.columns);
-  const places = stack(
-    loads.map(({ wants }) => wants),
+  const positions = stack(
+    loads.map(({ demand }) => demand),
     seat.columns,
   );
   const unit = unitWidth(seat);
-  const most = Math.floor(floor / seat.h) + 1;
+  const maxRows = Math.floor(floor / seat.h) + 1;
   const boxes = loads.flatMap((load, index) => {
-    const at = places[index];
-    if (at === undefined || at.row >= most) return [];
+    const at = positions[index];
+    if (at === undefined || at.row >= maxRows) return [];
     const lift = at.row >= full ? seat.over : 0;
     const box = {
       x: at.from * unit,
-      y: floor - (at.row + at.high) * seat.h + seat.gap - lift,
+      y: floor - (at.row + at.rowSpan) * seat.h + seat.gap - lift,
       w: at.units * unit - seat.gap,
-      h: at.high * seat.h - seat.gap,
+      h: at.rowSpan * seat.h - seat.gap,
     };
     return [{ load, box }];
   });
-  return { boxes, isAbove: places.some(({ row, high }) => row + high > full) };
+  return { boxes, isAbove: positions.some(({ row, rowSpan }) => row + rowSpan > full) };
 }
 
 function piled(loads: readonly Load[], { h, size }: Grid, seat: Seat): Arranged {
   const floor = h - plateHeight(size);
   let pile = 0;
   const boxes = loads.flatMap((load) => {
-    const high = Math.min((load.wants / seat.columns) * seat.h, floor - pile);
+    const high = Math.min((load.demand / seat.columns) * seat.h, floor - pile);
     if (high < 0.5) return [];
     pile += high;
     return [{ load, box: { x: 0, y: floor - pile, w: seat.columns * seat.w - seat.gap, h: high } }];
@@ -293,38 +307,38 @@ function piled(loads: readonly Load[], { h, size }: Grid, seat: Seat): Arranged 
 // What is too small to be seen alone is shown as one block for each colour.
 function merged(loads: readonly Load[]): Load[] {
   const blocks = new Map<string, Load>();
-  for (const { colour, node, wants } of loads) {
-    const before = blocks.get(colour) ?? { wants: 0, processes: 0 };
-    blocks.set(colour, {
-      ...{ key: `${node} ${colour}`, node, colour },
-      wants: before.wants + wants,
+  for (const { color, node, demand } of loads) {
+    const before = blocks.get(color) ?? { demand: 0, processes: 0 };
+    blocks.set(color, {
+      ...{ key: `${node} ${color}`, node, color },
+      demand: before.demand + demand,
       processes: before.processes + 1,
     });
   }
-  return [...blocks.values()].sort((one, other) => (one.colour < other.colour ? -1 : 1));
+  return [...blocks.values()].sort((a, b) => (a.color < b.color ? -1 : 1));
 }
 
-function write(brick: Brick, { colour, process, processes }: Load, isFaint: boolean, view: View): void {
+function renderBrick(brick: Brick, { color, process, processes }: Load, isFaint: boolean, view: View): void {
   if (process === undefined) {
-    brick.dress(isFaint ? `${colour} dim` : colour);
+    brick.setClasses(isFaint ? `${color} dim` : color);
     return brick.label(`${processes} processes`, false);
   }
-  const { pid, comm, node, isMoving } = process;
-  const words = {
+  const { pid, comm, node, isMigrating } = process;
+  const flags = {
     picked: view.picked.has(pid),
-    dim: isFaint || view.found?.(process) === false,
-    frozen: isMoving,
+    dim: isFaint || view.filter?.(process) === false,
+    frozen: isMigrating,
   };
-  const looks = Object.entries(words).flatMap(([word, isSo]) => (isSo ? [word] : []));
-  brick.dress([colour, ...looks].join(' '));
+  const classes = Object.entries(flags).flatMap(([className, isSet]) => (isSet ? [className] : []));
+  brick.setClasses([color, ...classes].join(' '));
   const hasText = brick.box.w >= 40 && brick.box.h >= 12;
-  brick.letter(hasText ? comm : '', hasText ? aboutOf(process, brick.box.w, view) : '');
+  brick.setText(hasText ? comm : '', hasText ? aboutOf(process, brick.box.w, view) : '');
   return brick.label(`${comm} ${pid} on ${view.name(node)}`, pid === view.focus);
 }
 
 function loadOf(process: ProcessRow, view: View): Load {
-  const { pid, node, wants, home } = process;
-  return { key: pid, node, wants, process, processes: 1, colour: view.colour(home) };
+  const { pid, node, demand, home } = process;
+  return { key: pid, node, demand, process, processes: 1, color: view.color(home) };
 }
 
 function aboutOf({ pid, home, node }: ProcessRow, width: number, view: View): string {

@@ -1,8 +1,8 @@
 // A value that follows at once in one direction, and in the other only when it has been calm for a while: a scale that
 // followed every burst would make everything jump. Pure.
-const CALM_MS = 10_000;
+const SETTLE_MS = 10_000;
 
-export class Steady<T> {
+export class Hysteresis<T> {
   #shown: T | undefined;
   #sinceMs = 0;
 
@@ -16,7 +16,7 @@ export class Steady<T> {
     const shown = this.#shown;
     if (shown === undefined || isFresh || this.isUrgent(next, shown)) return this.#show(next, nowMs);
     if (this.isSame(next, shown)) this.#sinceMs = nowMs;
-    return nowMs - this.#sinceMs < CALM_MS ? shown : this.#show(next, nowMs);
+    return nowMs - this.#sinceMs < SETTLE_MS ? shown : this.#show(next, nowMs);
   }
 
   #show(next: T, nowMs: number): T {

@@ -5,11 +5,11 @@ const SEEN_MS = 1_700;
 export interface Trail {
   readonly from: readonly [number, number];
   readonly to: readonly [number, number];
-  readonly colour: string;
+  readonly color: string;
 }
 
 /** A picture of its own, no larger than it must be: what is drawn anew for each frame is all of it. */
-export function drawTrail(layer: HTMLElement, { from: [x1, y1], to: [x2, y2], colour }: Trail): void {
+export function drawTrail(layer: HTMLElement, { from: [x1, y1], to: [x2, y2], color }: Trail): void {
   const svg = document.createElementNS(SVG, 'svg');
   const path = document.createElementNS(SVG, 'path');
   const bend = Math.min(90, 20 + Math.hypot(x2 - x1, y2 - y1) / 4);
@@ -18,7 +18,7 @@ export function drawTrail(layer: HTMLElement, { from: [x1, y1], to: [x2, y2], co
   const middle = `${(x1 + x2) / 2 - left} ${(y1 + y2) / 2 - bend - top}`;
   path.setAttribute('d', `M${x1 - left} ${y1 - top}Q${middle} ${x2 - left} ${y2 - top}`);
   path.setAttribute('pathLength', '1');
-  svg.setAttribute('class', `trail ${colour}`);
+  svg.setAttribute('class', `trail ${color}`);
   svg.setAttribute('aria-hidden', 'true');
   Object.assign(svg.style, {
     left: `${left}px`,

@@ -6,7 +6,7 @@ import type { SchedulerState } from '../../../../scheduler/state/state';
 import type { NodeClock } from '../machines/clock';
 import type { Rng } from '../random';
 
-const REPORTS = 256;
+const REPORT_HISTORY = 256;
 
 export class Agent {
   readonly rng: Rng;
@@ -18,15 +18,15 @@ export class Agent {
   /** Its computer's; a new number at each boot. */
   bootId: string;
   stalledUntilUs = 0;
-  memberDueUs = Infinity;
+  membershipDueUs = Infinity;
   nextCall = 1;
   /** Calls that wait for an answer, by number. */
   readonly calls = new Map<number, string>();
   membership: MembershipState | undefined;
   streams: PeerView | undefined;
   /** When its reports were sampled in truth, in microseconds, by their seq in this life. */
-  private reports = new Float64Array(REPORTS).fill(-1);
-  private reportSeqs = new Float64Array(REPORTS).fill(-1);
+  private reports = new Float64Array(REPORT_HISTORY).fill(-1);
+  private reportSeqs = new Float64Array(REPORT_HISTORY).fill(-1);
   private lastReport = -1;
 
   constructor(
@@ -40,18 +40,18 @@ export class Agent {
   }
 
   /** Remembers when a report was sampled. */
-  noteReport(seq: number, sampledUs: number): void {
+  recordReport(seq: number, sampledUs: number): void {
     if (seq === this.lastReport) return;
     this.lastReport = seq;
-    const place = seq % REPORTS;
-    this.reports[place] = sampledUs;
-    this.reportSeqs[place] = seq;
+    const slot = seq % REPORT_HISTORY;
+    this.reports[slot] = sampledUs;
+    this.reportSeqs[slot] = seq;
   }
 
   /** When a report was sampled in truth, in microseconds; undefined when that is too long ago. */
   sampledUs(bootEpoch: number, seq: number): number | undefined {
-    const place = seq % REPORTS;
-    return bootEpoch === this.bootEpoch && this.reportSeqs[place] === seq ? this.reports[place] : undefined;
+    const slot = seq % REPORT_HISTORY;
+    return bootEpoch === this.bootEpoch && this.reportSeqs[slot] === seq ? this.reports[slot] : undefined;
   }
 
   /** A new life: nothing of the one before is known, but for what is on disk, which is not kept here. */
@@ -63,7 +63,7 @@ export class Agent {
     this.membership = undefined;
     this.streams = undefined;
     this.stalledUntilUs = 0;
-    this.memberDueUs = Infinity;
+    this.membershipDueUs = Infinity;
     this.calls.clear();
     this.reportSeqs.fill(-1);
     this.lastReport = -1;

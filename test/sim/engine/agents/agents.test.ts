@@ -6,24 +6,24 @@ import { createProcess, type Process } from '../machines/process';
 test('who ends on a node away from home is gone there at once, who ends at home with the next sample', () => {
   const { world, agents } = new Engine({ nodes: 2, seed: 1, seconds: 1, replay: 'this test' });
   const machine = world.machine(1);
-  const [guest, own] = [2, 1].map((home) => {
+  const [guest, local] = [2, 1].map((home) => {
     const process = createProcess(65_600 + home, home, 1, { cpuSeconds: 10 }, 0);
-    machine.hold(process, 0);
+    machine.load(process, 0);
     machine.run(process, 0);
     world.processes.set(process.pid, process);
     return process;
   }) as [Process, Process];
   const sample = (): void => agents.handle(SAMPLE, agents.agent(1), agents.agent(1).generation, undefined);
-  const known = (): number[] => agents.agent(1).scheduler.processes.map(({ pid }) => pid);
+  const trackedPids = (): number[] => agents.agent(1).scheduler.processes.map(({ pid }) => pid);
   sample();
-  expect(known()).toEqual([guest.pid, own.pid]);
-  for (const process of [guest, own]) {
+  expect(trackedPids()).toEqual([guest.pid, local.pid]);
+  for (const process of [guest, local]) {
     machine.stop(process, 'ended', 0);
-    machine.drop(process, 0);
-    agents.ended(process);
+    machine.unload(process, 0);
+    agents.onProcessExited(process);
     world.processes.delete(process.pid);
   }
-  expect(known()).toEqual([own.pid]);
+  expect(trackedPids()).toEqual([local.pid]);
   sample();
-  expect(known()).toEqual([]);
+  expect(trackedPids()).toEqual([]);
 });

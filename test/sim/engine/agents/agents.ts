@@ -1,7 +1,7 @@
 // All agents of a simulated cluster: their timers, their messages, and what becomes of the decisions of the
 // product's scheduler, which runs here as it is.
-import { altered, createScheduler, type SchedulerState } from '../../../../scheduler/state/state';
-import type { News } from '../../../../scheduler/gossip/news';
+import { withChanges, createScheduler, type SchedulerState } from '../../../../scheduler/state/state';
+import type { LoadUpdates } from '../../../../scheduler/gossip/news';
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type {
@@ -10,15 +10,15 @@ import type {
   MigrateDecision,
   PlacedDecision,
 } from '../../../../scheduler/state/decisions';
-import { endedUnnoticed } from '../../../../scheduler/rules/ended-processes';
-import { isQuiet } from '../../../../scheduler/state/quiet-cluster';
+import { findUnnoticedExits } from '../../../../scheduler/rules/ended-processes';
+import { isClusterIdle } from '../../../../scheduler/state/quiet-cluster';
 import { step } from '../../../../scheduler/scheduler';
 import { Agent } from './agent';
-import { Ages } from '../checks/ages';
-import type { Audit } from '../checks/audit';
+import { ReportAgeChecker } from '../checks/ages';
+import type { InvariantChecker } from '../checks/audit';
 import { Calls } from './calls';
 import { NodeClock } from '../machines/clock';
-import { CALL, CALL_LIMIT, GOSSIP, GOSSIP_DUE, SAMPLE } from '../kinds';
+import { CALL, CALL_TIMEOUT, GOSSIP, GOSSIP_DUE, SAMPLE } from '../kinds';
 import { FailureDetectors } from './failure-detectors';
 import { FREEZE_MS } from '../moves/move-times';
 import type { Process } from '../machines/process';
@@ -28,13 +28,13 @@ import { gossipBytes } from './wire-size';
 import type { World } from '../world';
 
 /** Who carries out what agents decide. */
-export interface Hands {
+export interface DecisionExecutor {
   migrate(node: number, decision: MigrateDecision): void;
   placed(node: number, decision: PlacedDecision): void;
 }
 
 /** What of a decision goes into the hash. */
-const SEEN = {
+const DECISION_HASH_CODES = {
   gossip: 1,
   note: 2,
   migrate: 3,
@@ -45,14 +45,14 @@ const SEEN = {
   placed: 8,
 } as const;
 const JITTER = 0.1; // of the gossip period, so that no two nodes stay in step
-const QUIET_US = 1_000_000; // between samples where nobody waits for a CPU
+const IDLE_SAMPLE_INTERVAL_US = 1_000_000; // between samples where nobody waits for a CPU
 const CLOCKS_START_MS = 1_000_000;
 
 export class Agents {
   readonly all: (Agent | undefined)[] = [undefined];
   readonly calls: Calls;
   readonly failureDetectors: FailureDetectors;
-  private readonly ages: Ages;
+  private readonly ages: ReportAgeChecker;
   private readonly timers: Rng;
   /** One for all: ten thousand of the same would push each other out of the processor's caches. */
   private readonly policy: PolicyConfig;
@@ -61,16 +61,16 @@ export class Agents {
 
   constructor(
     private readonly world: World,
-    private readonly audit: Audit,
-    private readonly hands: Hands,
+    private readonly invariants: InvariantChecker,
+    private readonly executor: DecisionExecutor,
   ) {
     this.timers = world.rng('timers');
-    this.ages = new Ages(world, audit);
+    this.ages = new ReportAgeChecker(world, invariants);
     this.gossipUs = (world.options.gossipEveryMs ?? 200) * 1000;
     this.sampleUs = (world.options.sampleEveryMs ?? 250) * 1000;
     this.policy = { ...DEFAULT_POLICY, ...world.options.policyConfig };
     this.calls = new Calls(world, this, this.ages);
-    this.failureDetectors = new FailureDetectors(world, this, audit);
+    this.failureDetectors = new FailureDetectors(world, this, invariants);
     const clocks = world.rng('clocks');
     const ppm = world.options.driftPpm ?? 200;
     for (let id = 1; id <= world.size; id += 1) {
@@ -103,23 +103,24 @@ export class Agents {
    * One event for a node's scheduler; what it decides is carried out. `told`: what another node tells with
    * it.
    */
-  stepScheduler(id: number, event: SchedulerEvent, told?: News): void {
+  stepScheduler(id: number, event: SchedulerEvent, updates?: LoadUpdates): void {
     const agent = this.agent(id);
     if (!agent.up) return;
     const { state, decisions } = step(agent.scheduler, event, agent.clock.nowMs(this.world.nowUs), agent.rng);
     agent.scheduler = state;
-    const seq = state.own?.seq;
-    if (seq !== undefined) this.noteReport(agent, state);
-    this.audit.checkScheduler(agent);
-    if (told !== undefined && this.ages.isOn) this.ages.checkReceived(agent, told); // before it is passed on
-    for (let at = 0; at < decisions.length; at += 1) this.carryOutDecision(agent, decisions[at] as Decision);
+    const seq = state.localLoad?.seq;
+    if (seq !== undefined) this.recordReport(agent, state);
+    this.invariants.checkScheduler(agent);
+    if (updates !== undefined && this.ages.isEnabled) this.ages.checkReceived(agent, updates); // before it is passed on
+    for (let index = 0; index < decisions.length; index += 1)
+      this.executeDecision(agent, decisions[index] as Decision);
   }
 
   /**
    * A process is ending: as in agent/balancing/workload.ts, who ran it for another node hears so at once, of
    * its own a node hears by its next sample.
    */
-  ended({ pid, node, home }: Process): void {
+  onProcessExited({ pid, node, home }: Process): void {
     if (node !== home && this.agent(node).stalledUntilUs <= this.world.nowUs)
       this.stepScheduler(node, { kind: 'ended', pid });
   }
@@ -141,7 +142,7 @@ export class Agents {
       }
       case CALL:
         return this.calls.receiveCall(agent, arg, payload as SchedulerEvent);
-      case CALL_LIMIT:
+      case CALL_TIMEOUT:
         return this.calls.timeOutCall(agent, arg, payload as number);
       default: // membership and streams
         return this.failureDetectors.handle(kind, agent, arg, payload);
@@ -150,7 +151,7 @@ export class Agents {
 
   private startAgent(agent: Agent): void {
     const { world, timers } = this;
-    agent.scheduler = altered(agent.scheduler, { members: this.failureDetectors.everybody });
+    agent.scheduler = withChanges(agent.scheduler, { members: this.failureDetectors.initialMembers });
     this.failureDetectors.startAgent(agent);
     world.after(Math.floor(timers() * this.sampleUs), SAMPLE, agent.id, agent.generation);
     world.after(Math.floor(timers() * this.gossipUs), GOSSIP_DUE, agent.id, agent.generation);
@@ -159,9 +160,11 @@ export class Agents {
   private sample(agent: Agent): void {
     const { world } = this;
     // as agent/balancing/balancer.ts does
-    const isSlow = this.sampleUs < QUIET_US && isQuiet(agent.scheduler, agent.clock.nowMs(world.nowUs));
-    world.after(isSlow ? QUIET_US : this.sampleUs, SAMPLE, agent.id, agent.generation);
-    for (const pid of endedUnnoticed(agent.scheduler, (held) => this.has(agent.id, held)))
+    const isSlow =
+      this.sampleUs < IDLE_SAMPLE_INTERVAL_US &&
+      isClusterIdle(agent.scheduler, agent.clock.nowMs(world.nowUs));
+    world.after(isSlow ? IDLE_SAMPLE_INTERVAL_US : this.sampleUs, SAMPLE, agent.id, agent.generation);
+    for (const pid of findUnnoticedExits(agent.scheduler, (trackedPid) => this.has(agent.id, trackedPid)))
       this.stepScheduler(agent.id, { kind: 'ended', pid });
     this.stepScheduler(
       agent.id,
@@ -187,19 +190,19 @@ export class Agents {
     this.stepScheduler(agent.id, { kind: 'gossip-due' });
   }
 
-  private carryOutDecision(agent: Agent, decision: Decision): void {
+  private executeDecision(agent: Agent, decision: Decision): void {
     const { world } = this;
     world.hash.number(world.nowUs);
-    world.hash.number(agent.id * 64 + SEEN[decision.kind]);
+    world.hash.number(agent.id * 64 + DECISION_HASH_CODES[decision.kind]);
     if (decision.kind === 'gossip') return this.sendGossip(agent, decision);
     world.hash.text('reason' in decision ? decision.reason : '');
-    world.say(agent.id, () => JSON.stringify(decision));
-    this.audit.noteDecision(agent, decision);
+    world.trace(agent.id, () => JSON.stringify(decision));
+    this.invariants.recordDecision(agent, decision);
     switch (decision.kind) {
       case 'migrate':
-        return this.hands.migrate(agent.id, decision);
+        return this.executor.migrate(agent.id, decision);
       case 'placed':
-        return this.hands.placed(agent.id, decision);
+        return this.executor.placed(agent.id, decision);
       case 'reserve':
       case 'reserve-reply':
       case 'steal':
@@ -211,7 +214,7 @@ export class Agents {
   private sendGossip(agent: Agent, decision: GossipDecision): void {
     const { world } = this;
     const { counters } = world;
-    if (this.ages.isOn) this.ages.noteSent(agent.id, decision.entries);
+    if (this.ages.isEnabled) this.ages.recordSent(agent.id, decision.entries);
     for (const to of decision.to) {
       if (to === agent.id) continue;
       world.hash.number(to * 4096 + decision.entries.length);
@@ -221,10 +224,10 @@ export class Agents {
     }
   }
 
-  private noteReport(agent: Agent, state: SchedulerState): void {
-    const { own } = state;
-    if (own === undefined) return;
-    agent.noteReport(own.seq, agent.clock.whenUs(own.sampledAtMs));
+  private recordReport(agent: Agent, state: SchedulerState): void {
+    const { localLoad } = state;
+    if (localLoad === undefined) return;
+    agent.recordReport(localLoad.seq, agent.clock.whenUs(localLoad.sampledAtMs));
   }
 
   private newScheduler(nodeId: number, bootEpoch: number): SchedulerState {

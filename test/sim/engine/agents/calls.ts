@@ -7,29 +7,29 @@ import type {
   StealDecision,
   StealReplyDecision,
 } from '../../../../scheduler/state/decisions';
-import type { News } from '../../../../scheduler/gossip/news';
+import type { LoadUpdates } from '../../../../scheduler/gossip/news';
 import type { Agent } from './agent';
-import type { Ages } from '../checks/ages';
-import { CALL, CALL_LIMIT } from '../kinds';
+import type { ReportAgeChecker } from '../checks/ages';
+import { CALL, CALL_TIMEOUT } from '../kinds';
 import { reportBytes } from './wire-size';
 import type { World } from '../world';
 
 /** After so long, in ms, a node that has not answered is unreachable. */
-const LIMIT_MS = 1_000;
+const CALL_TIMEOUT_MS = 1_000;
 /** TCP's least retransmission time; it doubles. */
 const RETRANSMIT_US = 200_000;
-const TRIES = 3;
+const MAX_TRANSMISSIONS = 3;
 const PER_CALL_BYTES = 260;
 
 interface Scheduling {
-  stepScheduler(id: number, event: SchedulerEvent, told?: News): void;
+  stepScheduler(id: number, event: SchedulerEvent, updates?: LoadUpdates): void;
 }
 
 export class Calls {
   constructor(
     private readonly world: World,
     private readonly agents: Scheduling,
-    private readonly ages: Ages,
+    private readonly ages: ReportAgeChecker,
   ) {}
 
   /** Puts a question or an answer on its way. */
@@ -44,7 +44,7 @@ export class Calls {
       case 'reserve': {
         const { to, id, purpose, pid, demand, rssBytes, limitRunnable } = decision;
         counters.reserves += 1;
-        this.sendQuestion(agent, to, id, decision.kind, {
+        this.sendRequest(agent, to, id, decision.kind, {
           kind: 'reserve-asked',
           from,
           id,
@@ -58,17 +58,17 @@ export class Calls {
       }
       case 'steal':
         counters.steals += 1;
-        return this.sendQuestion(agent, decision.to, decision.id, decision.kind, {
+        return this.sendRequest(agent, decision.to, decision.id, decision.kind, {
           kind: 'steal-asked',
           from,
           id: decision.id,
           report: decision.report,
         });
       case 'reserve-reply': {
-        const { to, id, granted, runnable, code, reason, news } = decision;
+        const { to, id, granted, runnable, code, reason, hints } = decision;
         if (!granted) counters.denied += 1;
-        counters.bytes += reportBytes(news);
-        this.ages.noteSent(from, news);
+        counters.bytes += reportBytes(hints);
+        this.ages.recordSent(from, hints);
         return this.transmit(from, to, {
           kind: 'reserve-answer',
           from,
@@ -77,7 +77,7 @@ export class Calls {
           runnable,
           code,
           reason,
-          news,
+          hints,
         });
       }
       case 'steal-reply':
@@ -98,7 +98,7 @@ export class Calls {
       // expires by itself.
       if (!agent.calls.delete(event.id)) return;
     }
-    this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-answer' ? event.news : undefined);
+    this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-answer' ? event.hints : undefined);
   }
 
   /** Nobody answered in time. */
@@ -123,9 +123,9 @@ export class Calls {
       });
   }
 
-  private sendQuestion(agent: Agent, to: number, id: number, kind: string, event: SchedulerEvent): void {
+  private sendRequest(agent: Agent, to: number, id: number, kind: string, event: SchedulerEvent): void {
     agent.calls.set(id, `${kind} ${to}`);
-    this.world.after(LIMIT_MS * 1000, CALL_LIMIT, agent.id, id, agent.generation);
+    this.world.after(CALL_TIMEOUT_MS * 1000, CALL_TIMEOUT, agent.id, id, agent.generation);
     this.transmit(agent.id, to, event);
   }
 
@@ -143,7 +143,7 @@ export class Calls {
  */
 export function reliableDelay(world: World, from: number, to: number): number {
   let waitedUs = 0;
-  for (let tried = 0; tried < TRIES; tried += 1) {
+  for (let tried = 0; tried < MAX_TRANSMISSIONS; tried += 1) {
     const us = world.network.send(from, to);
     if (us >= 0) return waitedUs + us;
     waitedUs += RETRANSMIT_US << tried;

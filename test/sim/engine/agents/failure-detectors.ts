@@ -12,7 +12,7 @@ import { membershipStep } from '../../../../scheduler/swim/failure-detector';
 import { createMembership, isDegraded } from '../../../../scheduler/swim/state';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { Agent } from './agent';
-import type { Audit } from '../checks/audit';
+import type { InvariantChecker } from '../checks/audit';
 import { MEMBERSHIP, MEMBERSHIP_DUE, RESET, ROTATE, STREAM } from '../kinds';
 import { Streams } from './streams';
 import { membershipBytes } from './wire-size';
@@ -22,24 +22,24 @@ interface Scheduling {
   stepScheduler(id: number, event: SchedulerEvent): void;
 }
 
-const CHANGED = 9;
+const TRACE_STATUS_CHANGED = 9;
 
 export class FailureDetectors {
   /**
    * What the scheduler of every node is told at first; shared, because ten thousand tables of ten thousand
    * nodes are too many.
    */
-  readonly everybody: ReadonlyMap<number, MemberStatus>;
+  readonly initialMembers: ReadonlyMap<number, MemberStatus>;
   readonly streams: Streams;
-  private readonly isOn: boolean;
+  private readonly isEnabled: boolean;
   /** All nodes in their first lives, and as a configuration file names them: made once, shared by all. */
-  private readonly first: MemberBase;
-  private readonly configured: MemberBase;
+  private readonly initialBase: MemberBase;
+  private readonly configuredBase: MemberBase;
 
   constructor(
     private readonly world: World,
     private readonly agents: Scheduling,
-    private readonly audit: Audit,
+    private readonly invariants: InvariantChecker,
   ) {
     this.streams = new Streams(
       world,
@@ -47,28 +47,28 @@ export class FailureDetectors {
         stepScheduler: (id, event) => agents.stepScheduler(id, event),
         stepDetector: (agent, event) => this.stepDetector(agent, event),
       },
-      audit,
+      invariants,
     );
-    this.isOn = world.options.membership ?? true;
+    this.isEnabled = world.options.membership ?? true;
     const ids = Array.from({ length: world.size }, (_, index) => index + 1);
-    this.everybody = new Map(ids.map((id) => [id, 'alive']));
+    this.initialMembers = new Map(ids.map((id) => [id, 'alive']));
     const update = (nodeId: number, bootEpoch: number, bootId: string): MemberUpdate => ({
       nodeId,
       status: 'alive',
-      incarnation: 0,
+      generation: 0,
       bootEpoch,
       bootId,
       by: nodeId,
     });
-    this.first = createMemberBase(ids.map((id) => update(id, 1, `boot-${id}-1`)));
-    this.configured = createMemberBase(ids.map((id) => update(id, 0, '')));
+    this.initialBase = createMemberBase(ids.map((id) => update(id, 1, `boot-${id}-1`)));
+    this.configuredBase = createMemberBase(ids.map((id) => update(id, 0, '')));
   }
 
   /** An agent begins, for the first time or again. */
   startAgent(agent: Agent): void {
-    if (!this.isOn) return;
+    if (!this.isEnabled) return;
     const { id, bootEpoch, bootId, clock } = agent;
-    const base = agent.generation === 0 ? this.first : this.configured;
+    const base = agent.generation === 0 ? this.initialBase : this.configuredBase;
     agent.membership = createMembership(
       DEFAULT_MEMBERSHIP,
       { nodeId: id, bootEpoch, bootId },
@@ -96,11 +96,11 @@ export class FailureDetectors {
         this.streams.reset(agent, arg);
         return this.stepDetector(agent, { kind: 'reset', nodeId: arg });
       case STREAM:
-        return this.streams.receiveWord(agent, arg, payload as 'open');
+        return this.streams.receiveSignal(agent, arg, payload as 'open');
       case ROTATE:
         return arg === agent.generation ? this.streams.review(agent) : undefined;
       default:
-        return arg === agent.generation && agent.memberDueUs <= this.world.nowUs
+        return arg === agent.generation && agent.membershipDueUs <= this.world.nowUs
           ? this.tick(agent)
           : undefined;
     }
@@ -117,23 +117,23 @@ export class FailureDetectors {
       agent.rng,
     );
     agent.membership = state;
-    this.audit.checkDetector(agent, state);
+    this.invariants.checkDetector(agent, state);
     this.scheduleTick(agent, nextDueMs);
-    for (let at = 0; at < effects.length; at += 1)
-      this.carryOutEffect(agent, effects[at] as MembershipEffect);
+    for (let index = 0; index < effects.length; index += 1)
+      this.applyEffect(agent, effects[index] as MembershipEffect);
     if (isDegraded(before) !== isDegraded(state))
       this.agents.stepScheduler(agent.id, { kind: 'degraded', degraded: isDegraded(state) });
   }
 
   private tick(agent: Agent): void {
-    agent.memberDueUs = Infinity;
+    agent.membershipDueUs = Infinity;
     // What it was to be asked about has been settled meanwhile, as most pings are.
     const nextMs = agent.membership?.dueMs ?? -Infinity;
     if (nextMs > agent.clock.nowMs(this.world.nowUs)) this.scheduleTick(agent, nextMs);
     else this.stepDetector(agent, { kind: 'tick' });
   }
 
-  private carryOutEffect(agent: Agent, effect: MembershipEffect): void {
+  private applyEffect(agent: Agent, effect: MembershipEffect): void {
     const { world } = this;
     const { counters } = world;
     if (effect.kind === 'send') {
@@ -142,17 +142,17 @@ export class FailureDetectors {
       counters.bytes += membershipBytes(effect.message);
       return world.send(MEMBERSHIP, agent.id, effect.to, effect.message);
     }
-    world.record(agent.id, CHANGED, effect.nodeId);
+    world.record(agent.id, TRACE_STATUS_CHANGED, effect.nodeId);
     world.hash.text(effect.status);
-    world.say(agent.id, () => `${effect.status}: ${effect.reason}`);
-    this.audit.noteStatus(agent, effect.nodeId, effect.status);
+    world.trace(agent.id, () => `${effect.status}: ${effect.reason}`);
+    this.invariants.recordStatus(agent, effect.nodeId, effect.status);
     this.agents.stepScheduler(agent.id, { kind: 'member', nodeId: effect.nodeId, status: effect.status });
   }
 
   private scheduleTick(agent: Agent, atMs: number): void {
     const atUs = Math.max(agent.clock.whenUs(atMs), this.world.nowUs + 1);
-    if (atUs >= agent.memberDueUs) return; // it will be asked before that anyway
-    agent.memberDueUs = atUs;
+    if (atUs >= agent.membershipDueUs) return; // it will be asked before that anyway
+    agent.membershipDueUs = atUs;
     this.world.queue.push(atUs, MEMBERSHIP_DUE, agent.id, agent.generation, undefined);
   }
 }

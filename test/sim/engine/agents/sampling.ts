@@ -14,7 +14,7 @@ export function takeSample(
   machine: Machine,
   clock: NodeClock,
   nowUs: number,
-  moveMs: number,
+  fixedCostMs: number,
 ): SampleEvent {
   const sinceUs = machine.startSample(nowUs);
   const processes: ProcessSample[] = [];
@@ -22,8 +22,8 @@ export function takeSample(
   let runnable = 0;
   for (const process of machine.processes) {
     if (process.home !== node) guests += 1;
-    machine.settle(process);
-    const sample = processSample(process, machine, clock, nowUs, sinceUs, moveMs);
+    machine.updateAccounting(process);
+    const sample = processSample(process, machine, clock, nowUs, sinceUs, fixedCostMs);
     if (process.state !== 'running' && process.state !== 'sleeping') continue;
     processes.push(sample);
     runnable += sample.runnable ?? 0;
@@ -38,7 +38,7 @@ export function takeSample(
       freeMemoryBytes: machine.freeBytes(),
       totalMemoryBytes: machine.memoryBytes,
       memoryPressure: machine.pressure(),
-      personPresent: machine.personPresent,
+      hasInteractiveUser: machine.hasInteractiveUser,
       maxGuests: Infinity,
     },
     processes,
@@ -51,7 +51,7 @@ function processSample(
   clock: NodeClock,
   nowUs: number,
   sinceUs: number,
-  moveMs: number,
+  fixedCostMs: number,
 ): ProcessSample {
   const { spec } = process;
   const nowMs = clock.nowMs(nowUs);
@@ -68,15 +68,16 @@ function processSample(
     name: process.name,
     load,
     runnable,
-    movable: process.movable,
-    cantMove: process.movable ? undefined : 'holds a device open',
+    migratable: process.migratable,
+    blockedReason: process.migratable ? undefined : 'holds a device open',
     rssBytes: process.rssBytes,
     arrivedAtMs: nowMs - (nowUs - process.arrivedUs) / 1000,
-    lastMovedAtMs: process.movedUs === undefined ? undefined : nowMs - (nowUs - process.movedUs) / 1000,
-    bornAtMs: nowMs - (nowUs - process.bornUs) / 1000,
+    lastMigratedAtMs:
+      process.migratedUs === undefined ? undefined : nowMs - (nowUs - process.migratedUs) / 1000,
+    startedAtMs: nowMs - (nowUs - process.startedUs) / 1000,
     cpuMs: process.used * 1000,
-    moves: process.moves,
-    moveCostMs: moveMs + (1000 * process.rssBytes) / machine.nicBytesPerS,
+    migrationCount: process.migrations,
+    migrationCostMs: fixedCostMs + (1000 * process.rssBytes) / machine.nicBytesPerS,
     allow: spec.allow,
     deny: spec.deny,
     priority: spec.priority,

@@ -1,12 +1,12 @@
 // The estimates of a simulation against what the agent's own encoder makes of typical messages.
-import { bootIdBytes } from '../../../../agent/gossip/boot-id';
-import { toTalk } from '../../../../agent/gossip/swim-messages';
-import { Reports } from '../../../../agent/gossip/load-reports';
-import { withRows } from '../../../../agent/gossip/load-rows';
+import { encodeBootId } from '../../../../agent/gossip/boot-id';
+import { encodeSwimMessage } from '../../../../agent/gossip/swim-messages';
+import { LoadReportStore } from '../../../../agent/gossip/load-reports';
+import { packRows } from '../../../../agent/gossip/load-rows';
 import { packageDefinition, type GossipMessage, type LoadWindow } from '../../../../proto';
 import type { WireEntry } from '../../../../scheduler/gossip/news';
 import type { MembershipMessage, MemberUpdate } from '../../../../scheduler/swim/contract';
-import { FRAMING, gossipBytes, membershipBytes, reportBytes } from './wire-size';
+import { FRAMING_BYTES, gossipBytes, membershipBytes, reportBytes } from './wire-size';
 
 interface Codec {
   readonly requestSerialize: (message: GossipMessage) => Buffer;
@@ -33,53 +33,53 @@ function entries(count: number): WireEntry[] {
     freeMemoryBytes: 2 ** 33,
     totalMemoryBytes: 2 ** 34,
     degraded: false,
-    person: false,
+    interactive: false,
     admission: 'open',
   }));
 }
 
-function windowOf(told: readonly WireEntry[]): LoadWindow {
-  const reports = new Reports(
-    (id) => told.some(({ nodeId }) => nodeId === id),
+function windowOf(sent: readonly WireEntry[]): LoadWindow {
+  const reports = new LoadReportStore(
+    (id) => sent.some(({ nodeId }) => nodeId === id),
     (id) => `n${id}`,
   );
   const facts = new Map<number, number>();
-  for (const { nodeId, bootEpoch, seq, cpus, speed } of told) {
-    const figures = {
+  for (const { nodeId, bootEpoch, seq, cpus, speed } of sent) {
+    const metrics = {
       runnable: 4.5,
       guests: nodeId % 3,
-      away: nodeId % 2,
+      remoteCount: nodeId % 2,
       balance: true,
       usedPercent: 70,
       guestPercent: 20,
       unusedPercent: 50,
     };
-    reports.keepOwn(
+    reports.updateSelf(
       nodeId,
-      { report: { epoch: bootEpoch, seq }, figures, freeMemoryBytes: 2 ** 33, sampledAtMs: 0 },
+      { report: { epoch: bootEpoch, seq }, metrics, freeMemoryBytes: 2 ** 33, sampledAtMs: 0 },
       {
         epoch: bootEpoch,
         cpus,
         speed,
         memTotalMib: 16_384,
-        bootId: bootIdBytes(BOOT_ID),
-        agent: '1.2.3',
+        bootId: encodeBootId(BOOT_ID),
+        agentVersion: '1.2.3',
         mac: Buffer.of(2, 0, 0, 0, 0, 1),
         cpuFeatures: [],
       },
     );
   }
-  reports.tell(told, facts); // facts travel once
-  return { wantsReply: true, reports: reports.tell(told, facts).reports };
+  reports.encodeUpdates(sent, facts); // facts travel once
+  return { wantsReply: true, reports: reports.encodeUpdates(sent, facts).reports };
 }
 
-const encodedGossip = (told: readonly WireEntry[]): number =>
-  encode({ window: withRows(windowOf(told), () => EPOCH) }).length;
+const encodedGossip = (sent: readonly WireEntry[]): number =>
+  encode({ window: packRows(windowOf(sent), () => EPOCH) }).length;
 
 const update = (nodeId: number): MemberUpdate => ({
   nodeId,
   status: 'suspect',
-  incarnation: 1,
+  generation: 1,
   bootEpoch: EPOCH,
   bootId: BOOT_ID,
   by: nodeId + 1_000,
@@ -88,23 +88,23 @@ const updates = (count: number): MemberUpdate[] =>
   Array.from({ length: count }, (_, index) => update(1 + index * 311));
 
 function expectClose(estimate: number, encoded: number): void {
-  expect(estimate).toBeGreaterThanOrEqual(0.95 * (FRAMING + encoded));
-  expect(estimate).toBeLessThanOrEqual(1.05 * (FRAMING + encoded));
+  expect(estimate).toBeGreaterThanOrEqual(0.95 * (FRAMING_BYTES + encoded));
+  expect(estimate).toBeLessThanOrEqual(1.05 * (FRAMING_BYTES + encoded));
 }
 
 test.each([1, 8, 32])('a window of %i reports is estimated to a twentieth', (count) => {
-  const told = entries(count);
-  expectClose(gossipBytes(told, 0), encodedGossip(told));
+  const sent = entries(count);
+  expectClose(gossipBytes(sent, 0), encodedGossip(sent));
 });
 
 test('who is told does not hear what others say of it', () => {
-  const told = entries(8);
-  expect(gossipBytes(told, 1)).toBe(gossipBytes(told.slice(1), 0));
+  const sent = entries(8);
+  expect(gossipBytes(sent, 1)).toBe(gossipBytes(sent.slice(1), 0));
 });
 
 test('reports that come with an answer are estimated to a twentieth', () => {
-  const told = entries(8);
-  expectClose(FRAMING + reportBytes(told), encode({ window: windowOf(told) }).length);
+  const sent = entries(8);
+  expectClose(FRAMING_BYTES + reportBytes(sent), encode({ window: windowOf(sent) }).length);
 });
 
 const messages: [string, MembershipMessage][] = [
@@ -115,5 +115,5 @@ const messages: [string, MembershipMessage][] = [
 ];
 
 test.each(messages)("%s: the failure detector's message is estimated to a twentieth", (_, message) => {
-  expectClose(membershipBytes(message), encode({ members: [toTalk(message)] }).length);
+  expectClose(membershipBytes(message), encode({ swim: [encodeSwimMessage(message)] }).length);
 });

@@ -1,7 +1,7 @@
 // The checkers that are always on, and what is measured on the way. Throws at the first thing that must never
 // be.
-import type { BoardEntry } from '../../../../scheduler/gossip/news';
-import type { Bookings } from '../../../../scheduler/state/bookings';
+import type { LoadEntry } from '../../../../scheduler/gossip/news';
+import type { ReservationLedger } from '../../../../scheduler/state/bookings';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import type { MemberStatus } from '../../../../scheduler/swim/contract';
@@ -24,14 +24,14 @@ const CLOCK_SLACK = 0.001;
 const CLOCK_SLACK_MS = 2;
 
 /** What of an entry is compared with the truth. */
-type Aged = Pick<BoardEntry, 'nodeId' | 'bootEpoch' | 'seq' | 'sampledAtMs'>;
+type AgedEntry = Pick<LoadEntry, 'nodeId' | 'bootEpoch' | 'seq' | 'sampledAtMs'>;
 
-export class Audit {
+export class InvariantChecker {
   /** True age of the news that decisions were made by, in ms. */
-  readonly infoAgesMs: number[] = [];
+  readonly reportAgesMs: number[] = [];
   readonly detections: Detections;
   /** Highest incarnation committed, by PID. */
-  private readonly incarnations = new Map<number, number>();
+  private readonly generations = new Map<number, number>();
   /** Processes that left for memory's sake. */
   private readonly ushered = new Set<number>();
   /** Another policy may hold from some time on. */
@@ -48,43 +48,45 @@ export class Audit {
   }
 
   /** Throws; `what` is one sentence without its end. */
-  fail(what: string): never {
+  fail(description: string): never {
     const at = (this.world.nowUs / 1e6).toFixed(6);
-    throw new SimulationError(`at ${at} s: ${what}; to see it again: ${replayLine(this.world.options)}`);
+    throw new SimulationError(
+      `at ${at} s: ${description}; to see it again: ${replayLine(this.world.options)}`,
+    );
   }
 
   /** An agent's scheduler has made a step. */
   checkScheduler(agent: Agent): void {
-    const { board, config, bookings } = agent.scheduler;
-    if (bookings.granted > 0) this.checkBookings(agent, bookings);
+    const { loadTable, config, reservations } = agent.scheduler;
+    if (reservations.granted > 0) this.checkReservations(agent, reservations);
     const { counters } = this.world;
-    if (board.size > counters.mostBoard) {
-      counters.mostBoard = board.size;
-      if (board.size > config.gossip.boardSize)
+    if (loadTable.size > counters.maxTableSize) {
+      counters.maxTableSize = loadTable.size;
+      if (loadTable.size > config.gossip.tableSize)
         this.fail(
-          `the board of n${agent.id} has ${board.size} entries, and ${config.gossip.boardSize} are the bound`,
+          `the board of n${agent.id} has ${loadTable.size} entries, and ${config.gossip.tableSize} are the bound`,
         );
     }
   }
 
   /** What was granted was consumed, has expired, or is held; nothing of it is promised twice. */
-  private checkBookings({ id }: Agent, { all, granted, consumed, expired }: Bookings): void {
-    let held = 0;
+  private checkReservations({ id }: Agent, { all, granted, consumed, expired }: ReservationLedger): void {
+    let reserved = 0;
     for (const { from, phase, demand, rssBytes } of all) {
-      if (phase === 'held') held += 1;
+      if (phase === 'held') reserved += 1;
       if (demand < 0 || rssBytes < 0)
         this.fail(`n${id} holds room of ${demand} tasks and ${rssBytes} bytes for n${from}`);
     }
-    if (granted !== consumed + expired + held)
+    if (granted !== consumed + expired + reserved)
       this.fail(
-        `n${id} has granted ${granted} reservations, of which ${consumed} were consumed, ${expired} have expired and ${held} are held`,
+        `n${id} has granted ${granted} reservations, of which ${consumed} were consumed, ${expired} have expired and ${reserved} are held`,
       );
   }
 
   /** A failure detector has made a step. */
-  checkDetector({ id }: Agent, { rumours, config }: MembershipState): void {
-    if (rumours.length > config.maxRumours)
-      this.fail(`n${id} has ${rumours.length} rumours to tell, and ${config.maxRumours} are the bound`);
+  checkDetector({ id }: Agent, { rumors, config }: MembershipState): void {
+    if (rumors.length > config.maxRumors)
+      this.fail(`n${id} has ${rumors.length} rumours to tell, and ${config.maxRumors} are the bound`);
   }
 
   /**
@@ -92,7 +94,7 @@ export class Audit {
    * costs after the first move, twice as long after each further one and at most five minutes has moved no
    * more often than that in its life. Who was sent away for want of memory is not held to it.
    */
-  checkMoves({ pid, moves, bornUs }: Process, costMs: number): void {
+  checkMigrationCount({ pid, migrations, startedUs }: Process, costMs: number): void {
     const { policy = 'balance', policyConfig } = this.world.options;
     if (
       policy !== 'balance' ||
@@ -101,65 +103,65 @@ export class Audit {
       this.ushered.has(pid)
     )
       return;
-    const { residencyFactor, forgetMovesMs } = { ...DEFAULT_POLICY, ...policyConfig };
-    const lifeMs = (this.world.nowUs - bornUs) / 1000;
-    const most = 1 + Math.log2(1 + lifeMs / (residencyFactor * costMs)) + lifeMs / forgetMovesMs;
-    if (moves > most + 1e-9)
+    const { residencyFactor, maxResidencyMs } = { ...DEFAULT_POLICY, ...policyConfig };
+    const lifeMs = (this.world.nowUs - startedUs) / 1000;
+    const maxMigrations = 1 + Math.log2(1 + lifeMs / (residencyFactor * costMs)) + lifeMs / maxResidencyMs;
+    if (migrations > maxMigrations + 1e-9)
       this.fail(
-        `process ${pid} has moved ${moves} times in ${lifeMs.toFixed(0)} ms, and ${most.toFixed(1)} are the most`,
+        `process ${pid} has moved ${migrations} times in ${lifeMs.toFixed(0)} ms, and ${maxMigrations.toFixed(1)} are the most`,
       );
   }
 
   /** An agent has decided something that other news than its own is behind. */
-  noteDecision(agent: Agent, decision: Decision): void {
+  recordDecision(agent: Agent, decision: Decision): void {
     if (decision.kind === 'migrate' && decision.reason.includes('is short of memory'))
       this.ushered.add(decision.pid);
-    const about =
+    const peer =
       decision.kind === 'reserve' || decision.kind === 'steal'
         ? decision.to
         : decision.kind === 'migrate' && decision.reservation === undefined
           ? decision.target
           : 0;
-    const entry = about === 0 ? undefined : agent.scheduler.board.get(about);
+    const entry = peer === 0 ? undefined : agent.scheduler.loadTable.get(peer);
     if (entry === undefined) return;
     const ageMs = this.checkAge(agent, entry);
-    if (ageMs !== undefined) this.infoAgesMs.push(ageMs);
+    if (ageMs !== undefined) this.reportAgesMs.push(ageMs);
   }
 
   /**
    * Compares what an entry says of its age with the truth, and with `underWayUs`, which no age counts;
    * returns the truth, in ms, where it is known.
    */
-  checkAge(agent: Agent, entry: Aged, underWayUs = Infinity): number | undefined {
+  checkAge(agent: Agent, entry: AgedEntry, transitUs = Infinity): number | undefined {
     const { nowUs } = this.world;
     const sampledUs = this.agent(entry.nodeId).sampledUs(entry.bootEpoch, entry.seq);
     if (sampledUs === undefined) return undefined;
     const trueMs = (nowUs - sampledUs) / 1000;
-    const saidMs = agent.clock.nowMs(nowUs) - entry.sampledAtMs;
+    const claimedMs = agent.clock.nowMs(nowUs) - entry.sampledAtMs;
     // A clock that jumped ahead makes news look older than it is, which does no harm.
-    if (saidMs > trueMs * (1 + CLOCK_SLACK) + CLOCK_SLACK_MS && !this.detections.clocksJumped) {
+    if (claimedMs > trueMs * (1 + CLOCK_SLACK) + CLOCK_SLACK_MS && !this.detections.clocksJumped) {
       this.fail(
-        `n${agent.id} takes news of n${entry.nodeId} for ${saidMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old`,
+        `n${agent.id} takes news of n${entry.nodeId} for ${claimedMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old`,
       );
     }
-    if (saidMs < (trueMs - underWayUs / 1000) * (1 - CLOCK_SLACK) - CLOCK_SLACK_MS) {
+    if (claimedMs < (trueMs - transitUs / 1000) * (1 - CLOCK_SLACK) - CLOCK_SLACK_MS) {
       this.fail(
-        `n${agent.id} takes news of n${entry.nodeId} for ${saidMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old, of which it was under way ${(underWayUs / 1000).toFixed(3)} ms`,
+        `n${agent.id} takes news of n${entry.nodeId} for ${claimedMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old, of which it was under way ${(transitUs / 1000).toFixed(3)} ms`,
       );
     }
     return trueMs;
   }
 
   /** An agent's failure detector has changed its mind about a node. */
-  noteStatus(agent: Agent, node: number, status: MemberStatus): void {
-    this.detections.changed(agent.id, node, status);
+  recordStatus(agent: Agent, node: number, status: MemberStatus): void {
+    this.detections.recordStatusChange(agent.id, node, status);
   }
 
   /** The home has written down that a process is elsewhere now. */
-  checkCommit(pid: number, incarnation: number): void {
-    const before = this.incarnations.get(pid) ?? 0;
-    if (incarnation <= before)
-      this.fail(`process ${pid} was committed in incarnation ${incarnation} after ${before}`);
-    this.incarnations.set(pid, incarnation);
+  checkCommit(pid: number, generation: number): void {
+    const before = this.generations.get(pid) ?? 0;
+    if (generation <= before)
+      this.fail(`process ${pid} was committed in incarnation ${generation} after ${before}`);
+    this.generations.set(pid, generation);
   }
 }

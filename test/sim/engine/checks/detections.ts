@@ -8,83 +8,84 @@ interface Crash {
   readonly atUs: number;
   suspectUs: number;
   deadUs: number;
-  allKnowUs: number;
-  readonly know: Set<number>;
+  knownToAllUs: number;
+  readonly informedNodes: Set<number>;
 }
 
 export class Detections {
   /** Some clock has jumped, so that ages on that node are too high. */
   clocksJumped = false;
-  private readonly open = new Map<number, Crash>();
-  private readonly past: Crash[] = [];
+  private readonly openCrashes = new Map<number, Crash>();
+  private readonly crashes: Crash[] = [];
   /** Nodes that are down for any reason, and nodes that said goodbye. */
   private readonly down = new Set<number>();
   /** Nodes that somebody takes for dead though they are up: one false death, however many believe it. */
-  private readonly wronged = new Set<number>();
+  private readonly falselyDead = new Set<number>();
 
   constructor(private readonly world: World) {}
 
   /** A node went down. */
-  crashed(node: number): void {
+  recordCrash(node: number): void {
     this.world.counters.crashes += 1;
     this.down.add(node);
-    for (const crash of this.open.values()) crash.know.delete(node);
+    for (const crash of this.openCrashes.values()) crash.informedNodes.delete(node);
     const crash = {
       node,
       atUs: this.world.nowUs,
       suspectUs: -1,
       deadUs: -1,
-      allKnowUs: -1,
-      know: new Set<number>(),
+      knownToAllUs: -1,
+      informedNodes: new Set<number>(),
     };
-    this.open.set(node, crash);
-    this.past.push(crash);
+    this.openCrashes.set(node, crash);
+    this.crashes.push(crash);
   }
 
   /** It is up again; `left`: it went of its own accord. */
-  returned(node: number): void {
+  recordReturn(node: number): void {
     this.down.delete(node);
-    this.wronged.delete(node);
-    this.open.delete(node);
+    this.falselyDead.delete(node);
+    this.openCrashes.delete(node);
   }
 
-  left(node: number): void {
+  recordLeave(node: number): void {
     this.down.add(node);
   }
 
-  changed(by: number, node: number, status: MemberStatus): void {
+  recordStatusChange(by: number, node: number, status: MemberStatus): void {
     const { counters, nowUs } = this.world;
-    const crash = this.open.get(node);
+    const crash = this.openCrashes.get(node);
     if (status === 'suspect') counters.suspicions += 1;
-    if (crash === undefined) return this.unfounded(node, status);
+    if (crash === undefined) return this.recordFalsePositive(node, status);
     if (status === 'suspect' && crash.suspectUs < 0) crash.suspectUs = nowUs;
     if (status !== 'dead') return;
     if (crash.deadUs < 0) crash.deadUs = nowUs;
     if (crash.suspectUs < 0) crash.suspectUs = nowUs;
-    crash.know.add(by);
-    if (crash.allKnowUs < 0 && crash.know.size >= this.world.size - this.down.size) crash.allKnowUs = nowUs;
+    crash.informedNodes.add(by);
+    if (crash.knownToAllUs < 0 && crash.informedNodes.size >= this.world.size - this.down.size)
+      crash.knownToAllUs = nowUs;
   }
 
   list(): Detection[] {
-    return this.past.map(({ node, atUs, suspectUs, deadUs, allKnowUs }) => {
+    return this.crashes.map(({ node, atUs, suspectUs, deadUs, knownToAllUs }) => {
       const after = (us: number): number => (us < 0 ? Infinity : (us - atUs) / 1000);
       return {
         node,
         atMs: atUs / 1000,
         suspectMs: after(suspectUs),
         deadMs: after(deadUs),
-        allKnowMs: after(allKnowUs),
+        knownToAllMs: after(knownToAllUs),
       };
     });
   }
 
-  private unfounded(node: number, status: MemberStatus): void {
+  private recordFalsePositive(node: number, status: MemberStatus): void {
     const { counters } = this.world;
     if (this.down.has(node)) return;
     if (status === 'suspect') counters.falseSuspicions += 1;
-    if (status === 'alive') this.wronged.delete(node);
-    if (status !== 'dead' || this.wronged.has(node)) return;
-    this.wronged.add(node);
+    if (status === 'alive') this.falselyDead.delete(node);
+    if (status !== 'dead' || this.falselyDead.has(node)) return;
+    this.falselyDead.add(node);
     counters.falseDeaths += 1;
   }
 }

@@ -4,35 +4,35 @@
 /** How far back it is asked, in microseconds: the product's minute of patience twice. */
 const WINDOW_US = 120_000_000;
 
-interface Silence {
+interface Outage {
   readonly fromUs: number;
   untilUs: number;
 }
 
-export class Silences {
-  private readonly byNode = new Map<number, Silence[]>();
-  private readonly open = new Map<string, Silence>();
+export class Outages {
+  private readonly byNode = new Map<number, Outage[]>();
+  private readonly open = new Map<string, Outage>();
 
   /** It is not heard from now on for that reason, until `end` or for as long as is said. */
-  begin(node: number, why: string, fromUs: number, untilUs = Infinity): void {
-    const key = `${why} ${node}`;
+  begin(node: number, cause: string, fromUs: number, untilUs = Infinity): void {
+    const key = `${cause} ${node}`;
     if (untilUs === Infinity && this.open.has(key)) return;
-    const silence = { fromUs, untilUs };
-    const recent = (this.byNode.get(node) ?? []).filter((one) => one.untilUs > fromUs - WINDOW_US);
-    this.byNode.set(node, [...recent, silence]);
-    if (untilUs === Infinity) this.open.set(key, silence);
+    const outage = { fromUs, untilUs };
+    const recent = (this.byNode.get(node) ?? []).filter((outage) => outage.untilUs > fromUs - WINDOW_US);
+    this.byNode.set(node, [...recent, outage]);
+    if (untilUs === Infinity) this.open.set(key, outage);
   }
 
-  end(node: number, why: string, nowUs: number): void {
-    const silence = this.open.get(`${why} ${node}`);
-    if (silence !== undefined) silence.untilUs = nowUs;
-    this.open.delete(`${why} ${node}`);
+  end(node: number, cause: string, nowUs: number): void {
+    const outage = this.open.get(`${cause} ${node}`);
+    if (outage !== undefined) outage.untilUs = nowUs;
+    this.open.delete(`${cause} ${node}`);
   }
 
   /** All silences for that reason are over. */
-  endAll(why: string, nowUs: number): void {
+  endAll(cause: string, nowUs: number): void {
     for (const key of [...this.open.keys()])
-      if (key.startsWith(`${why} `)) this.end(Number(key.slice(why.length + 1)), why, nowUs);
+      if (key.startsWith(`${cause} `)) this.end(Number(key.slice(cause.length + 1)), cause, nowUs);
   }
 
   /**

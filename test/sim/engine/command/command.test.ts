@@ -5,21 +5,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { main } from './main';
 
-interface Said {
+interface CommandOutput {
   readonly status: number;
   readonly out: string;
   readonly err: string;
 }
 
-function run(...argv: string[]): Said {
+function run(...argv: string[]): CommandOutput {
   const [out, err]: [string[], string[]] = [[], []];
-  const keep =
+  const collectInto =
     (lines: string[]) =>
     (text: string | Uint8Array): boolean =>
       lines.push(String(text)) > 0;
   const spies = [
-    jest.spyOn(process.stdout, 'write').mockImplementation(keep(out)),
-    jest.spyOn(process.stderr, 'write').mockImplementation(keep(err)),
+    jest.spyOn(process.stdout, 'write').mockImplementation(collectInto(out)),
+    jest.spyOn(process.stderr, 'write').mockImplementation(collectInto(err)),
   ];
   try {
     return { status: main(argv), out: out.join(''), err: err.join('') };
@@ -61,8 +61,8 @@ test.each([
     ['--scenario', '/nowhere.txt'],
     'sim: --scenario: there is no file /nowhere.txt; test/scenarios/ has some\n',
   ],
-])('%j is refused', (argv, sentence) => {
-  expect(run(...argv)).toEqual({ status: 2, out: '', err: sentence });
+])('%j is refused', (argv, message) => {
+  expect(run(...argv)).toEqual({ status: 2, out: '', err: message });
 });
 
 test('help names every option', () => {

@@ -12,7 +12,7 @@ export class BadInput extends Error {
   override readonly name = 'BadInput';
 }
 
-export interface Wanted {
+export interface SimCommand {
   readonly scenario: Scenario;
   readonly trace: boolean;
 }
@@ -62,29 +62,29 @@ export const CHAOS: Chaos = {
   crashesPerMinute: 2,
   agentCrashesPerMinute: 4,
   stallsPerMinute: 6,
-  cutsPerMinute: 2,
+  partitionsPerMinute: 2,
   clogsPerMinute: 2,
-  jumpsPerMinute: 1,
-  moveFailures: 0.02,
+  clockJumpsPerMinute: 1,
+  migrationFailureRate: 0.02,
   deathsPerEffect: 0.001,
 };
 
 /** Reads the arguments; undefined: help is wanted. Throws BadInput. */
-export function readArguments(argv: readonly string[]): Wanted | undefined {
-  const values = parsed(argv);
+export function readArguments(argv: readonly string[]): SimCommand | undefined {
+  const values = parseOptions(argv);
   if (values.help === true) return undefined;
   const trace = values.trace === true;
   if (values.scenario !== undefined) return { scenario: readScenario(values.scenario), trace };
-  const replay = `npm run sim -- ${argv.filter((word) => word !== '--trace').join(' ')}`;
+  const replay = `npm run sim -- ${argv.filter((argument) => argument !== '--trace').join(' ')}`;
   return { scenario: { options: { ...readOptions(values), replay }, expectations: [] }, trace };
 }
 
 function readOptions(values: Values): SimulationOptions {
   const name = oneOf('--workload', values.workload ?? 'hbd', Object.keys(WORKLOADS));
-  const nodes = number('--nodes', values.nodes ?? '100', 1, 20_000, true);
-  const seed = number('--seed', values.seed ?? '1', 0, 2 ** 32 - 1, true);
-  const seconds = number('--seconds', values.seconds ?? '60', 1, 1e6, false);
-  const rho = number('--rho', values.rho ?? '0.7', 0.001, 2, false);
+  const nodes = parseNumber('--nodes', values.nodes ?? '100', 1, 20_000, true);
+  const seed = parseNumber('--seed', values.seed ?? '1', 0, 2 ** 32 - 1, true);
+  const seconds = parseNumber('--seconds', values.seconds ?? '60', 1, 1e6, false);
+  const rho = parseNumber('--rho', values.rho ?? '0.7', 0.001, 2, false);
   return {
     nodes: nodesFor(name, nodes),
     seed,
@@ -93,13 +93,13 @@ function readOptions(values: Values): SimulationOptions {
     workload: readWorkload(name, { rho, seconds }, values.placed === true),
     policy: oneOf('--policy', values.policy ?? 'balance', POLICY_NAMES),
     network: {
-      loss: number('--loss', values.loss ?? '0', 0, 1, false),
-      duplication: number('--duplicates', values.duplicates ?? '0', 0, 1, false),
+      loss: parseNumber('--loss', values.loss ?? '0', 0, 1, false),
+      duplication: parseNumber('--duplicates', values.duplicates ?? '0', 0, 1, false),
     },
     faults:
       values.crash === undefined
         ? []
-        : [{ atMs: number('--crash', values.crash, 0, seconds, false) * 1000, kind: 'crash', node: 1 }],
+        : [{ atMs: parseNumber('--crash', values.crash, 0, seconds, false) * 1000, kind: 'crash', node: 1 }],
     ...(values.chaos === true ? { chaos: CHAOS } : {}),
   };
 }
@@ -111,7 +111,7 @@ function readWorkload(name: string, options: WorkloadOptions, isPlaced: boolean)
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values'];
 
-function parsed(argv: readonly string[]): Values {
+function parseOptions(argv: readonly string[]): Values {
   try {
     return parseArgs({ args: [...argv], options: OPTIONS, strict: true, allowPositionals: false }).values;
   } catch (error) {
@@ -130,19 +130,19 @@ function readScenario(path: string): Scenario {
   }
 }
 
-function number(name: string, text: string, least: number, most: number, isWhole: boolean): number {
+function parseNumber(name: string, text: string, min: number, max: number, isInteger: boolean): number {
   const value = Number(text);
-  const isFine =
-    text.trim() !== '' && value >= least && value <= most && (!isWhole || Number.isInteger(value));
-  if (!isFine)
+  const isValid =
+    text.trim() !== '' && value >= min && value <= max && (!isInteger || Number.isInteger(value));
+  if (!isValid)
     throw new BadInput(
-      `${name} takes a ${isWhole ? 'whole ' : ''}number from ${least} to ${most}, and got "${text}"`,
+      `${name} takes a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}, and got "${text}"`,
     );
   return value;
 }
 
 function oneOf<T extends string>(name: string, text: string, names: readonly T[]): T {
-  const found = names.find((one) => one === text);
+  const found = names.find((candidate) => candidate === text);
   if (found === undefined) throw new BadInput(`${name} takes one of ${names.join(', ')}, and got "${text}"`);
   return found;
 }

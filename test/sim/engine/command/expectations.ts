@@ -12,11 +12,11 @@ export interface Verdict {
 }
 
 /** Processes by node, at whole seconds. */
-type Looks = ReadonlyMap<number, readonly number[]>;
-type Judge = (
-  words: readonly string[],
+type Snapshots = ReadonlyMap<number, readonly number[]>;
+type Matcher = (
+  captures: readonly string[],
   result: Result,
-  looks: Looks,
+  snapshots: Snapshots,
 ) => { readonly ok: boolean; readonly found: string };
 
 /**
@@ -28,17 +28,17 @@ type Judge = (
  *   expect lost = 0                        also: moves, failed moves, refused moves, ended, false deaths,
  *                                          false suspicions, frozen, most moves
  */
-const JUDGES: readonly (readonly [RegExp, Judge])[] = [
+const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
   [
     /^spread (<=|=|>=) (\d+) at (\d+) s$/,
-    ([sign, limit, at], _result, looks) => compare(spreadOf(look(looks, at)), sign, limit),
+    ([sign, limit, at], _result, snapshots) => compare(spreadOf(snapshotAt(snapshots, at)), sign, limit),
   ],
   [
     /^(<= |>= )?(\d+) process(?:es)? on node (\d+) at (\d+) s$/,
-    ([sign, limit, node, at], _result, looks) =>
-      compare(look(looks, at)[Number(node) - 1] ?? NaN, sign?.trim() ?? '=', limit),
+    ([sign, limit, node, at], _result, snapshots) =>
+      compare(snapshotAt(snapshots, at)[Number(node) - 1] ?? NaN, sign?.trim() ?? '=', limit),
   ],
-  [/^node (\d+) (suspected|declared dead|known dead to all) within ([\d.]+) s$/, detected],
+  [/^node (\d+) (suspected|declared dead|known dead to all) within ([\d.]+) s$/, matchDetection],
   [
     /^makespan <= ([\d.]+) of the bound$/,
     ([limit], result) =>
@@ -48,7 +48,7 @@ const JUDGES: readonly (readonly [RegExp, Judge])[] = [
   ],
   [
     /^([a-z ]+) (<=|=|>=) (\d+)$/,
-    ([what, sign, limit], result) => compare(countOf(what ?? '', result), sign, limit),
+    ([name, sign, limit], result) => compare(countOf(name ?? '', result), sign, limit),
   ],
 ];
 
@@ -59,58 +59,62 @@ export function runScenario(scenario: Scenario): {
   readonly result: Result;
   readonly verdicts: readonly Verdict[];
 } {
-  const judges = scenario.expectations.map(({ text, line }) => ({ text, line, judge: judgeOf(text, line) }));
-  const looks = new Map<number, number[]>();
+  const matchers = scenario.expectations.map(({ text, line }) => ({
+    text,
+    line,
+    matcher: matcherFor(text, line),
+  }));
+  const snapshots = new Map<number, number[]>();
   const watch = {
     everyMs: 1000,
-    see: (view: ClusterWatch) => {
-      looks.set(Math.round(view.nowMs / 1000), view.processes());
+    observe: (view: ClusterWatch) => {
+      snapshots.set(Math.round(view.nowMs / 1000), view.processes());
     },
   };
   const result = simulate({ ...scenario.options, watch });
   return {
     result,
-    verdicts: judges.map(({ text, line, judge }) => ({ text, line, ...judge(result, looks) })),
+    verdicts: matchers.map(({ text, line, matcher }) => ({ text, line, ...matcher(result, snapshots) })),
   };
 }
 
-function judgeOf(
+function matcherFor(
   text: string,
   line: number,
-): (result: Result, looks: Looks) => { ok: boolean; found: string } {
-  for (const [pattern, judge] of JUDGES) {
+): (result: Result, snapshots: Snapshots) => { ok: boolean; found: string } {
+  for (const [pattern, matcher] of MATCHERS) {
     const found = pattern.exec(text);
-    if (found !== null) return (result, looks) => judge(found.slice(1), result, looks);
+    if (found !== null) return (result, snapshots) => matcher(found.slice(1), result, snapshots);
   }
   throw new Error(`line ${line}: nobody knows how to expect "${text}"; expectations.ts has examples`);
 }
 
-function detected(
-  [node, what, limit]: readonly string[],
+function matchDetection(
+  [node, name, limit]: readonly string[],
   { detections }: Result,
 ): { ok: boolean; found: string } {
   const crash = detections.find((detection) => detection.node === Number(node));
   if (crash === undefined) return { ok: false, found: `node ${node ?? ''} never went down` };
   const afterMs =
-    what === 'suspected' ? crash.suspectMs : what === 'declared dead' ? crash.deadMs : crash.allKnowMs;
+    name === 'suspected' ? crash.suspectMs : name === 'declared dead' ? crash.deadMs : crash.knownToAllMs;
   return compare(afterMs / 1000, '<=', limit);
 }
 
-function countOf(what: string, { counters, moves, ended }: Result): number {
+function countOf(name: string, { counters, migrations, ended }: Result): number {
   const counts: Readonly<Record<string, number>> = {
     lost: counters.lost,
     ended: counters.ended,
-    moves: counters.moves,
-    'failed moves': counters.failedMoves,
+    moves: counters.migrations,
+    'failed moves': counters.failedMigrations,
     frozen: counters.frozenAtEnd,
-    'refused moves': moves.filter(({ outcome }) => outcome === 'refused').length,
+    'refused moves': migrations.filter(({ outcome }) => outcome === 'refused').length,
     'false deaths': counters.falseDeaths,
     'false suspicions': counters.falseSuspicions,
-    'most moves': Math.max(0, ...ended.map((process) => process.moves)),
+    'most moves': Math.max(0, ...ended.map((process) => process.migrations)),
   };
-  const count = counts[what];
+  const count = counts[name];
   if (count === undefined)
-    throw new Error(`nothing is called "${what}"; there are ${Object.keys(counts).join(', ')}`);
+    throw new Error(`nothing is called "${name}"; there are ${Object.keys(counts).join(', ')}`);
   return count;
 }
 
@@ -120,8 +124,8 @@ function compare(value: number, sign = '=', limit = ''): { ok: boolean; found: s
   return { ok, found: Number.isInteger(value) ? `${value}` : value.toFixed(3) };
 }
 
-function look(looks: Looks, at = ''): readonly number[] {
-  return looks.get(Number(at)) ?? [];
+function snapshotAt(snapshots: Snapshots, at = ''): readonly number[] {
+  return snapshots.get(Number(at)) ?? [];
 }
 
 function spreadOf(processes: readonly number[]): number {

@@ -1,17 +1,17 @@
 // npm run sim -- [OPTION]...: one simulation, its figures, and last a line `hash ...`. Exit status 2 for bad
 // input, 1 when a checker found something wrong or an expectation of a scenario did not come true.
 import { SimulationError } from '../checks/audit';
-import { BadInput, HELP, readArguments, type Wanted } from './command';
+import { BadInput, HELP, readArguments, type SimCommand } from './command';
 import { runScenario, type Verdict } from './expectations';
-import { figureLines } from './figures';
+import { summaryLines } from './figures';
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Runs what was typed; the exit status. */
 export function main(argv: readonly string[]): number {
   try {
-    const wanted = readArguments(argv);
-    if (wanted !== undefined) return run(wanted);
+    const command = readArguments(argv);
+    if (command !== undefined) return run(command);
     process.stdout.write(HELP);
     return 0;
   } catch (error) {
@@ -21,16 +21,16 @@ export function main(argv: readonly string[]): number {
   }
 }
 
-function run({ scenario, trace }: Wanted): number {
+function run({ scenario, trace }: SimCommand): number {
   const options = trace ? { ...scenario.options, trace: print } : scenario.options;
   const { result, verdicts } = runScenario({ ...scenario, options });
-  for (const line of figureLines(result)) print(line);
-  for (const verdict of verdicts) print(said(verdict));
+  for (const line of summaryLines(result)) print(line);
+  for (const verdict of verdicts) print(formatVerdict(verdict));
   print(`hash ${result.hash}`);
   return verdicts.every(({ ok }) => ok) ? 0 : 1;
 }
 
-function said({ ok, text, found, line }: Verdict): string {
+function formatVerdict({ ok, text, found, line }: Verdict): string {
   return ok ? `as expected: ${text} (${found})` : `NOT as expected, line ${line}: ${text}; it was ${found}`;
 }
 

@@ -32,15 +32,15 @@ interface Draft {
   arrivals: Arrival[];
 }
 
-type Words = readonly string[];
-type Rule = readonly [RegExp, (draft: Draft, words: Words) => void];
+type Captures = readonly string[];
+type Rule = readonly [RegExp, (draft: Draft, captures: Captures) => void];
 
 /** Bytes of a `GiB` and a `MiB`. */
 const BYTES: Readonly<Record<string, number>> = { GiB: 2 ** 30, MiB: 2 ** 20 };
 const bytes = (count = '0', unit = 'GiB'): number => Number(count) * (BYTES[unit] ?? 1);
 const ms = (seconds = '0'): number => Math.round(Number(seconds) * 1000);
 
-const HEADS: readonly Rule[] = [
+const SETTING_RULES: readonly Rule[] = [
   [
     /^nodes (\d+)$/,
     (draft, [count]) => {
@@ -103,17 +103,17 @@ const HEADS: readonly Rule[] = [
   ],
 ];
 
-type Deed = readonly [RegExp, (atMs: number, words: Words, draft: Draft) => Fault | Arrival[]];
+type EventRule = readonly [RegExp, (atMs: number, captures: Captures, draft: Draft) => Fault | Arrival[]];
 
-const DEEDS: readonly Deed[] = [
+const EVENT_RULES: readonly EventRule[] = [
   [/^(\d+) (placed |fixed )?loops? of ([\d.]+) s(?: with ([\d.]+) (GiB|MiB))? on node (\d+)$/, loops],
   [
     /^cut ([\d ]+) from (the others|[\d ]+)$/,
-    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', ...sides(from, to, draft) }),
+    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', ...partitionSides(from, to, draft) }),
   ],
   [
     /^([\d ]+) (?:is|are) not heard by (the others|[\d ]+)$/,
-    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', oneWay: true, ...sides(from, to, draft) }),
+    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', oneWay: true, ...partitionSides(from, to, draft) }),
   ],
   [/^heal$/, (atMs) => ({ atMs, kind: 'heal' })],
   [/^loss ([\d.]+) %$/, (atMs, [rate]) => ({ atMs, kind: 'network', loss: Number(rate) / 100 })],
@@ -123,15 +123,20 @@ const DEEDS: readonly Deed[] = [
   ],
   [
     /^node (\d+) loses power(?: for ([\d.]+) s)?$/,
-    (atMs, [node, down]) => ({ atMs, kind: 'crash', node: Number(node), ...back(down) }),
+    (atMs, [node, duration]) => ({ atMs, kind: 'crash', node: Number(node), ...restartAfter(duration) }),
   ],
   [
     /^the agent of node (\d+) dies(?: for ([\d.]+) s)?$/,
-    (atMs, [node, down]) => ({ atMs, kind: 'agent-crash', node: Number(node), ...back(down) }),
+    (atMs, [node, duration]) => ({
+      atMs,
+      kind: 'agent-crash',
+      node: Number(node),
+      ...restartAfter(duration),
+    }),
   ],
   [
     /^node (\d+) stands still for ([\d.]+) s$/,
-    (atMs, [node, still]) => ({ atMs, kind: 'stall', node: Number(node), forMs: ms(still) }),
+    (atMs, [node, duration]) => ({ atMs, kind: 'stall', node: Number(node), forMs: ms(duration) }),
   ],
   [/^node (\d+) leaves$/, (atMs, [node]) => ({ atMs, kind: 'leave', node: Number(node) })],
   [
@@ -140,7 +145,7 @@ const DEEDS: readonly Deed[] = [
   ],
   [
     /^(somebody|nobody) sits at node (\d+)$/,
-    (atMs, [who, node]) => ({ atMs, kind: 'person', node: Number(node), present: who === 'somebody' }),
+    (atMs, [state, node]) => ({ atMs, kind: 'person', node: Number(node), present: state === 'somebody' }),
   ],
   [
     /^([\d.]+) (GiB|MiB) are taken on node (\d+)$/,
@@ -148,12 +153,14 @@ const DEEDS: readonly Deed[] = [
   ],
   [
     /^node (\d+) is (open|blocked|draining)$/,
-    (atMs, [node, admission]) => tell(atMs, { kind: 'admission', admission: admission as Admission }, node),
+    (atMs, [node, admission]) =>
+      schedulerEventFault(atMs, { kind: 'admission', admission: admission as Admission }, node),
   ],
-  [/^balancing (on|off)$/, (atMs, [on]) => tell(atMs, { kind: 'balance', on: on === 'on' })],
+  [/^balancing (on|off)$/, (atMs, [on]) => schedulerEventFault(atMs, { kind: 'balance', on: on === 'on' })],
   [
     /^policy (balance|mosix|round-robin|none)$/,
-    (atMs, [policy]) => tell(atMs, { kind: 'configure', policy: policy as PolicyName, options: {} }),
+    (atMs, [policy]) =>
+      schedulerEventFault(atMs, { kind: 'configure', policy: policy as PolicyName, options: {} }),
   ],
 ];
 
@@ -167,12 +174,12 @@ export function parseScenario(text: string, name: string): Scenario {
   };
   const draft: Draft = { count: 3, shapes: new Map(), options, faults: [], arrivals: [] };
   const expectations: { text: string; line: number }[] = [];
-  for (const [index, whole] of text.split('\n').entries()) {
-    const line = (whole.split('#')[0] ?? '').trim().replace(/\s+/g, ' ');
+  for (const [index, rawLine] of text.split('\n').entries()) {
+    const line = (rawLine.split('#')[0] ?? '').trim().replace(/\s+/g, ' ');
     if (line === '') continue;
     const expected = /^expect (.+)$/.exec(line)?.[1];
     if (expected !== undefined) expectations.push({ text: expected, line: index + 1 });
-    else if (!readHead(draft, line) && !readDeed(draft, line))
+    else if (!parseSetting(draft, line) && !parseEvent(draft, line))
       throw new Error(
         `${name}, line ${index + 1}: "${line}" is not understood; scenario-text.ts has examples`,
       );
@@ -180,25 +187,25 @@ export function parseScenario(text: string, name: string): Scenario {
   return { options: finish(draft), expectations };
 }
 
-function readHead(draft: Draft, line: string): boolean {
-  for (const [pattern, take] of HEADS) {
+function parseSetting(draft: Draft, line: string): boolean {
+  for (const [pattern, apply] of SETTING_RULES) {
     const found = pattern.exec(line);
     if (found === null) continue;
-    take(draft, found.slice(1));
+    apply(draft, found.slice(1));
     return true;
   }
   return false;
 }
 
-function readDeed(draft: Draft, line: string): boolean {
-  const [, at, what = ''] = /^at ([\d.]+) s (.+)$/.exec(line) ?? [];
+function parseEvent(draft: Draft, line: string): boolean {
+  const [, at, eventText = ''] = /^at ([\d.]+) s (.+)$/.exec(line) ?? [];
   if (at === undefined) return false;
-  for (const [pattern, make] of DEEDS) {
-    const found = pattern.exec(what);
+  for (const [pattern, make] of EVENT_RULES) {
+    const found = pattern.exec(eventText);
     if (found === null) continue;
-    const made = make(ms(at), found.slice(1), draft);
-    if (Array.isArray(made)) draft.arrivals.push(...made);
-    else draft.faults.push(made);
+    const parsed = make(ms(at), found.slice(1), draft);
+    if (Array.isArray(parsed)) draft.arrivals.push(...parsed);
+    else draft.faults.push(parsed);
     return true;
   }
   return false;
@@ -206,41 +213,41 @@ function readDeed(draft: Draft, line: string): boolean {
 
 function finish({ count, shapes, options, faults, arrivals }: Draft): SimulationOptions {
   const nodes = Array.from({ length: count }, (_, index) => shapes.get(index + 1) ?? {});
-  const births = arrivals
+  const ordered = arrivals
     .map((arrival, index) => ({ arrival, index }))
     .sort((left, right) => left.arrival.atMs - right.arrival.atMs || left.index - right.index);
-  return { ...options, nodes, faults, workload: () => births.map(({ arrival }) => arrival) };
+  return { ...options, nodes, faults, workload: () => ordered.map(({ arrival }) => arrival) };
 }
 
-function loops(atMs: number, [count, how, seconds, memory, unit, node]: Words): Arrival[] {
+function loops(atMs: number, [count, variant, seconds, memory, unit, node]: Captures): Arrival[] {
   const arrival: Arrival = {
     atMs,
     node: Number(node),
     cpuSeconds: Number(seconds),
-    placed: how === 'placed ',
-    movable: how !== 'fixed ',
+    placed: variant === 'placed ',
+    migratable: variant !== 'fixed ',
     ...(memory === undefined ? {} : { rssBytes: bytes(memory, unit) }),
   };
   return Array.from({ length: Number(count) }, () => arrival);
 }
 
-function sides(from = '', to = '', { count }: Draft): { from: number[]; to: number[] } {
-  const numbers = (words: string): number[] => words.trim().split(' ').map(Number);
+function partitionSides(from = '', to = '', { count }: Draft): { from: number[]; to: number[] } {
+  const numbers = (captures: string): number[] => captures.trim().split(' ').map(Number);
   const left = numbers(from);
   const others = Array.from({ length: count }, (_, index) => index + 1).filter((id) => !left.includes(id));
   return { from: left, to: to === 'the others' ? others : numbers(to) };
 }
 
 function shape({ shapes }: Draft, node = ''): Writable<MachineShape> {
-  const known = shapes.get(Number(node)) ?? {};
-  shapes.set(Number(node), known);
-  return known;
+  const existing = shapes.get(Number(node)) ?? {};
+  shapes.set(Number(node), existing);
+  return existing;
 }
 
-function back(seconds: string | undefined): { backAfterMs?: number } {
+function restartAfter(seconds: string | undefined): { backAfterMs?: number } {
   return seconds === undefined ? {} : { backAfterMs: ms(seconds) };
 }
 
-function tell(atMs: number, event: SchedulerEvent, node?: string): Fault {
+function schedulerEventFault(atMs: number, event: SchedulerEvent, node?: string): Fault {
   return { atMs, kind: 'event', event, ...(node === undefined ? {} : { node: Number(node) }) };
 }

@@ -1,9 +1,9 @@
 // Processes begin, compute, sleep and end.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { PlacedDecision } from '../../../../scheduler/state/decisions';
-import type { Arrival, Cluster, Ended } from '../api';
-import { BIRTH, WAKE } from '../kinds';
-import { BIRTH_MS } from '../moves/move-times';
+import type { Arrival, Cluster, ExitRecord } from '../api';
+import { PROCESS_START, WAKE } from '../kinds';
+import { LAUNCH_MS } from '../moves/move-times';
 import { burstSeconds, createProcess, type Process } from './process';
 import type { World } from '../world';
 
@@ -12,72 +12,72 @@ interface Scheduling {
   agent(id: number): { readonly up: boolean; readonly generation: number };
 }
 
-interface BirthListener {
+interface LifecycleListener {
   /** A process has ended by itself; it is still known where. */
   ended(process: Process): void;
   /** A process began on another node than its home. */
-  bornAway(process: Process): void;
+  launchedRemotely(process: Process): void;
 }
 
 /** Work of which less than this many CPU seconds is left is done. */
-const NOTHING = 1e-7;
-const BORN = 10;
-const ENDED = 11;
+const EPSILON_SECONDS = 1e-7;
+const TRACE_STARTED = 10;
+const TRACE_EXITED = 11;
 const FIRST_PID = 65_601;
 
-export class Births {
-  readonly ended: Ended[] = [];
+export class ProcessLifecycle {
+  readonly ended: ExitRecord[] = [];
   /** No further births will come. */
-  isOver = false;
+  isExhausted = false;
   lastEndUs = 0;
   totalWork = 0;
-  longest = 0;
+  longestSeconds = 0;
   private readonly arrivals: Iterator<Arrival> | undefined;
-  private readonly waiting = new Map<number, Process>();
+  private readonly awaitingPlacement = new Map<number, Process>();
   private readonly byKey = new Map<string, Process>();
   private nextPid = FIRST_PID;
 
   constructor(
     private readonly world: World,
     private readonly agents: Scheduling,
-    private readonly listener: BirthListener,
+    private readonly listener: LifecycleListener,
   ) {
     const cluster: Cluster = world.machines.slice(1).map((_, index) => {
       const { cpus, speed, memoryBytes, nicBytesPerS } = world.machine(index + 1);
       return { id: index + 1, cpus, speed, memoryBytes, nicBytesPerS };
     });
     this.arrivals = world.options.workload?.(cluster, world.rng('workload'))[Symbol.iterator]();
-    this.expectNext();
+    this.scheduleNextArrival();
   }
 
   /** The next process of the workload is due. */
-  bearNext(arrival: Arrival): void {
-    this.expectNext();
-    this.bearProcess(arrival);
+  spawnNext(arrival: Arrival): void {
+    this.scheduleNextArrival();
+    this.spawn(arrival);
   }
 
   /** A process is born now. */
-  bearProcess(arrival: Arrival): Process {
+  spawn(arrival: Arrival): Process {
     const { world } = this;
     const parent = arrival.parentKey === undefined ? undefined : this.byKey.get(arrival.parentKey);
     const home = parent !== undefined && parent.node !== 0 ? parent.node : arrival.node;
     const process = createProcess(this.nextPid++, home, home, arrival, world.nowUs);
     this.totalWork += arrival.cpuSeconds;
-    this.longest = Math.max(this.longest, arrival.cpuSeconds / process.threads);
+    this.longestSeconds = Math.max(this.longestSeconds, arrival.cpuSeconds / process.threads);
     if (arrival.key !== undefined) this.byKey.set(arrival.key, process);
     world.processes.set(process.pid, process);
-    world.counters.births += 1;
-    world.record(home, BORN, process.pid);
+    world.counters.started += 1;
+    world.record(home, TRACE_STARTED, process.pid);
     if (!world.machine(home).up) this.loseProcess(process);
-    else if (arrival.placed === true && this.agents.agent(home).up) this.askWhere(process);
+    else if (arrival.placed === true && this.agents.agent(home).up) this.requestPlacement(process);
     else this.startProcess(process);
     return process;
   }
 
   /** The scheduler of its home has said where it is to begin. */
   placed(node: number, { id, nodeId, reservation }: PlacedDecision): void {
-    const process = this.waiting.get(id);
-    this.waiting.delete(id);
+    const process = this.awaitingPlacement.get(id);
+    this.awaitingPlacement.delete(id);
     if (process === undefined || process.state !== 'starting') return;
     if (nodeId === node || !this.world.machine(nodeId).up) {
       this.startProcess(process);
@@ -89,7 +89,7 @@ export class Births {
       pid: process.pid,
       reservation: reservation === undefined ? undefined : { from: node, id: reservation },
     });
-    this.world.after((this.world.options.migration?.birthMs ?? BIRTH_MS) * 1000, WAKE, nodeId, process.pid);
+    this.world.after((this.world.options.migration?.launchMs ?? LAUNCH_MS) * 1000, WAKE, nodeId, process.pid);
   }
 
   /** A machine has something that ends or falls asleep now. */
@@ -99,7 +99,7 @@ export class Births {
     if (version !== machine.finishVersion) return;
     machine.advance(world.nowUs);
     for (let next = machine.next(); next !== undefined && machine.isDone(next.process); next = machine.next())
-      this.stopped(next.process);
+      this.onSegmentDone(next.process);
     world.reschedule(node);
   }
 
@@ -108,12 +108,12 @@ export class Births {
     const process = this.world.processes.get(pid);
     if (process === undefined) return;
     if (process.state === 'starting') {
-      const isWatched = [process.node, process.home].every((node) => this.agents.agent(node).up);
+      const agentsUp = [process.node, process.home].every((node) => this.agents.agent(node).up);
       // nobody there to start it, or nobody at home to remember where it is
-      if (!isWatched) process.node = process.home;
-      const isAway = process.node !== process.home;
-      if (!this.startProcess(process) || !isAway) return;
-      this.listener.bornAway(process);
+      if (!agentsUp) process.node = process.home;
+      const isRemote = process.node !== process.home;
+      if (!this.startProcess(process) || !isRemote) return;
+      this.listener.launchedRemotely(process);
       this.agents.stepScheduler(process.node, { kind: 'arrived', pid, ok: true });
     } else if (process.state === 'sleeping') {
       process.segment = Math.min(process.remaining, burstSeconds(process.spec));
@@ -134,20 +134,20 @@ export class Births {
 
   /** The agent of a node is gone: programs that waited for its word start where they are. */
   agentLost(node: number): void {
-    for (const [id, process] of [...this.waiting]) {
+    for (const [id, process] of [...this.awaitingPlacement]) {
       if (process.home !== node) continue;
-      this.waiting.delete(id);
+      this.awaitingPlacement.delete(id);
       if (this.world.machine(node).up && process.state === 'starting') this.startProcess(process);
     }
   }
 
-  private askWhere(process: Process): void {
+  private requestPlacement(process: Process): void {
     const { allow, deny } = process.spec;
-    this.waiting.set(process.pid, process);
+    this.awaitingPlacement.set(process.pid, process);
     this.agents.stepScheduler(process.home, {
       kind: 'place',
       id: process.pid,
-      spec: { wish: 'auto', rssBytes: process.rssBytes, pid: process.pid, allow, deny },
+      spec: { mode: 'auto', rssBytes: process.rssBytes, pid: process.pid, allow, deny },
     });
   }
 
@@ -160,21 +160,21 @@ export class Births {
     }
     process.arrivedUs = world.nowUs;
     process.runningAt = process.node;
-    machine.hold(process, world.nowUs);
+    machine.load(process, world.nowUs);
     machine.run(process, world.nowUs);
     world.reschedule(process.node);
     return true;
   }
 
-  private stopped(process: Process): void {
+  private onSegmentDone(process: Process): void {
     const { world } = this;
     const machine = world.machine(process.node);
     const { burst } = process.spec;
     machine.stop(process, burst === undefined ? 'ended' : 'sleeping', world.nowUs);
-    if (burst !== undefined && process.remaining > NOTHING)
+    if (burst !== undefined && process.remaining > EPSILON_SECONDS)
       return world.after(Math.round(burst.offMs * 1000), WAKE, process.node, process.pid);
-    machine.drop(process, world.nowUs);
-    world.record(process.node, ENDED, process.pid);
+    machine.unload(process, world.nowUs);
+    world.record(process.node, TRACE_EXITED, process.pid);
     process.state = 'ended';
     process.runningAt = 0;
     this.listener.ended(process);
@@ -187,33 +187,33 @@ export class Births {
   }
 
   private recordEnd(process: Process): void {
-    const { pid, home, bornUs, endedUs, spec, threads, moves, frozenUs } = process;
-    if (bornUs < (this.world.options.warmUpSeconds ?? 0) * 1e6) return;
+    const { pid, home, startedUs, endedUs, spec, threads, migrations, downtimeUs } = process;
+    if (startedUs < (this.world.options.warmUpSeconds ?? 0) * 1e6) return;
     const aloneUs = (spec.cpuSeconds / threads) * 1e6;
-    const slowdown = Math.max(1, (endedUs - bornUs) / aloneUs);
+    const slowdown = Math.max(1, (endedUs - startedUs) / aloneUs);
     this.ended.push({
       pid,
       home,
-      bornMs: bornUs / 1000,
+      startedMs: startedUs / 1000,
       endedMs: endedUs / 1000,
       cpuSeconds: spec.cpuSeconds,
       threads,
-      moves,
-      frozenMs: frozenUs / 1000,
+      migrations,
+      downtimeMs: downtimeUs / 1000,
       slowdown,
     });
   }
 
-  private expectNext(): void {
+  private scheduleNextArrival(): void {
     const next = this.arrivals?.next();
     if (next === undefined || next.done === true) {
-      this.isOver = true;
+      this.isExhausted = true;
       return;
     }
     const arrival = next.value;
     this.world.queue.push(
       Math.max(this.world.nowUs, Math.round(arrival.atMs * 1000)),
-      BIRTH,
+      PROCESS_START,
       arrival.node,
       0,
       arrival,

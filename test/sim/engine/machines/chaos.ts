@@ -3,24 +3,24 @@ import type { Chaos, Fault, SimulationOptions } from '../api';
 import { ln } from '../exact-math';
 import { between, type Rng } from '../random';
 
-type Maker = (
+type FaultFactory = (
   atMs: number,
   rng: Rng,
   size: number,
-  chaos: Required<Pick<Chaos, 'stallMs' | 'lastsMs'>>,
+  chaos: Required<Pick<Chaos, 'stallMs' | 'durationMs'>>,
 ) => Fault[];
 
-const MAKERS: readonly (readonly [keyof Chaos, Maker])[] = [
+const FAULT_FACTORIES: readonly (readonly [keyof Chaos, FaultFactory])[] = [
   [
     'crashesPerMinute',
-    (atMs, rng, size, { lastsMs }) => [
-      { atMs, kind: 'crash', node: between(rng, 1, size), backAfterMs: between(rng, ...lastsMs) },
+    (atMs, rng, size, { durationMs }) => [
+      { atMs, kind: 'crash', node: between(rng, 1, size), backAfterMs: between(rng, ...durationMs) },
     ],
   ],
   [
     'agentCrashesPerMinute',
-    (atMs, rng, size, { lastsMs }) => [
-      { atMs, kind: 'agent-crash', node: between(rng, 1, size), backAfterMs: between(rng, ...lastsMs) },
+    (atMs, rng, size, { durationMs }) => [
+      { atMs, kind: 'agent-crash', node: between(rng, 1, size), backAfterMs: between(rng, ...durationMs) },
     ],
   ],
   [
@@ -30,13 +30,13 @@ const MAKERS: readonly (readonly [keyof Chaos, Maker])[] = [
     ],
   ],
   [
-    'jumpsPerMinute',
+    'clockJumpsPerMinute',
     (atMs, rng, size) => [
       { atMs, kind: 'clock-jump', node: between(rng, 1, size), byMs: between(rng, 10, 10_000) },
     ],
   ],
-  ['clogsPerMinute', clogged],
-  ['cutsPerMinute', cutOff],
+  ['clogsPerMinute', clogFaults],
+  ['partitionsPerMinute', partitionFaults],
 ];
 
 /** The list of what goes wrong by chance. */
@@ -46,52 +46,52 @@ export function chaosFaults({ chaos, seconds, nodes }: SimulationOptions, rng: R
   const untilMs = chaos.untilMs ?? seconds * 800;
   const ranges = {
     stallMs: chaos.stallMs ?? ([100, 30_000] as const),
-    lastsMs: chaos.lastsMs ?? ([2_000, 20_000] as const),
+    durationMs: chaos.durationMs ?? ([2_000, 20_000] as const),
   };
-  const faults = MAKERS.flatMap(([name, make]) =>
-    times(Number(chaos[name] ?? 0), untilMs, rng).flatMap((atMs) => make(atMs, rng, size, ranges)),
+  const faults = FAULT_FACTORIES.flatMap(([name, make]) =>
+    poissonTimes(Number(chaos[name] ?? 0), untilMs, rng).flatMap((atMs) => make(atMs, rng, size, ranges)),
   );
   return [...faults.filter(({ atMs }) => atMs < untilMs), { atMs: untilMs, kind: 'heal' }];
 }
 
-function times(perMinute: number, untilMs: number, rng: Rng): number[] {
+function poissonTimes(perMinute: number, untilMs: number, rng: Rng): number[] {
   const found: number[] = [];
   if (!(perMinute > 0)) return found;
-  const gap = (): number => (-60_000 / perMinute) * ln(1 - rng());
-  for (let atMs = gap(); atMs < untilMs; atMs += gap()) found.push(Math.round(atMs));
+  const nextIntervalMs = (): number => (-60_000 / perMinute) * ln(1 - rng());
+  for (let atMs = nextIntervalMs(); atMs < untilMs; atMs += nextIntervalMs()) found.push(Math.round(atMs));
   return found;
 }
 
 // Swizzle-clog (FoundationDB): the cards of some nodes clog one after the other, and come free in another
 // order.
-function clogged(
+function clogFaults(
   atMs: number,
   rng: Rng,
   size: number,
-  { lastsMs }: { readonly lastsMs: readonly [number, number] },
+  { durationMs }: { readonly durationMs: readonly [number, number] },
 ): Fault[] {
   const count = between(rng, 1, Math.max(1, Math.min(8, size - 1)));
   return Array.from({ length: count }, () => between(rng, 1, size)).flatMap((node): Fault[] => {
     const fromMs = atMs + between(rng, 0, 2_000);
     return [
       { atMs: fromMs, kind: 'clog', node, delayMs: between(rng, 5, 3_000) },
-      { atMs: fromMs + between(rng, ...lastsMs), kind: 'clog', node, delayMs: 0 },
+      { atMs: fromMs + between(rng, ...durationMs), kind: 'clog', node, delayMs: 0 },
     ];
   });
 }
 
 // A partition, or some nodes that are heard and do not hear. Whatever was cut before is healed with it.
-function cutOff(
+function partitionFaults(
   atMs: number,
   rng: Rng,
   size: number,
-  { lastsMs }: { readonly lastsMs: readonly [number, number] },
+  { durationMs }: { readonly durationMs: readonly [number, number] },
 ): Fault[] {
   const ids = Array.from({ length: size }, (_, index) => index + 1);
   const from = ids.filter(() => rng() < 0.5);
   const to = ids.filter((id) => !from.includes(id));
   return [
     { atMs, kind: 'cut', from, to, oneWay: rng() < 0.5 },
-    { atMs: atMs + between(rng, ...lastsMs), kind: 'heal' },
+    { atMs: atMs + between(rng, ...durationMs), kind: 'heal' },
   ];
 }

@@ -1,31 +1,31 @@
 // What goes wrong, and other things that are done to a cluster from outside.
 import type { Agents } from '../agents/agents';
 import type { Fault } from '../api';
-import type { Births } from './births';
-import type { Audit } from '../checks/audit';
+import type { ProcessLifecycle } from './births';
+import type { InvariantChecker } from '../checks/audit';
 import { FAULT, RESET, REVIVE } from '../kinds';
 import type { Copies } from '../moves/copies';
-import type { Handoffs } from '../moves/handoffs';
-import type { Moves } from '../moves/moves';
+import type { ProtocolDriver } from '../moves/handoffs';
+import type { Migrations } from '../moves/moves';
 import { between, type Rng } from '../random';
 import type { World } from '../world';
 
-const DONE = 13;
+const TRACE_FAULT = 13;
 
 export class Faults {
-  private readonly chance: Rng;
+  private readonly rng: Rng;
 
   constructor(
     private readonly world: World,
     private readonly agents: Agents,
-    private readonly births: Births,
-    private readonly moves: Moves,
+    private readonly processes: ProcessLifecycle,
+    private readonly migrations: Migrations,
     private readonly copies: Copies,
-    private readonly handoffs: Handoffs,
-    private readonly audit: Audit,
+    private readonly protocol: ProtocolDriver,
+    private readonly invariants: InvariantChecker,
     list: readonly Fault[],
   ) {
-    this.chance = world.rng('deaths');
+    this.rng = world.rng('deaths');
     for (const fault of list)
       world.queue.push(
         Math.round(fault.atMs * 1000),
@@ -39,9 +39,9 @@ export class Faults {
   /** Does it, now. */
   applyFault(fault: Fault): void {
     const { world } = this;
-    world.record('node' in fault ? (fault.node ?? 0) : 0, DONE);
+    world.record('node' in fault ? (fault.node ?? 0) : 0, TRACE_FAULT);
     world.hash.text(fault.kind);
-    world.say('node' in fault ? (fault.node ?? 0) : 0, () => `fault: ${JSON.stringify(fault)}`);
+    world.trace('node' in fault ? (fault.node ?? 0) : 0, () => `fault: ${JSON.stringify(fault)}`);
     switch (fault.kind) {
       case 'crash':
         return this.crash(fault.node, fault.backAfterMs);
@@ -51,34 +51,34 @@ export class Faults {
         return this.stall(fault.node, fault.forMs);
       case 'leave':
         this.agents.failureDetectors.stepDetector(this.agents.agent(fault.node), { kind: 'leave' });
-        return this.audit.detections.left(fault.node);
+        return this.invariants.detections.recordLeave(fault.node);
       case 'event':
         return this.sendEvent(fault);
       default:
-        return this.change(fault);
+        return this.applyEnvironmentFault(fault);
     }
   }
 
   /** A computer, or an agent alone, starts again. */
   revive(node: number, rebooted: boolean): void {
-    const { world, agents, audit } = this;
+    const { world, agents, invariants } = this;
     if (agents.agent(node).up) return;
-    this.copies.silences.end(node, 'dead', world.nowUs);
+    this.copies.outages.end(node, 'dead', world.nowUs);
     if (rebooted) world.machine(node).up = true;
     if (!world.machine(node).up) return;
-    audit.detections.returned(node);
+    invariants.detections.recordReturn(node);
     agents.restart(node, rebooted);
-    this.handoffs.startAgent(node, rebooted);
+    this.protocol.startAgent(node, rebooted);
   }
 
-  private change(fault: Fault): void {
+  private applyEnvironmentFault(fault: Fault): void {
     const { world } = this;
     const { network } = world;
     switch (fault.kind) {
       case 'cut':
-        return this.cut(fault);
+        return this.partition(fault);
       case 'heal':
-        for (const why of ['cut', 'clogged']) this.copies.silences.endAll(why, world.nowUs);
+        for (const cause of ['cut', 'clogged']) this.copies.outages.endAll(cause, world.nowUs);
         return network.heal();
       case 'clog':
         return this.clog(fault.node, fault.delayMs);
@@ -88,10 +88,10 @@ export class Faults {
         network.reorder = fault.reorder ?? network.reorder;
         return;
       case 'clock-jump':
-        this.audit.detections.clocksJumped = true;
+        this.invariants.detections.clocksJumped = true;
         return this.agents.agent(fault.node).clock.jump(world.nowUs, fault.byMs);
       case 'person':
-        world.machine(fault.node).personPresent = fault.present;
+        world.machine(fault.node).hasInteractiveUser = fault.present;
         return;
       case 'memory':
         world.machine(fault.node).advance(world.nowUs);
@@ -101,17 +101,17 @@ export class Faults {
     }
   }
 
-  private cut({ from, to, oneWay }: Extract<Fault, { kind: 'cut' }>): void {
+  private partition({ from, to, oneWay }: Extract<Fault, { kind: 'cut' }>): void {
     const { network, nowUs } = this.world;
-    this.copies.silences.begin(0, 'cut', nowUs);
-    network.cut(from, to);
-    if (oneWay !== true) network.cut(to, from);
+    this.copies.outages.begin(0, 'cut', nowUs);
+    network.partition(from, to);
+    if (oneWay !== true) network.partition(to, from);
   }
 
   private clog(node: number, delayMs: number): void {
-    const { silences } = this.copies;
-    if (delayMs > 0) silences.begin(node, 'clogged', this.world.nowUs);
-    else silences.end(node, 'clogged', this.world.nowUs);
+    const { outages } = this.copies;
+    if (delayMs > 0) outages.begin(node, 'clogged', this.world.nowUs);
+    else outages.end(node, 'clogged', this.world.nowUs);
     this.world.network.clog(node, delayMs);
   }
 
@@ -122,15 +122,15 @@ export class Faults {
 
   /** An agent dies in the middle of something; it is started again soon. */
   agentDies(node: number): void {
-    this.agentCrash(node, between(this.chance, 100, 3_000));
+    this.agentCrash(node, between(this.rng, 100, 3_000));
   }
 
   private crash(node: number, backAfterMs: number | undefined): void {
     const { world } = this;
     const machine = world.machine(node);
     if (!machine.up) return;
-    if (this.agents.agent(node).up) this.audit.detections.crashed(node);
-    this.agentGone(node);
+    if (this.agents.agent(node).up) this.invariants.detections.recordCrash(node);
+    this.stopAgent(node);
     machine.up = false;
     const running = [...machine.processes];
     machine.clear(world.nowUs);
@@ -145,29 +145,29 @@ export class Faults {
     const { world } = this;
     const agent = this.agents.agent(node);
     if (!agent.up) return;
-    this.audit.detections.crashed(node);
+    this.invariants.detections.recordCrash(node);
     for (const peer of agent.streams?.streams ?? []) {
       const us = world.network.send(node, peer);
       if (us >= 0) world.after(us, RESET, peer, node);
     }
-    this.agentGone(node);
-    this.handoffs.connections.closeConnections(node);
+    this.stopAgent(node);
+    this.protocol.connections.closeConnections(node);
     if (backAfterMs !== undefined) world.after(Math.round(backAfterMs * 1000), REVIVE, node, 0);
   }
 
-  private agentGone(node: number): void {
+  private stopAgent(node: number): void {
     const agent = this.agents.agent(node);
     if (!agent.up) return;
     agent.up = false;
-    this.copies.silences.begin(node, 'dead', this.world.nowUs);
-    this.births.agentLost(node);
-    this.moves.agentLost(node);
-    this.handoffs.stopAgent(node);
+    this.copies.outages.begin(node, 'dead', this.world.nowUs);
+    this.processes.agentLost(node);
+    this.migrations.agentLost(node);
+    this.protocol.stopAgent(node);
   }
 
   private stall(node: number, forMs: number): void {
     const agent = this.agents.agent(node);
     agent.stalledUntilUs = Math.max(agent.stalledUntilUs, this.world.nowUs + Math.round(forMs * 1000));
-    this.copies.silences.begin(node, 'still', this.world.nowUs, agent.stalledUntilUs);
+    this.copies.outages.begin(node, 'still', this.world.nowUs, agent.stalledUntilUs);
   }
 }

@@ -21,42 +21,42 @@ export class Flows {
   /** `due` is told whenever the end of a flow becomes known or changes. */
   constructor(
     private readonly machine: (node: number) => Machine,
-    private readonly due: (flow: Flow, atUs: number) => void,
+    private readonly onEndScheduled: (flow: Flow, atUs: number) => void,
   ) {}
 
   begin(from: number, to: number, bytes: number, owner: unknown, nowUs: number): Flow {
     const flow: Flow = { from, to, owner, bytesLeft: bytes, bytesPerS: 0, sinceUs: nowUs, version: 0 };
-    of(this.out, from).add(flow);
-    of(this.in, to).add(flow);
-    this.share(from, to, nowUs);
+    flowsOf(this.out, from).add(flow);
+    flowsOf(this.in, to).add(flow);
+    this.rebalance(from, to, nowUs);
     return flow;
   }
 
   /** It is across, or given up. */
   end(flow: Flow, nowUs: number): void {
     flow.version += 1;
-    of(this.out, flow.from).delete(flow);
-    of(this.in, flow.to).delete(flow);
-    this.share(flow.from, flow.to, nowUs);
+    flowsOf(this.out, flow.from).delete(flow);
+    flowsOf(this.in, flow.to).delete(flow);
+    this.rebalance(flow.from, flow.to, nowUs);
   }
 
-  private share(from: number, to: number, nowUs: number): void {
-    for (const flow of new Set([...of(this.out, from), ...of(this.in, to)])) {
+  private rebalance(from: number, to: number, nowUs: number): void {
+    for (const flow of new Set([...flowsOf(this.out, from), ...flowsOf(this.in, to)])) {
       flow.bytesLeft = Math.max(0, flow.bytesLeft - (flow.bytesPerS * (nowUs - flow.sinceUs)) / 1e6);
       flow.sinceUs = nowUs;
-      const sent = this.machine(flow.from).nicBytesPerS / of(this.out, flow.from).size;
-      const taken = this.machine(flow.to).nicBytesPerS / of(this.in, flow.to).size;
-      flow.bytesPerS = Math.min(sent, taken);
+      const sendRate = this.machine(flow.from).nicBytesPerS / flowsOf(this.out, flow.from).size;
+      const receiveRate = this.machine(flow.to).nicBytesPerS / flowsOf(this.in, flow.to).size;
+      flow.bytesPerS = Math.min(sendRate, receiveRate);
       flow.version += 1;
-      this.due(flow, nowUs + Math.ceil((flow.bytesLeft / flow.bytesPerS) * 1e6));
+      this.onEndScheduled(flow, nowUs + Math.ceil((flow.bytesLeft / flow.bytesPerS) * 1e6));
     }
   }
 }
 
-function of(flows: Map<number, Set<Flow>>, node: number): Set<Flow> {
-  const known = flows.get(node);
-  if (known !== undefined) return known;
-  const none = new Set<Flow>();
-  flows.set(node, none);
-  return none;
+function flowsOf(flows: Map<number, Set<Flow>>, node: number): Set<Flow> {
+  const existing = flows.get(node);
+  if (existing !== undefined) return existing;
+  const created = new Set<Flow>();
+  flows.set(node, created);
+  return created;
 }

@@ -14,7 +14,7 @@ export interface MachineShape {
 }
 
 /** Work below this many CPU seconds is done: rounding of the arithmetic, far below a microsecond. */
-const NOTHING = 1e-9;
+const EPSILON_SECONDS = 1e-9;
 /**
  * A machine that has promised more memory than it has spends this much of its time computing; the rest it
  * pages.
@@ -28,7 +28,7 @@ export class Machine {
   readonly nicBytesPerS: number;
   readonly processes: Process[] = [];
   up = true;
-  personPresent = false;
+  hasInteractiveUser = false;
   /** Memory used by what is no process of ours, set by faults. */
   otherBytes = 0;
   usedBytes = 0;
@@ -78,7 +78,7 @@ export class Machine {
   }
 
   /** Takes a process into memory, not yet running. */
-  hold(process: Process, nowUs: number): void {
+  load(process: Process, nowUs: number): void {
     this.advance(nowUs);
     process.slot = this.processes.push(process) - 1;
     this.usedBytes += process.rssBytes;
@@ -86,7 +86,7 @@ export class Machine {
   }
 
   /** Takes a process out of memory; it must not be running. */
-  drop(process: Process, nowUs: number): void {
+  unload(process: Process, nowUs: number): void {
     this.advance(nowUs);
     const last = this.processes.pop();
     if (last !== undefined && last !== process) {
@@ -118,7 +118,7 @@ export class Machine {
   run(process: Process, nowUs: number): void {
     this.advance(nowUs);
     process.state = 'running';
-    process.mark = this.service;
+    process.serviceAtUpdate = this.service;
     process.runsFromUs = nowUs;
     this.runnable += process.threads;
     if (this.earliest !== undefined && this.endOf(process) < this.endOf(this.earliest))
@@ -129,7 +129,7 @@ export class Machine {
 
   stop(process: Process, state: Process['state'], nowUs: number): void {
     this.advance(nowUs);
-    this.settle(process);
+    this.updateAccounting(process);
     process.ranUs += nowUs - process.runsFromUs;
     process.state = state;
     this.runnable -= process.threads;
@@ -152,7 +152,7 @@ export class Machine {
 
   /** Whether what was due is done by now. */
   isDone(process: Process): boolean {
-    return this.endOf(process) - this.service <= NOTHING;
+    return this.endOf(process) - this.service <= EPSILON_SECONDS;
   }
 
   /** Begins a sample; when the last one began, in microseconds. */
@@ -164,17 +164,17 @@ export class Machine {
   }
 
   /** Brings one process's figures up to date. */
-  settle(process: Process): void {
+  updateAccounting(process: Process): void {
     if (process.state !== 'running') return;
-    const used = (this.service - process.mark) * process.threads;
+    const used = (this.service - process.serviceAtUpdate) * process.threads;
     process.used += used;
     process.remaining -= used * this.speed;
     process.segment -= used * this.speed;
-    process.mark = this.service;
+    process.serviceAtUpdate = this.service;
   }
 
   private endOf(process: Process): number {
-    return process.mark + process.segment / (process.threads * this.speed);
+    return process.serviceAtUpdate + process.segment / (process.threads * this.speed);
   }
 
   private findEarliest(): Process | undefined {

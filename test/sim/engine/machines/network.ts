@@ -27,7 +27,7 @@ export const DEFAULT_NETWORK: Required<NetworkOptions> = {
 const QUANTILES = 4096;
 
 /** A way that is cut: from any node of the one set to any of the other. */
-interface Cut {
+interface Partition {
   readonly from: ReadonlySet<number>;
   readonly to: ReadonlySet<number>;
 }
@@ -38,7 +38,7 @@ export class Network {
   reorder: number;
   lost = 0;
   duplicated = 0;
-  private cuts: Cut[] = [];
+  private partitions: Partition[] = [];
   /** Nodes whose card is clogged: what goes in or out is late by so many microseconds. */
   private readonly clogs = new Map<number, number>();
   private readonly delays = new Float64Array(QUANTILES);
@@ -62,30 +62,30 @@ export class Network {
   /** Microseconds until a message is there, or -1 when it is lost. */
   send(from: number, to: number): number {
     if (from === to) return 0;
-    if (this.cuts.length > 0 && this.isCut(from, to)) return this.lose();
-    if (this.loss > 0 && this.lossRng() < this.loss) return this.lose();
+    if (this.partitions.length > 0 && this.isPartitioned(from, to)) return this.dropMessage();
+    if (this.loss > 0 && this.lossRng() < this.loss) return this.dropMessage();
     return this.delay(from, to);
   }
 
   /** Microseconds until a second copy of a message is there, or -1 when there is none. */
-  sendAgain(from: number, to: number): number {
+  sendDuplicate(from: number, to: number): number {
     if (this.duplication === 0 || from === to || this.lossRng() >= this.duplication) return -1;
     this.duplicated += 1;
     return this.delay(from, to);
   }
 
-  isCut(from: number, to: number): boolean {
-    return this.cuts.some((cut) => cut.from.has(from) && cut.to.has(to));
+  isPartitioned(from: number, to: number): boolean {
+    return this.partitions.some((partition) => partition.from.has(from) && partition.to.has(to));
   }
 
   /** Nothing from these nodes reaches those any more. */
-  cut(from: readonly number[], to: readonly number[]): void {
-    this.cuts.push({ from: new Set(from), to: new Set(to) });
+  partition(from: readonly number[], to: readonly number[]): void {
+    this.partitions.push({ from: new Set(from), to: new Set(to) });
   }
 
   /** Every cut and clog is over. */
   heal(): void {
-    this.cuts = [];
+    this.partitions = [];
     this.clogs.clear();
   }
 
@@ -101,7 +101,7 @@ export class Network {
     return us;
   }
 
-  private lose(): number {
+  private dropMessage(): number {
     this.lost += 1;
     return -1;
   }

@@ -17,7 +17,7 @@ export interface ProcessSpec {
   /** 8 MiB unless said. */
   readonly rssBytes?: number;
   /** True unless said. */
-  readonly movable?: boolean;
+  readonly migratable?: boolean;
   /** Short name for reasons people read; `awk` unless said. */
   readonly name?: string;
   /** Started through krgrun: the scheduler is asked where. Otherwise it is born where its parent is. */
@@ -38,8 +38,8 @@ export interface Process {
   readonly spec: ProcessSpec;
   readonly threads: number;
   readonly rssBytes: number;
-  readonly movable: boolean;
-  readonly bornUs: number;
+  readonly migratable: boolean;
+  readonly startedUs: number;
   /** Node whose memory it is in; 0 when it has ended. */
   node: number;
   state: ProcessState;
@@ -47,7 +47,7 @@ export interface Process {
   remaining: number;
   segment: number;
   /** Service of its node at which the two were last brought up to date, CPU seconds a thread. */
-  mark: number;
+  serviceAtUpdate: number;
   /** CPU seconds used in all its life, and as the agent of this node last saw them. */
   used: number;
   usedAtSample: number;
@@ -56,10 +56,10 @@ export interface Process {
   ranUs: number;
   arrivedUs: number;
   /** When a move last brought it here; undefined when none did. */
-  movedUs: number | undefined;
-  moves: number;
+  migratedUs: number | undefined;
+  migrations: number;
   /** The incarnation that ran last; 0: it was never moved. */
-  incarnation: number;
+  generation: number;
   /** Node on which it runs or sleeps; 0: none, it is on its way, or was. */
   runningAt: number;
   /** What it does when it is let go on, and since when it is held up. */
@@ -68,10 +68,10 @@ export interface Process {
   /**
    * A node that had it was lost while it ran nowhere else, and it has not run since: nobody owes it anything.
    */
-  isBereft: boolean;
+  isLossExcused: boolean;
   endedUs: number;
   /** Microseconds for which moves kept it from running. */
-  frozenUs: number;
+  downtimeUs: number;
   /** Its place in the list of its machine. */
   slot: number;
 }
@@ -84,36 +84,36 @@ export function createProcess(
   home: number,
   node: number,
   spec: ProcessSpec,
-  bornUs: number,
+  startedUs: number,
 ): Process {
   return {
     pid,
     home,
     node,
     spec,
-    bornUs,
+    startedUs,
     name: spec.name ?? 'awk',
     threads: spec.threads ?? 1,
     rssBytes: spec.rssBytes ?? DEFAULT_RSS_BYTES,
-    movable: spec.movable ?? true,
+    migratable: spec.migratable ?? true,
     state: 'starting',
     remaining: spec.cpuSeconds,
     segment: Math.min(spec.cpuSeconds, burstSeconds(spec)),
-    mark: 0,
+    serviceAtUpdate: 0,
     used: 0,
     usedAtSample: 0,
     runsFromUs: 0,
     ranUs: 0,
-    arrivedUs: bornUs,
-    movedUs: undefined,
-    moves: 0,
-    incarnation: 0,
+    arrivedUs: startedUs,
+    migratedUs: undefined,
+    migrations: 0,
+    generation: 0,
     runningAt: 0,
     resumesAs: 'running',
     frozenFromUs: 0,
-    isBereft: false,
+    isLossExcused: false,
     endedUs: -1,
-    frozenUs: 0,
+    downtimeUs: 0,
     slot: -1,
   };
 }

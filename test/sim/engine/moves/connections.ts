@@ -1,25 +1,25 @@
 // The connections that hand-offs speak over: reliable, as gRPC's are. What is lost comes later, what is cut
 // for long is given up, and whoever waits for an answer on it is told.
-import type { HandoffMessage } from '../../handoff/model/messages';
+import type { ProtocolMessage } from '../../handoff/model/messages';
 import type { Agent } from '../agents/agent';
 import { reliableDelay } from '../agents/calls';
 import type { OpenRequest } from './handoff-node';
-import { HANDOFF, RESEND, SILENCE } from '../kinds';
+import { PROTOCOL_MESSAGE, RESEND, KEEPALIVE } from '../kinds';
 import type { World } from '../world';
 
 /**
  * A connection on which nothing is heard is given up after this time: the agent's pings
  * (docs/membership.md).
  */
-const SILENCE_US = 8_000_000;
+const KEEPALIVE_TIMEOUT_US = 8_000_000;
 /** What did not get through is tried again after so long: TCP's retransmissions, once they are rare. */
 const RESEND_US = 500_000;
 
 /** A message that a connection has taken and not delivered yet. */
-export interface Sending {
+export interface PendingSend {
   readonly from: number;
   readonly to: number;
-  readonly message: HandoffMessage;
+  readonly message: ProtocolMessage;
   readonly generation: number;
   readonly untilUs: number;
 }
@@ -34,86 +34,86 @@ export class Connections {
   ) {}
 
   /** An answer has come. */
-  closeRequest(asker: number, id: number): void {
-    this.open.delete(`${asker} ${id}`);
+  closeRequest(requester: number, id: number): void {
+    this.open.delete(`${requester} ${id}`);
   }
 
   /** Whoever asked is gone. */
-  forgetAsker(node: number): void {
-    for (const [key, { asker }] of [...this.open]) if (asker === node) this.open.delete(key);
+  dropRequestsFrom(node: number): void {
+    for (const [key, { requester }] of [...this.open]) if (requester === node) this.open.delete(key);
   }
 
   /** Whether a request is still open when its connection should have shown whether the other end is there. */
-  checkSilence(key: string): void {
+  checkKeepalive(key: string): void {
     const request = this.open.get(key);
     if (request === undefined) return;
-    const { asker, to, generation } = request;
+    const { requester, to, generation } = request;
     const { network } = this.world;
-    const isThere =
+    const isReachable =
       this.agent(to).up &&
       this.agent(to).generation === generation &&
-      !network.isCut(asker, to) &&
-      !network.isCut(to, asker);
-    if (isThere) this.world.after(SILENCE_US, SILENCE, asker, 0, key);
-    else this.unanswered(key, request);
+      !network.isPartitioned(requester, to) &&
+      !network.isPartitioned(to, requester);
+    if (isReachable) this.world.after(KEEPALIVE_TIMEOUT_US, KEEPALIVE, requester, 0, key);
+    else this.failRequest(key, request);
   }
 
   /** The kernel of a node closes the connections of its agent. */
   closeConnections(node: number): void {
     for (const [key, request] of [...this.open])
-      if (request.to === node && request.asker !== node) this.unanswered(key, request);
+      if (request.to === node && request.requester !== node) this.failRequest(key, request);
   }
 
   /** A message goes on its way. */
-  transmit(from: number, to: number, message: HandoffMessage): void {
+  transmit(from: number, to: number, message: ProtocolMessage): void {
     const { world } = this;
     if (message.kind !== 'reply' && message.kind !== 'join' && message.kind !== 'where') {
       const key = `${from} ${message.id}`;
-      this.open.set(key, { asker: from, to, generation: this.agent(to).generation, message });
-      world.after(SILENCE_US, SILENCE, from, 0, key);
+      this.open.set(key, { requester: from, to, generation: this.agent(to).generation, message });
+      world.after(KEEPALIVE_TIMEOUT_US, KEEPALIVE, from, 0, key);
     }
     this.resend({
       from,
       to,
       message,
       generation: this.agent(from).generation,
-      untilUs: world.nowUs + SILENCE_US,
+      untilUs: world.nowUs + KEEPALIVE_TIMEOUT_US,
     });
   }
 
   /** A connection keeps what it could not send and sends it when it can, until it is given up. */
-  resend(sending: Sending): void {
+  resend(pending: PendingSend): void {
     const { world } = this;
-    const { from, to, message, generation, untilUs } = sending;
+    const { from, to, message, generation, untilUs } = pending;
     // gone with whoever sent it
     if (!this.agent(from).up || this.agent(from).generation !== generation) return;
     const us = reliableDelay(world, from, to);
-    if (us < 0 && world.nowUs < untilUs) return world.after(RESEND_US, RESEND, from, 0, sending);
-    if (us < 0) return this.brokenOff(from, to, message);
-    world.after(us, HANDOFF, to, from, message);
-    const again = world.network.sendAgain(from, to);
-    if (again >= 0) world.after(again, HANDOFF, to, from, message);
+    if (us < 0 && world.nowUs < untilUs) return world.after(RESEND_US, RESEND, from, 0, pending);
+    if (us < 0) return this.abortConnection(from, to, message);
+    world.after(us, PROTOCOL_MESSAGE, to, from, message);
+    const duplicateUs = world.network.sendDuplicate(from, to);
+    if (duplicateUs >= 0) world.after(duplicateUs, PROTOCOL_MESSAGE, to, from, message);
   }
 
   // Whoever waits for an answer on a connection that is given up will hear that it is.
-  private brokenOff(from: number, to: number, message: HandoffMessage): void {
+  private abortConnection(from: number, to: number, message: ProtocolMessage): void {
     const key = `${message.kind === 'reply' ? to : from} ${message.id}`;
     const request = this.open.get(key);
-    if (request !== undefined) this.unanswered(key, request);
+    if (request !== undefined) this.failRequest(key, request);
   }
 
-  private unanswered(key: string, { asker, to, message }: OpenRequest): void {
+  private failRequest(key: string, { requester, to, message }: OpenRequest): void {
     this.open.delete(key);
-    const { kind, id, unit } = message;
-    const reply: HandoffMessage = {
+    const { kind, id, tree } = message;
+    const reply: ProtocolMessage = {
       kind: 'reply',
       to: kind,
       id,
-      pid: unit.pid,
+      pid: tree.pid,
       ok: false,
       code: 'unreachable',
       reason: `node ${to} does not answer`,
     };
-    this.world.after(0, HANDOFF, asker, to, reply);
+    this.world.after(0, PROTOCOL_MESSAGE, requester, to, reply);
   }
 }

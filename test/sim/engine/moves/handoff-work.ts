@@ -1,35 +1,35 @@
 // What a hand-off does to processes, and how long it takes: freeze, dump and send, restore, commit, become a
 // deputy, run again. The times are a model (move-times.ts, flows.ts).
-import type { HandoffEffect, HandoffEvent, Work } from '../../handoff/model/messages';
-import type { UnitRef } from '../../../../scheduler/handoff/unit';
+import type { ProtocolEffect, ProtocolEvent, Work } from '../../handoff/model/messages';
+import type { TreeRef } from '../../../../scheduler/handoff/unit';
 import type { Agent } from '../agents/agent';
-import type { Audit } from '../checks/audit';
+import type { InvariantChecker } from '../checks/audit';
 import type { Copies } from './copies';
 import { Flows, type Flow } from '../machines/flows';
-import type { HandoffNode } from './handoff-node';
+import type { ProtocolNode } from './handoff-node';
 import { FLOW, WORK } from '../kinds';
 import { COMMIT_MS, FREEZE_MS, PREPARE_MS } from './move-times';
-import type { Moves } from './moves';
+import type { Migrations } from './moves';
 import type { Process } from '../machines/process';
 import type { Rng } from '../random';
 import type { World } from '../world';
 
-type Doing = Exclude<HandoffEffect, { kind: 'send' | 'persist' | 'moved' }>;
-type Timed = Extract<Doing, { unit: UnitRef }> & { readonly kind: Work };
+type WorkEffect = Exclude<ProtocolEffect, { kind: 'send' | 'persist' | 'moved' }>;
+type TimedEffect = Extract<WorkEffect, { tree: TreeRef }> & { readonly kind: Work };
 
 export interface Job {
   readonly node: number;
   readonly generation: number;
-  readonly effect: Timed;
+  readonly effect: TimedEffect;
 }
 
 /** A silent cut of the connection that carries the images is noticed so late, in microseconds. */
-const CUT_NOTICED_US = 8_000_000;
+const PARTITION_DETECTION_US = 8_000_000;
 
-export class HandoffWork {
+export class ProtocolWork {
   readonly flows: Flows;
-  private readonly chance: Rng;
-  private readonly failures: number;
+  private readonly rng: Rng;
+  private readonly failureRate: number;
   private readonly freezeUs: number;
   private readonly commitUs: number;
   private readonly fastestNic: number;
@@ -38,33 +38,36 @@ export class HandoffWork {
     private readonly world: World,
     private readonly agent: (id: number) => Agent,
     private readonly copies: Copies,
-    private readonly moves: Moves,
-    private readonly audit: Audit,
-    private readonly done: (node: number, event: HandoffEvent) => void,
+    private readonly migrations: Migrations,
+    private readonly invariants: InvariantChecker,
+    private readonly done: (node: number, event: ProtocolEvent) => void,
   ) {
     const { migration, chaos } = world.options;
     this.flows = new Flows(
       (node) => world.machine(node),
       (flow, atUs) => world.queue.push(atUs, FLOW, flow.from, flow.version, flow),
     );
-    this.chance = world.rng('work');
-    this.failures = chaos?.moveFailures ?? 0;
+    this.rng = world.rng('work');
+    this.failureRate = chaos?.migrationFailureRate ?? 0;
     this.freezeUs = (migration?.freezeMs ?? FREEZE_MS) * 1000;
-    this.fastestNic = world.machines.reduce((most, machine) => Math.max(most, machine?.nicBytesPerS ?? 0), 0);
+    this.fastestNic = world.machines.reduce(
+      (fastest, machine) => Math.max(fastest, machine?.nicBytesPerS ?? 0),
+      0,
+    );
     this.commitUs = (migration?.commitMs ?? COMMIT_MS) * 1000;
   }
 
   /** Something is to be done on a node now, or begins to be. */
-  startWork(node: number, effect: Doing): void {
+  startWork(node: number, effect: WorkEffect): void {
     switch (effect.kind) {
       case 'thaw':
-        return this.thaw(node, effect.unit);
+        return this.thaw(node, effect.tree);
       case 'run':
-        return this.run(node, effect.unit);
+        return this.run(node, effect.tree);
       case 'stand-still':
-        return void this.freeze(node, effect.unit);
+        return void this.freeze(node, effect.tree);
       case 'discard':
-        return this.discard(node, effect.unit, effect.why);
+        return this.discard(node, effect.tree, effect.endReason);
       case 'end-deputy':
         return this.endDeputy(node, effect.pid);
       default:
@@ -73,19 +76,19 @@ export class HandoffWork {
   }
 
   /** Work has come to its end, if whoever did it still lives. */
-  finishWork(job: Job, known: HandoffNode): void {
+  finishWork(job: Job, protocolNode: ProtocolNode): void {
     const { node, effect } = job;
     const isAlive = this.isAlive(job);
     // A record that was being written when the agent died is on disk, or not.
-    if (effect.kind === 'commit' && this.world.machine(node).up && (isAlive || this.chance() < 0.5))
-      this.commit(known, effect);
+    if (effect.kind === 'commit' && this.world.machine(node).up && (isAlive || this.rng() < 0.5))
+      this.commit(protocolNode, effect);
     if (!isAlive) return;
-    const ok = !this.failsByChance(effect) && this.perform(node, effect);
-    if (!ok && effect.kind === 'restore') this.discard(node, effect.unit, 'given-up');
+    const ok = !this.failsRandomly(effect) && this.perform(node, effect);
+    if (!ok && effect.kind === 'restore') this.discard(node, effect.tree, 'given-up');
     this.done(node, {
       kind: 'done',
       work: effect.kind,
-      unit: effect.unit,
+      tree: effect.tree,
       ok,
       reason: ok ? '' : `the ${effect.kind} failed`,
     });
@@ -96,11 +99,11 @@ export class HandoffWork {
     if (flow.version !== version) return;
     const job = flow.owner as Job;
     this.flows.end(flow, this.world.nowUs);
-    const isCut =
+    const isPartitioned =
       !this.world.machine(flow.to).up ||
-      this.world.network.isCut(flow.from, flow.to) ||
-      this.world.network.isCut(flow.to, flow.from);
-    this.world.after(isCut ? CUT_NOTICED_US : 0, WORK, job.node, isCut ? 1 : 0, job);
+      this.world.network.isPartitioned(flow.from, flow.to) ||
+      this.world.network.isPartitioned(flow.to, flow.from);
+    this.world.after(isPartitioned ? PARTITION_DETECTION_US : 0, WORK, job.node, isPartitioned ? 1 : 0, job);
   }
 
   /** The images could not be sent. */
@@ -110,7 +113,7 @@ export class HandoffWork {
       this.done(node, {
         kind: 'done',
         work: effect.kind,
-        unit: effect.unit,
+        tree: effect.tree,
         ok: false,
         reason: 'the connection is cut',
       });
@@ -127,18 +130,18 @@ export class HandoffWork {
   }
 
   // What the model can take back when it fails: not a commit, which is on disk by then.
-  private failsByChance({ kind }: Timed): boolean {
-    return this.failures > 0 && kind !== 'commit' && this.chance() < this.failures;
+  private failsRandomly({ kind }: TimedEffect): boolean {
+    return this.failureRate > 0 && kind !== 'commit' && this.rng() < this.failureRate;
   }
 
-  private scheduleEnd(effect: Timed, job: Job): void {
+  private scheduleEnd(effect: TimedEffect, job: Job): void {
     const { world } = this;
     const later = (us: number): void => world.after(us, WORK, job.node, 0, job);
     switch (effect.kind) {
       case 'freeze':
         return later(PREPARE_MS * 1000);
       case 'dump': {
-        const process = world.processes.get(effect.unit.pid);
+        const process = world.processes.get(effect.tree.pid);
         const machine = world.machine(job.node);
         // The dump's own time goes with the memory's.
         const bytes = (process?.rssBytes ?? 0) + (this.freezeUs / 2e6) * machine.nicBytesPerS;
@@ -154,104 +157,107 @@ export class HandoffWork {
     }
   }
 
-  private perform(node: number, { kind, unit }: Timed): boolean {
+  private perform(node: number, { kind, tree }: TimedEffect): boolean {
     switch (kind) {
       case 'freeze':
-        return this.freeze(node, unit);
+        return this.freeze(node, tree);
       case 'restore':
-        return this.restore(node, unit);
+        return this.restore(node, tree);
       case 'become-deputy':
-        return this.becomeDeputy(node, unit);
+        return this.becomeDeputy(node, tree);
       default:
         return true;
     }
   }
 
-  private freeze(node: number, { pid, incarnation }: UnitRef): boolean {
+  private freeze(node: number, { pid, generation: treeGeneration }: TreeRef): boolean {
     const { world } = this;
     const process = world.processes.get(pid);
-    if (process === undefined || process.runningAt !== node || process.incarnation !== incarnation)
+    if (process === undefined || process.runningAt !== node || process.generation !== treeGeneration)
       return false;
     this.halt(process, node);
     process.frozenFromUs = world.nowUs;
-    const copy = this.copies.find(pid, node, incarnation);
-    if (copy === undefined) this.copies.add(pid, node, incarnation, 'frozen', process.rssBytes);
-    else this.copies.become(copy, 'frozen', process.rssBytes);
+    const copy = this.copies.find(pid, node, treeGeneration);
+    if (copy === undefined) this.copies.add(pid, node, treeGeneration, 'frozen', process.rssBytes);
+    else this.copies.setState(copy, 'frozen', process.rssBytes);
     world.reschedule(node);
     return true;
   }
 
-  private restore(node: number, { pid, incarnation }: UnitRef): boolean {
+  private restore(node: number, { pid, generation: treeGeneration }: TreeRef): boolean {
     const process = this.world.processes.get(pid);
-    if (process === undefined || this.copies.find(pid, node, incarnation) !== undefined) return false;
-    this.copies.add(pid, node, incarnation, 'held', process.rssBytes);
+    if (process === undefined || this.copies.find(pid, node, treeGeneration) !== undefined) return false;
+    this.copies.add(pid, node, treeGeneration, 'held', process.rssBytes);
     this.world.reschedule(node);
     return true;
   }
 
-  private becomeDeputy(node: number, { pid, incarnation }: UnitRef): boolean {
-    const copy = this.copies.find(pid, node, incarnation);
+  private becomeDeputy(node: number, { pid, generation: treeGeneration }: TreeRef): boolean {
+    const copy = this.copies.find(pid, node, treeGeneration);
     if (copy?.state !== 'frozen') return copy?.state === 'deputy';
-    this.copies.become(copy, 'deputy', 0);
+    this.copies.setState(copy, 'deputy', 0);
     const process = this.world.processes.get(pid);
-    if (process !== undefined) this.copies.dataGone(process, node, 'moved');
+    if (process !== undefined) this.copies.onCopyLost(process, node, 'moved');
     this.world.reschedule(node);
     return true;
   }
 
-  private commit({ disk }: HandoffNode, effect: Timed): void {
+  private commit({ disk }: ProtocolNode, effect: TimedEffect): void {
     if (effect.kind !== 'commit') return;
-    disk.homes.set(effect.unit.pid, effect.record);
-    this.audit.checkCommit(effect.unit.pid, effect.record.incarnation);
+    disk.homes.set(effect.tree.pid, effect.record);
+    this.invariants.checkCommit(effect.tree.pid, effect.record.generation);
   }
 
-  private thaw(node: number, { pid, incarnation }: UnitRef): void {
-    const copy = this.copies.find(pid, node, incarnation);
+  private thaw(node: number, { pid, generation: treeGeneration }: TreeRef): void {
+    const copy = this.copies.find(pid, node, treeGeneration);
     const process = this.world.processes.get(pid);
     if (copy?.state !== 'frozen' || process === undefined) return; // it runs, or it is not here any more
-    this.copies.checkRun(process, node, incarnation);
-    if (incarnation === 0) this.copies.remove(copy);
-    else this.copies.become(copy, 'running', 0);
+    this.copies.checkRun(process, node, treeGeneration);
+    if (treeGeneration === 0) this.copies.remove(copy);
+    else this.copies.setState(copy, 'running', 0);
     this.resume(process, node);
   }
 
-  private run(node: number, { pid, incarnation }: UnitRef): void {
+  private run(node: number, { pid, generation: treeGeneration }: TreeRef): void {
     const { world } = this;
-    const copy = this.copies.find(pid, node, incarnation);
+    const copy = this.copies.find(pid, node, treeGeneration);
     if (copy?.state !== 'held') return;
     const process = world.processes.get(pid);
     if (process === undefined)
-      return this.audit.fail(
-        `process ${pid} begins to run on n${node} in incarnation ${incarnation} after it has ended`,
+      return this.invariants.fail(
+        `process ${pid} begins to run on n${node} in incarnation ${treeGeneration} after it has ended`,
       );
-    this.copies.checkRun(process, node, incarnation);
-    this.copies.become(copy, 'running', 0);
-    process.incarnation = incarnation;
-    process.moves += 1;
-    this.audit.checkMoves(process, this.freezeUs / 1000 + (1000 * process.rssBytes) / this.fastestNic);
+    this.copies.checkRun(process, node, treeGeneration);
+    this.copies.setState(copy, 'running', 0);
+    process.generation = treeGeneration;
+    process.migrations += 1;
+    this.invariants.checkMigrationCount(
+      process,
+      this.freezeUs / 1000 + (1000 * process.rssBytes) / this.fastestNic,
+    );
     process.arrivedUs = world.nowUs;
-    process.movedUs = world.nowUs;
+    process.migratedUs = world.nowUs;
     this.resume(process, node);
-    this.moves.arrived(node, process, true);
+    this.migrations.arrived(node, process, true);
   }
 
   private discard(
     node: number,
-    { pid, incarnation }: UnitRef,
-    why: Extract<Doing, { kind: 'discard' }>['why'],
+    { pid, generation: treeGeneration }: TreeRef,
+    reason: Extract<WorkEffect, { kind: 'discard' }>['endReason'],
   ): void {
-    const copy = this.copies.find(pid, node, incarnation);
+    const copy = this.copies.find(pid, node, treeGeneration);
     const process = this.world.processes.get(pid);
-    if (why === 'given-up' && process !== undefined) this.moves.arrived(node, process, false);
+    if (reason === 'given-up' && process !== undefined) this.migrations.arrived(node, process, false);
     if (copy === undefined) return;
     if (copy.state === 'running' && process?.runningAt === node) this.halt(process, node);
     this.copies.remove(copy);
     this.world.reschedule(node);
-    if (process !== undefined) this.copies.dataGone(process, node, why);
+    if (process !== undefined) this.copies.onCopyLost(process, node, reason);
   }
 
   private endDeputy(node: number, pid: number): void {
-    for (const copy of this.copies.onNodeOf(pid, node)) if (copy.incarnation === 0) this.copies.remove(copy);
+    for (const copy of this.copies.onNodeOf(pid, node)) if (copy.generation === 0) this.copies.remove(copy);
     this.world.reschedule(node);
   }
 
@@ -262,19 +268,19 @@ export class HandoffWork {
     if (process.state === 'running') machine.stop(process, 'frozen', world.nowUs);
     process.state = 'frozen';
     process.runningAt = 0;
-    machine.drop(process, world.nowUs);
+    machine.unload(process, world.nowUs);
     process.node = 0;
   }
 
   private resume(process: Process, node: number): void {
     const { world } = this;
     const machine = world.machine(node);
-    const frozenUs = world.nowUs - process.frozenFromUs;
-    process.frozenUs += frozenUs;
-    world.counters.frozenMs += frozenUs / 1000;
+    const downtimeUs = world.nowUs - process.frozenFromUs;
+    process.downtimeUs += downtimeUs;
+    world.counters.downtimeMs += downtimeUs / 1000;
     process.node = node;
     process.runningAt = node;
-    machine.hold(process, world.nowUs);
+    machine.load(process, world.nowUs);
     if (process.resumesAs === 'running') machine.run(process, world.nowUs);
     else process.state = 'sleeping';
     world.reschedule(node);

@@ -11,4 +11,4 @@ export const COMMIT_MS = 1;
  * A program that is born on another node starts so much later, in ms: a start of CRIU is not needed, a shim
  * is (Sprite took 40 to 50).
  */
-export const BIRTH_MS = 50;
+export const LAUNCH_MS = 50;

@@ -4,7 +4,7 @@ import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { MigrateDecision } from '../../../../scheduler/state/decisions';
 import type { RefusalKind } from '../../../../proto/errors';
 import type { Agent } from '../agents/agent';
-import type { MoveRecord } from '../api';
+import type { MigrationRecord } from '../api';
 import type { Process } from '../machines/process';
 import type { World } from '../world';
 
@@ -13,21 +13,21 @@ interface Scheduling {
   agent(id: number): Agent;
 }
 
-interface Wish {
+interface MigrationRequest {
   readonly source: number;
   readonly decision: MigrateDecision;
-  readonly cameFrom: number;
-  readonly stayedMs: number;
-  readonly frozenBeforeUs: number;
+  readonly previousNode: number;
+  readonly residencyMs: number;
+  readonly downtimeBeforeUs: number;
   refusal: { readonly code: RefusalKind; readonly runnable: number | undefined } | undefined;
 }
 
-const MOVED = 12;
+const TRACE_MIGRATED = 12;
 
-export class Moves {
-  readonly records: MoveRecord[] = [];
-  private readonly wishes = new Map<number, Wish>();
-  private readonly cameFrom = new Map<number, number>();
+export class Migrations {
+  readonly records: MigrationRecord[] = [];
+  private readonly requests = new Map<number, MigrationRequest>();
+  private readonly previousNode = new Map<number, number>();
 
   constructor(
     private readonly world: World,
@@ -35,11 +35,11 @@ export class Moves {
   ) {}
 
   /** A scheduler wants a process moved. False: it cannot be, and it was told so. */
-  requestMove(source: number, decision: MigrateDecision): boolean {
+  requestMigration(source: number, decision: MigrateDecision): boolean {
     const { world } = this;
     const { pid, target } = decision;
     const process = world.processes.get(pid);
-    if (process === undefined || process.runningAt !== source || this.wishes.has(pid)) {
+    if (process === undefined || process.runningAt !== source || this.requests.has(pid)) {
       this.agents.stepScheduler(source, {
         kind: 'migration-finished',
         pid,
@@ -49,13 +49,14 @@ export class Moves {
       });
       return false;
     }
-    const stayedMs = process.movedUs === undefined ? Infinity : (world.nowUs - process.movedUs) / 1000;
-    this.wishes.set(pid, {
+    const residencyMs =
+      process.migratedUs === undefined ? Infinity : (world.nowUs - process.migratedUs) / 1000;
+    this.requests.set(pid, {
       source,
       decision,
-      stayedMs,
-      cameFrom: this.cameFrom.get(pid) ?? 0,
-      frozenBeforeUs: process.frozenUs,
+      residencyMs,
+      previousNode: this.previousNode.get(pid) ?? 0,
+      downtimeBeforeUs: process.downtimeUs,
       refusal: undefined,
     });
     return true;
@@ -67,24 +68,24 @@ export class Moves {
     pid: number,
     limitRunnable: number | undefined,
   ): { readonly code: RefusalKind; readonly reason: string } | undefined {
-    const wish = this.wishes.get(pid);
-    if (wish?.decision.reservation !== undefined && wish.decision.target === target) return undefined;
+    const request = this.requests.get(pid);
+    if (request?.decision.reservation !== undefined && request.decision.target === target) return undefined;
     const accepted = acceptArrival(this.agents.agent(target).scheduler, limitRunnable);
     if (accepted.ok) return undefined;
-    const { kind: code, sentence, facts } = accepted.error;
-    if (wish !== undefined)
-      wish.refusal = { code, runnable: facts === undefined ? undefined : Number(facts['runnable']) };
-    return { code, reason: sentence };
+    const { kind: code, message, facts } = accepted.error;
+    if (request !== undefined)
+      request.refusal = { code, runnable: facts === undefined ? undefined : Number(facts['runnable']) };
+    return { code, reason: message };
   }
 
   /** A node has prepared for a process. */
   arriving(target: number, pid: number): void {
-    const wish = this.wishes.get(pid);
-    const id = wish?.decision.target === target ? wish.decision.reservation : undefined;
+    const request = this.requests.get(pid);
+    const id = request?.decision.target === target ? request.decision.reservation : undefined;
     this.agents.stepScheduler(target, {
       kind: 'arriving',
       pid,
-      reservation: id === undefined || wish === undefined ? undefined : { from: wish.source, id },
+      reservation: id === undefined || request === undefined ? undefined : { from: request.source, id },
     });
   }
 
@@ -92,60 +93,66 @@ export class Moves {
   arrived(target: number, process: Process, ok: boolean): void {
     const { world } = this;
     if (ok) {
-      world.counters.moves += 1;
-      world.record(target, MOVED, process.pid, process.incarnation);
-      this.cameFrom.set(process.pid, this.wishes.get(process.pid)?.source ?? process.home);
+      world.counters.migrations += 1;
+      world.record(target, TRACE_MIGRATED, process.pid, process.generation);
+      this.previousNode.set(process.pid, this.requests.get(process.pid)?.source ?? process.home);
     }
     this.agents.stepScheduler(target, { kind: 'arrived', pid: process.pid, ok });
   }
 
   /** Whoever wished it is told what became of it. */
-  finishMove(source: number, pid: number, target: number, ok: boolean, code: RefusalKind | undefined): void {
-    const wish = this.wishes.get(pid);
-    if (wish === undefined || wish.source !== source) return;
+  finishMigration(
+    source: number,
+    pid: number,
+    target: number,
+    ok: boolean,
+    code: RefusalKind | undefined,
+  ): void {
+    const request = this.requests.get(pid);
+    if (request === undefined || request.source !== source) return;
     this.forget(pid);
-    this.recordMove(pid, wish, ok ? 'moved' : wish.refusal === undefined ? 'failed' : 'refused');
-    this.world.counters.failedMoves += ok || wish.refusal !== undefined ? 0 : 1;
+    this.recordMigration(pid, request, ok ? 'moved' : request.refusal === undefined ? 'failed' : 'refused');
+    this.world.counters.failedMigrations += ok || request.refusal !== undefined ? 0 : 1;
     this.agents.stepScheduler(source, {
       kind: 'migration-finished',
       pid,
       target,
       ok,
       code: ok ? undefined : code,
-      targetRunnable: wish.refusal?.runnable,
+      targetRunnable: request.refusal?.runnable,
     });
   }
 
-  /** An agent is gone, and its wishes with it. */
+  /** An agent is gone, and its requests with it. */
   agentLost(source: number): void {
-    for (const [pid, wish] of [...this.wishes]) {
-      if (wish.source !== source) continue;
+    for (const [pid, request] of [...this.requests]) {
+      if (request.source !== source) continue;
       this.forget(pid);
-      this.recordMove(pid, wish, 'failed');
+      this.recordMigration(pid, request, 'failed');
     }
   }
 
   private forget(pid: number): void {
-    this.wishes.delete(pid);
+    this.requests.delete(pid);
   }
 
-  private recordMove(
+  private recordMigration(
     pid: number,
-    { source, decision, cameFrom, stayedMs, frozenBeforeUs }: Wish,
-    outcome: MoveRecord['outcome'],
+    { source, decision, previousNode, residencyMs, downtimeBeforeUs }: MigrationRequest,
+    outcome: MigrationRecord['outcome'],
   ): void {
     const { target, reason } = decision;
     const process = this.world.processes.get(pid);
-    const frozenMs = process === undefined ? 0 : (process.frozenUs - frozenBeforeUs) / 1000;
+    const downtimeMs = process === undefined ? 0 : (process.downtimeUs - downtimeBeforeUs) / 1000;
     this.records.push({
       atMs: this.world.nowUs / 1000,
       pid,
       source,
       target,
       outcome,
-      frozenMs,
-      stayedMs,
-      back: cameFrom === target,
+      downtimeMs,
+      residencyMs,
+      isReturn: previousNode === target,
       reason,
     });
   }

@@ -1,16 +1,16 @@
 // The order of a move's acts: with and without failures, and around the commit.
-import { isMade, nextAct, type MoveAct } from './coordination';
+import { isCommitted, nextStep, type MigrationStep } from './coordination';
 
 describe('the order of a move', () => {
-  const walk = (fails: MoveAct | undefined, ageMs = 0): MoveAct[] => {
-    const acts: MoveAct[] = [];
+  const walk = (failingStep: MigrationStep | undefined, ageMs = 0): MigrationStep[] => {
+    const steps: MigrationStep[] = [];
     for (
-      let act: MoveAct | undefined = 'describe';
-      act !== undefined && acts.length < 20;
-      act = nextAct(act, { ok: act !== fails, ageMs }, 5)
+      let step: MigrationStep | undefined = 'describe';
+      step !== undefined && steps.length < 20;
+      step = nextStep(step, { ok: step !== failingStep, ageMs }, 5)
     )
-      acts.push(act);
-    return acts;
+      steps.push(step);
+    return steps;
   };
 
   test('without a failure, with a fresh word of the target and with a stale one', () => {
@@ -27,7 +27,7 @@ describe('the order of a move', () => {
     ]);
   });
 
-  test.each<[MoveAct, MoveAct]>([
+  test.each<[MigrationStep, MigrationStep]>([
     ['describe', 'forget'],
     ['prepare', 'forget'],
     ['dump', 'undo'],
@@ -35,13 +35,13 @@ describe('the order of a move', () => {
     ['hold-again', 'undo'],
     ['look-home', 'undo'],
     ['commit', 'undo'],
-  ])('when %s fails, %s is last', (fails, last) => {
-    const acts = walk(fails, 6);
-    expect(acts.slice(-2)).toEqual([fails, last]);
-    expect(acts.some(isMade)).toBe(false);
+  ])('when %s fails, %s is last', (failingStep, last) => {
+    const steps = walk(failingStep, 6);
+    expect(steps.slice(-2)).toEqual([failingStep, last]);
+    expect(steps.some(isCommitted)).toBe(false);
   });
 
   test('nothing undoes a commit', () => {
-    expect(nextAct('finish', { ok: false }, 5)).toBeUndefined();
+    expect(nextStep('finish', { ok: false }, 5)).toBeUndefined();
   });
 });

@@ -1,7 +1,7 @@
 // The order of a move in the model of a hand-off, as in agent/migration/home/unit-move.ts. Before the one
 // commit every failure leads to `undo` (or `forget`, when nothing was frozen), after it none does.
 
-export type MoveAct =
+export type MigrationStep =
   | 'describe'
   | 'prepare'
   | 'dump'
@@ -14,13 +14,15 @@ export type MoveAct =
   | 'undo';
 
 /** How an act ended. `ageMs`: of `hold`, how old the target's word is that it holds the body. */
-export interface ActEnd {
+export interface StepResult {
   readonly ok: boolean;
   readonly ageMs?: number;
 }
 
 /** What follows each act, done or failed; nothing: the move is over. */
-const ORDER: Readonly<Record<MoveAct, { readonly done?: MoveAct; readonly failed?: MoveAct }>> = {
+const TRANSITIONS: Readonly<
+  Record<MigrationStep, { readonly done?: MigrationStep; readonly failed?: MigrationStep }>
+> = {
   describe: { done: 'prepare', failed: 'forget' }, // nothing was frozen, but the source has made itself ready
   prepare: { done: 'dump', failed: 'forget' },
   dump: { done: 'hold', failed: 'undo' }, // also when no answer came: the source may have frozen it
@@ -38,12 +40,18 @@ const ORDER: Readonly<Record<MoveAct, { readonly done?: MoveAct; readonly failed
  * What the home does next; undefined when the move is over. `freshMs`: how old the target's last word may be
  * before the commit: what holds the body may die at any moment, and after the commit it would be lost.
  */
-export function nextAct(act: MoveAct, { ok, ageMs = 0 }: ActEnd, freshMs: number): MoveAct | undefined {
-  if (!ok) return ORDER[act].failed;
-  return act === 'hold' && ageMs < freshMs ? ORDER['hold-again'].done : ORDER[act].done;
+export function nextStep(
+  step: MigrationStep,
+  { ok, ageMs = 0 }: StepResult,
+  pausedRecheckAfterMs: number,
+): MigrationStep | undefined {
+  if (!ok) return TRANSITIONS[step].failed;
+  return step === 'hold' && ageMs < pausedRecheckAfterMs
+    ? TRANSITIONS['hold-again'].done
+    : TRANSITIONS[step].done;
 }
 
 /** Whether the move is made once this act has ended. */
-export function isMade(act: MoveAct): boolean {
-  return act === 'finish';
+export function isCommitted(step: MigrationStep): boolean {
+  return step === 'finish';
 }

@@ -1,82 +1,93 @@
 // The home in the model of a hand-off: walks each move through its acts (coordination.ts) and commits it
 // (home-record.ts). What keeps the record true between moves is home-watch.ts.
 import type { RefusalKind } from '../../../../proto/errors';
-import { isMade, nextAct, type MoveAct } from './coordination';
-import { endOfSource, locate, mayCommit, planMove } from '../../../../scheduler/handoff/home-record';
-import { joinHost, NEW_UNIT } from './home-watch';
-import type { HandoffReply, HandoffRequest, RequestKind } from './messages';
+import { isCommitted, nextStep, type MigrationStep } from './coordination';
+import {
+  sourceCleanupKind,
+  locate,
+  mayCommit,
+  planMigration,
+} from '../../../../scheduler/handoff/home-record';
+import { joinRemote, NEW_TREE } from './home-watch';
+import type { ProtocolReply, ProtocolRequest, RequestKind } from './messages';
 import { becomeDeputy } from './source-machine';
-import type { Attempt, Draft, HomeUnit, Waiting } from './state';
-import type { UnitRef } from '../../../../scheduler/handoff/unit';
+import type { Attempt, Draft, HomeTree, PendingRequest } from './state';
+import type { TreeRef } from '../../../../scheduler/handoff/unit';
 
-interface Why {
+interface Failure {
   readonly code: RefusalKind;
   readonly reason: string;
 }
 
-const KILLED: Why = { code: 'not-found', reason: 'it was killed while it was moved' };
+const KILLED: Failure = { code: 'not-found', reason: 'it was killed while it was moved' };
 
 /** Migrate: anybody's wish. One move of a unit at a time. */
-export function onMigrate(draft: Draft, asker: number, request: HandoffRequest): void {
+export function onMigrate(draft: Draft, requester: number, request: ProtocolRequest): void {
   const {
-    unit: { pid },
+    tree: { pid },
     peer: target = 0,
   } = request;
-  const unit = draft.state.homes.get(pid) ?? { ...NEW_UNIT, heardMs: draft.awakeMs };
-  if (unit.attempt !== undefined)
-    return draft.reply(asker, request, { ok: false, code: 'busy', reason: `${pid} is being moved already` });
-  const plan = planMove(draft.self, unit.record, { pid, target, move: draft.nextId() });
-  if (plan.source === target) return draft.reply(asker, request, { reason: 'it is there' });
+  const tree = draft.state.homes.get(pid) ?? { ...NEW_TREE, lastContactMs: draft.awakeMs };
+  if (tree.attempt !== undefined)
+    return draft.reply(requester, request, {
+      ok: false,
+      code: 'busy',
+      reason: `${pid} is being moved already`,
+    });
+  const plan = planMigration(draft.self, tree.record, { pid, target, migrationId: draft.nextId() });
+  if (plan.source === target) return draft.reply(requester, request, { reason: 'it is there' });
   const attempt: Attempt = {
     ...plan,
-    act: 'describe',
+    step: 'describe',
     waiting: [],
-    untilMs: 0,
-    againMs: Infinity,
-    asker,
-    askerId: request.id,
+    deadlineMs: 0,
+    retryAtMs: Infinity,
+    requester,
+    requestId: request.id,
     limitRunnable: request.limitRunnable,
     code: undefined,
     reason: '',
   };
-  draft.set('homes', pid, unit);
-  enter(draft, pid, attempt, 'describe');
+  draft.set('homes', pid, tree);
+  enterStep(draft, pid, attempt, 'describe');
 }
 
 /** Where: what the home has decided, and whether it is deciding. */
-export function onWhere(draft: Draft, asker: number, request: HandoffRequest): void {
-  const unit = draft.state.homes.get(request.unit.pid);
-  draft.reply(asker, request, { answer: locate(unit?.record, unit?.attempt !== undefined) });
+export function onWhere(draft: Draft, requester: number, request: ProtocolRequest): void {
+  const tree = draft.state.homes.get(request.tree.pid);
+  draft.reply(requester, request, { answer: locate(tree?.record, tree?.attempt !== undefined) });
 }
 
 /** The answer to one of the acts' requests. Another attempt's is not waited for any more. */
-export function onActReply(draft: Draft, reply: HandoffReply): void {
+export function onStepReply(draft: Draft, reply: ProtocolReply): void {
   const attempt = draft.state.homes.get(reply.pid)?.attempt;
   if (attempt === undefined || !attempt.waiting.some(({ id }) => id === reply.id)) return;
   const waiting = attempt.waiting.filter(({ to }) => to !== reply.to);
-  const heard =
-    reply.ok || isClosing(attempt.act)
+  const updated =
+    reply.ok || isFinalStep(attempt.step)
       ? attempt
       : { ...attempt, code: reply.code ?? 'failed', reason: reply.reason };
-  if (waiting.length > 0) put(draft, { ...heard, waiting, againMs: againOf(attempt, waiting) });
-  else advance(draft, { ...heard, waiting }, reply.ok || isClosing(attempt.act));
+  if (waiting.length > 0)
+    storeAttempt(draft, { ...updated, waiting, retryAtMs: nextRetryMs(attempt, waiting) });
+  else advance(draft, { ...updated, waiting }, reply.ok || isFinalStep(attempt.step));
 }
 
-function againOf({ againMs }: Attempt, waiting: readonly Waiting[]): number {
-  return waiting.some(({ to }) => to === 'go') ? againMs : Infinity;
+function nextRetryMs({ retryAtMs }: Attempt, waiting: readonly PendingRequest[]): number {
+  return waiting.some(({ to }) => to === 'go') ? retryAtMs : Infinity;
 }
 
 /** The record is on disk, or the disk refused. */
-export function onCommitted(draft: Draft, ref: UnitRef, ok: boolean): void {
-  const unit = draft.state.homes.get(ref.pid);
-  const attempt = unit?.attempt;
-  if (unit === undefined || attempt?.act !== 'commit' || attempt.after.move !== ref.move) return;
+export function onCommitted(draft: Draft, ref: TreeRef, ok: boolean): void {
+  const tree = draft.state.homes.get(ref.pid);
+  const attempt = tree?.attempt;
+  if (tree === undefined || attempt?.step !== 'commit' || attempt.after.migrationId !== ref.migrationId)
+    return;
   // meanwhile; the record went at once
-  if (unit.isKilled) return advance(draft, failed(attempt, KILLED), false);
-  if (ok) draft.set('homes', ref.pid, { ...unit, record: recordOf(attempt) });
+  if (tree.isKilled) return advance(draft, withFailure(attempt, KILLED), false);
+  if (ok) draft.set('homes', ref.pid, { ...tree, record: recordOf(attempt) });
   advance(
     draft,
-    ok ? attempt : failed(attempt, { code: 'failed', reason: 'the record could not be written' }),
+    ok ? attempt : withFailure(attempt, { code: 'failed', reason: 'the record could not be written' }),
     ok,
   );
 }
@@ -85,137 +96,139 @@ export function onCommitted(draft: Draft, ref: UnitRef, ok: boolean): void {
 export function attemptsTick(draft: Draft): void {
   for (const { attempt } of draft.state.homes.values()) {
     if (attempt === undefined) continue;
-    if (attempt.untilMs <= draft.now)
+    if (attempt.deadlineMs <= draft.now)
       advance(
         draft,
-        failed(attempt, { code: 'unreachable', reason: `${attempt.act}: no answer` }),
-        isClosing(attempt.act),
+        withFailure(attempt, { code: 'unreachable', reason: `${attempt.step}: no answer` }),
+        isFinalStep(attempt.step),
       );
-    else if (attempt.againMs <= draft.now) {
-      const again = { id: draft.ask(attempt.target, 'go', attempt.after), to: 'go' as const };
-      put(draft, {
+    else if (attempt.retryAtMs <= draft.now) {
+      const retry = { id: draft.request(attempt.target, 'go', attempt.after), to: 'go' as const };
+      storeAttempt(draft, {
         ...attempt,
-        waiting: [...attempt.waiting, again],
-        againMs: draft.now + draft.state.config.goPauseMs,
+        waiting: [...attempt.waiting, retry],
+        retryAtMs: draft.now + draft.state.config.resumeRetryMs,
       });
     }
   }
 }
 
-function recordOf({ after, target, source }: Attempt): NonNullable<HomeUnit['record']> {
-  return { node: target, incarnation: after.incarnation, source };
+function recordOf({ after, target, source }: Attempt): NonNullable<HomeTree['record']> {
+  return { node: target, generation: after.generation, source };
 }
 
-function put(draft: Draft, attempt: Attempt): void {
+function storeAttempt(draft: Draft, attempt: Attempt): void {
   const { pid } = attempt.before;
-  draft.set('homes', pid, { ...(draft.state.homes.get(pid) ?? NEW_UNIT), attempt });
+  draft.set('homes', pid, { ...(draft.state.homes.get(pid) ?? NEW_TREE), attempt });
 }
 
 // What these ask need not be heard: who does not hear it finds out.
-function isClosing(act: MoveAct): boolean {
-  return act === 'finish' || act === 'forget' || act === 'undo';
+function isFinalStep(step: MigrationStep): boolean {
+  return step === 'finish' || step === 'forget' || step === 'undo';
 }
 
-function failed(attempt: Attempt, why: Why): Attempt {
-  return isClosing(attempt.act) || attempt.reason !== '' ? attempt : { ...attempt, ...why };
+function withFailure(attempt: Attempt, failure: Failure): Attempt {
+  return isFinalStep(attempt.step) || attempt.reason !== '' ? attempt : { ...attempt, ...failure };
 }
 
 function advance(draft: Draft, attempt: Attempt, ok: boolean): void {
-  const next = nextAct(attempt.act, { ok, ageMs: 0 }, draft.state.config.freshMs);
-  if (next === undefined) close(draft, attempt, isMade(attempt.act));
-  else enter(draft, attempt.before.pid, attempt, next);
+  const next = nextStep(attempt.step, { ok, ageMs: 0 }, draft.state.config.pausedRecheckAfterMs);
+  if (next === undefined) finishAttempt(draft, attempt, isCommitted(attempt.step));
+  else enterStep(draft, attempt.before.pid, attempt, next);
 }
 
 // Begins an act: asks somebody and waits, or looks and goes on at once.
-function enter(draft: Draft, pid: number, attempt: Attempt, act: MoveAct): void {
+function enterStep(draft: Draft, pid: number, attempt: Attempt, step: MigrationStep): void {
   const {
     now,
     state: { config },
   } = draft;
-  if (act === 'look-home') return lookHome(draft, { ...attempt, act });
-  if (act === 'commit') {
-    draft.act({ kind: 'commit', unit: attempt.after, record: recordOf(attempt) });
-    return put(draft, { ...attempt, act, waiting: [], untilMs: Infinity });
+  if (step === 'look-home') return checkAliveAtHome(draft, { ...attempt, step });
+  if (step === 'commit') {
+    draft.emit({ kind: 'commit', tree: attempt.after, record: recordOf(attempt) });
+    return storeAttempt(draft, { ...attempt, step, waiting: [], deadlineMs: Infinity });
   }
-  const limitMs =
-    act === 'dump' ? config.dumpLimitMs : act === 'hold' ? config.restoreLimitMs : config.askLimitMs;
-  if (act === 'dump') suspend(draft, pid);
-  put(draft, {
+  const timeoutMs =
+    step === 'dump' ? config.dumpTimeoutMs : step === 'hold' ? config.restoreTimeoutMs : config.rpcTimeoutMs;
+  if (step === 'dump') suspendJoins(draft, pid);
+  storeAttempt(draft, {
     ...attempt,
-    act,
-    waiting: ask(draft, attempt, act),
-    untilMs: now + limitMs,
-    againMs: act === 'finish' ? now + config.goPauseMs : Infinity,
+    step,
+    waiting: sendStepRequests(draft, attempt, step),
+    deadlineMs: now + timeoutMs,
+    retryAtMs: step === 'finish' ? now + config.resumeRetryMs : Infinity,
   });
-  if (act === 'finish') becomeDeputy(draft, pid);
+  if (step === 'finish') becomeDeputy(draft, pid);
 }
 
-function ask(draft: Draft, attempt: Attempt, act: MoveAct): Waiting[] {
+function sendStepRequests(draft: Draft, attempt: Attempt, step: MigrationStep): PendingRequest[] {
   const { source, target, before, after, limitRunnable } = attempt;
-  const say = (to: number, kind: RequestKind, unit: UnitRef, more = {}): Waiting => ({
-    id: draft.ask(to, kind, unit, more),
+  const send = (to: number, kind: RequestKind, tree: TreeRef, extra = {}): PendingRequest => ({
+    id: draft.request(to, kind, tree, extra),
     to: kind,
   });
-  switch (act) {
+  switch (step) {
     case 'describe':
-      return [say(source, 'describe', before)];
+      return [send(source, 'describe', before)];
     case 'prepare':
       return [
-        say(target, 'prepare', after, {
+        send(target, 'prepare', after, {
           peer: source,
           ...(limitRunnable === undefined ? {} : { limitRunnable }),
         }),
       ];
     case 'dump':
-      return [say(source, 'dump', before, { peer: target })];
+      return [send(source, 'dump', before, { peer: target })];
     case 'forget':
-      return [say(source, 'thaw', before)];
+      return [send(source, 'thaw', before)];
     case 'undo':
-      return [say(target, 'abort', after), say(source, 'thaw', before)];
+      return [send(target, 'abort', after), send(source, 'thaw', before)];
     case 'finish':
       return [
-        say(target, 'go', after),
-        ...(endOfSource(attempt) === 'discard' ? [say(source, 'discard', before)] : []),
+        send(target, 'go', after),
+        ...(sourceCleanupKind(attempt) === 'discard' ? [send(source, 'discard', before)] : []),
       ];
     default:
-      return [say(target, 'restore', after)]; // hold, hold-again
+      return [send(target, 'restore', after)]; // hold, hold-again
   }
 }
 
 // Nothing may come between this and the commit.
-function lookHome(draft: Draft, attempt: Attempt): void {
-  const unit = draft.state.homes.get(attempt.before.pid);
-  const isAlive = unit !== undefined && !unit.isKilled && mayCommit(unit.record, attempt);
-  advance(draft, isAlive ? attempt : failed(attempt, KILLED), isAlive);
+function checkAliveAtHome(draft: Draft, attempt: Attempt): void {
+  const tree = draft.state.homes.get(attempt.before.pid);
+  const isAlive = tree !== undefined && !tree.isKilled && mayCommit(tree.record, attempt);
+  advance(draft, isAlive ? attempt : withFailure(attempt, KILLED), isAlive);
 }
 
 // While it moves nobody is joined to it, and its host is not given up.
-function suspend(draft: Draft, pid: number): void {
-  const unit = draft.state.homes.get(pid);
-  if (unit !== undefined) draft.set('homes', pid, { ...unit, joinId: 0, joinMs: Infinity });
+function suspendJoins(draft: Draft, pid: number): void {
+  const tree = draft.state.homes.get(pid);
+  if (tree !== undefined) draft.set('homes', pid, { ...tree, joinId: 0, nextJoinMs: Infinity });
 }
 
-function close(draft: Draft, attempt: Attempt, isDone: boolean): void {
+function finishAttempt(draft: Draft, attempt: Attempt, succeeded: boolean): void {
   const {
     before: { pid },
     target,
-    asker,
-    askerId,
+    requester,
+    requestId,
     code = 'failed',
     reason,
   } = attempt;
   draft.reply(
-    asker,
-    { kind: 'migrate', id: askerId, unit: attempt.before },
-    isDone ? {} : { ok: false, code, reason: reason === '' ? `${pid} was not moved to ${target}` : reason },
+    requester,
+    { kind: 'migrate', id: requestId, tree: attempt.before },
+    succeeded
+      ? {}
+      : { ok: false, code, reason: reason === '' ? `${pid} was not moved to ${target}` : reason },
   );
-  const unit = draft.state.homes.get(pid);
-  if (unit?.record === undefined) return draft.set('homes', pid, undefined);
-  const wasSuspended = unit.joinMs === Infinity; // then its host could not be heard of
+  const tree = draft.state.homes.get(pid);
+  if (tree?.record === undefined) return draft.set('homes', pid, undefined);
+  const wasSuspended = tree.nextJoinMs === Infinity; // then its host could not be heard of
   draft.set('homes', pid, {
-    ...unit,
+    ...tree,
     attempt: undefined,
-    heardMs: wasSuspended ? draft.awakeMs : unit.heardMs,
+    lastContactMs: wasSuspended ? draft.awakeMs : tree.lastContactMs,
   });
-  joinHost(draft, pid);
+  joinRemote(draft, pid);
 }

@@ -1,75 +1,75 @@
 // What one node knows in the model of a hand-off, and the draft in which a step changes it. No rule of the
 // protocol is here.
 import type { RefusalKind } from '../../../../proto/errors';
-import type { Awake } from '../../../../scheduler/handoff/awake';
-import type { MoveAct } from './coordination';
-import type { MovePlan } from '../../../../scheduler/handoff/home-record';
+import type { AwakeTime } from '../../../../scheduler/handoff/awake';
+import type { MigrationStep } from './coordination';
+import type { MigrationPlan } from '../../../../scheduler/handoff/home-record';
 import type {
-  BodyDisk,
-  FrozenDisk,
-  HandoffEffect,
-  HandoffReply,
-  HandoffRequest,
-  HomeDisk,
+  GuestRecord,
+  FrozenRecord,
+  ProtocolEffect,
+  ProtocolReply,
+  ProtocolRequest,
+  HomeRecord,
   RequestKind,
 } from './messages';
-import type { UnitRef } from '../../../../scheduler/handoff/unit';
+import type { TreeRef } from '../../../../scheduler/handoff/unit';
 
 /** Milliseconds. */
-export interface HandoffConfig {
+export interface ProtocolConfig {
   /** How long a call is waited for. */
-  readonly askLimitMs: number;
-  readonly migrateLimitMs: number;
-  readonly dumpLimitMs: number;
-  readonly restoreLimitMs: number;
-  readonly imagesLimitMs: number;
+  readonly rpcTimeoutMs: number;
+  readonly migrateTimeoutMs: number;
+  readonly dumpTimeoutMs: number;
+  readonly restoreTimeoutMs: number;
+  readonly imagesTimeoutMs: number;
   /** How old the target's word may be at the commit. */
-  readonly freshMs: number;
+  readonly pausedRecheckAfterMs: number;
   /** How often Go is said again. */
-  readonly goPauseMs: number;
+  readonly resumeRetryMs: number;
   /** When, and how often, a node that hears nothing asks the home. */
-  readonly doubtMs: number;
-  readonly injectAgainMs: number;
+  readonly inDoubtPollMs: number;
+  readonly injectRetryMs: number;
   /** How often the home makes sure of its host; stands for the pings of the relay. */
-  readonly joinEveryMs: number;
+  readonly joinIntervalMs: number;
   /** A body that was not joined for so long asks. */
-  readonly aloneMs: number;
-  readonly homeLostMs: number;
-  readonly hostLostMs: number;
+  readonly detachedTimeoutMs: number;
+  readonly homeTimeoutMs: number;
+  readonly remoteTimeoutMs: number;
 }
 
 /** The agent's own values: agent/processes/migration-requests.ts, agent/migration/ and agent/config/. */
-export const DEFAULT_HANDOFF: HandoffConfig = {
-  askLimitMs: 5_000,
-  migrateLimitMs: 600_000,
-  dumpLimitMs: 420_000,
-  restoreLimitMs: 420_000,
-  imagesLimitMs: 300_000,
-  freshMs: 5,
-  goPauseMs: 300,
-  doubtMs: 2_000,
-  injectAgainMs: 10_000,
-  joinEveryMs: 4_000,
-  aloneMs: 10_000,
-  homeLostMs: 60_000,
-  hostLostMs: 60_000,
+export const DEFAULT_PROTOCOL: ProtocolConfig = {
+  rpcTimeoutMs: 5_000,
+  migrateTimeoutMs: 600_000,
+  dumpTimeoutMs: 420_000,
+  restoreTimeoutMs: 420_000,
+  imagesTimeoutMs: 300_000,
+  pausedRecheckAfterMs: 5,
+  resumeRetryMs: 300,
+  inDoubtPollMs: 2_000,
+  injectRetryMs: 10_000,
+  joinIntervalMs: 4_000,
+  detachedTimeoutMs: 10_000,
+  homeTimeoutMs: 60_000,
+  remoteTimeoutMs: 60_000,
 };
 
 /** A request whose answer is awaited. */
-export interface Waiting {
+export interface PendingRequest {
   readonly id: number;
   readonly to: RequestKind;
 }
 
 /** A move under way, at its home. */
-export interface Attempt extends MovePlan {
-  readonly act: MoveAct;
-  readonly waiting: readonly Waiting[];
-  readonly untilMs: number;
+export interface Attempt extends MigrationPlan {
+  readonly step: MigrationStep;
+  readonly waiting: readonly PendingRequest[];
+  readonly deadlineMs: number;
   /** When to say Go again. */
-  readonly againMs: number;
-  readonly asker: number;
-  readonly askerId: number;
+  readonly retryAtMs: number;
+  readonly requester: number;
+  readonly requestId: number;
   readonly limitRunnable: number | undefined;
   /** Why it is not made, as far as is known. */
   readonly code: RefusalKind | undefined;
@@ -77,34 +77,34 @@ export interface Attempt extends MovePlan {
 }
 
 /** A unit of this home that is away, is being moved, or both. */
-export interface HomeUnit {
-  readonly record: HomeDisk | undefined;
+export interface HomeTree {
+  readonly record: HomeRecord | undefined;
   readonly attempt: Attempt | undefined;
   /** What stands for it, or its original, was killed. */
   readonly isKilled: boolean;
   /** The last join that was said, and when its host last answered one. */
   readonly joinId: number;
-  readonly heardMs: number;
-  readonly joinMs: number;
+  readonly lastContactMs: number;
+  readonly nextJoinMs: number;
 }
 
 /** Who is in doubt, and since when nobody answers it. */
-interface Doubt {
-  readonly lookMs: number;
-  readonly askId: number;
+interface InDoubtState {
+  readonly nextPollMs: number;
+  readonly queryId: number;
   readonly silentSinceMs: number | undefined;
 }
 
-export interface FrozenCopy extends FrozenDisk, Doubt {
-  readonly isWaiting: boolean;
+export interface FrozenCopy extends FrozenRecord, InDoubtState {
+  readonly isInDoubt: boolean;
   /** The Dump that is to be answered, and the images that are on their way; 0: none. */
   readonly dumpId: number;
   readonly imagesId: number;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
-export interface PendingCopy extends Doubt {
-  readonly unit: UnitRef;
+export interface PendingCopy extends InDoubtState {
+  readonly tree: TreeRef;
   readonly home: number;
   readonly source: number;
   readonly stage: 'prepared' | 'restoring' | 'held';
@@ -112,43 +112,43 @@ export interface PendingCopy extends Doubt {
   readonly restoreId: number;
 }
 
-export interface BodyCopy extends BodyDisk, Doubt {
+export interface GuestCopy extends GuestRecord, InDoubtState {
   readonly joinedMs: number;
   readonly hasExited: boolean;
 }
 
 /** A move that somebody here has asked for, at its home. */
-export interface Wish {
+export interface MigrationRequest {
   readonly id: number;
   readonly target: number;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
-export interface HandoffState {
+export interface ProtocolState {
   readonly nodeId: number;
-  readonly config: HandoffConfig;
+  readonly config: ProtocolConfig;
   /** Of requests and of attempts; begins anew, higher, at each start of the agent. */
   readonly lastId: number;
   /** How long this agent was awake; silence (`heardMs`, `joinedMs`, `silentSinceMs`) is counted by it. */
-  readonly awake: Awake;
+  readonly awake: AwakeTime;
   /** By PID, the latest. */
-  readonly wishes: ReadonlyMap<number, Wish>;
-  readonly homes: ReadonlyMap<number, HomeUnit>;
+  readonly requests: ReadonlyMap<number, MigrationRequest>;
+  readonly homes: ReadonlyMap<number, HomeTree>;
   readonly frozen: ReadonlyMap<number, FrozenCopy>;
   readonly pending: ReadonlyMap<number, PendingCopy>;
-  readonly bodies: ReadonlyMap<number, BodyCopy>;
+  readonly guests: ReadonlyMap<number, GuestCopy>;
 }
 
-type Table = 'wishes' | 'homes' | 'frozen' | 'pending' | 'bodies';
-type Row<T extends Table> = HandoffState[T] extends ReadonlyMap<number, infer Value> ? Value : never;
+type Table = 'requests' | 'homes' | 'frozen' | 'pending' | 'guests';
+type Row<T extends Table> = ProtocolState[T] extends ReadonlyMap<number, infer Value> ? Value : never;
 
 /** A state that is being changed by one step. The state it began with stays as it is. */
 export class Draft {
-  readonly effects: HandoffEffect[] = [];
+  readonly effects: ProtocolEffect[] = [];
   private readonly changed = new Set<Table>();
 
   constructor(
-    public state: HandoffState,
+    public state: ProtocolState,
     readonly now: number,
   ) {}
 
@@ -176,31 +176,31 @@ export class Draft {
     return lastId;
   }
 
-  act(effect: HandoffEffect): void {
+  emit(effect: ProtocolEffect): void {
     this.effects.push(effect);
   }
 
   /** Sends a request; its id. */
-  ask(
+  request(
     to: number,
     kind: RequestKind,
-    unit: UnitRef,
-    more: Pick<HandoffRequest, 'peer' | 'limitRunnable'> = {},
+    tree: TreeRef,
+    extra: Pick<ProtocolRequest, 'peer' | 'limitRunnable'> = {},
   ): number {
     const id = this.nextId();
-    this.act({ kind: 'send', to, message: { kind, id, unit, ...more } });
+    this.emit({ kind: 'send', to, message: { kind, id, tree, ...extra } });
     return id;
   }
 
   reply(
     to: number,
-    { kind, id, unit }: Pick<HandoffRequest, 'kind' | 'id' | 'unit'>,
-    said: Partial<Pick<HandoffReply, 'ok' | 'code' | 'reason' | 'answer'>> = {},
+    { kind, id, tree }: Pick<ProtocolRequest, 'kind' | 'id' | 'tree'>,
+    fields: Partial<Pick<ProtocolReply, 'ok' | 'code' | 'reason' | 'answer'>> = {},
   ): void {
-    this.act({
+    this.emit({
       kind: 'send',
       to,
-      message: { kind: 'reply', to: kind, id, pid: unit.pid, ok: true, reason: '', ...said },
+      message: { kind: 'reply', to: kind, id, pid: tree.pid, ok: true, reason: '', ...fields },
     });
   }
 }

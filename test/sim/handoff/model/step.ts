@@ -1,9 +1,16 @@
 // The model of a hand-off: one node's part of all moves as a pure machine driven by messages, so that a
 // simulator can lose, delay and double them and end agents and nodes between any two effects.
-import { attemptsTick, onActReply, onCommitted, onMigrate, onWhere } from './home-machine';
-import { look, wake } from '../../../../scheduler/handoff/awake';
-import { adoptHome, homeTick, onExitedAway, onJoinReply, onKilledAtHome } from './home-watch';
-import type { Disk, HandoffEffect, HandoffEvent, HandoffReply, HandoffRequest, KernelCopy } from './messages';
+import { attemptsTick, onStepReply, onCommitted, onMigrate, onWhere } from './home-machine';
+import { tickAwakeTime, startAwakeTime } from '../../../../scheduler/handoff/awake';
+import { adoptHome, homeTick, onRemoteExited, onJoinReply, onKilledAtHome } from './home-watch';
+import type {
+  Disk,
+  ProtocolEffect,
+  ProtocolEvent,
+  ProtocolReply,
+  ProtocolRequest,
+  KernelCopy,
+} from './messages';
 import {
   onDescribe,
   onDiscard,
@@ -14,13 +21,13 @@ import {
   onThaw,
   sourceTick,
 } from './source-machine';
-import { Draft, type HandoffConfig, type HandoffState } from './state';
+import { Draft, type ProtocolConfig, type ProtocolState } from './state';
 import {
-  go,
-  hostTick,
-  newBody,
+  resume,
+  guestTick,
+  newGuest,
   onAbort,
-  onBodyAnswer,
+  onGuestAnswer,
   onDied,
   onEnd,
   onExited,
@@ -34,7 +41,7 @@ import {
   targetTick,
 } from './target-machine';
 
-const IDS_OF_ONE_AGENT = 2 ** 32; // an agent that asks a thousand times a second needs seven weeks for them
+const IDS_PER_AGENT = 2 ** 32; // an agent that asks a thousand times a second needs seven weeks for them
 
 /**
  * Shared with the agent: the home's record (home-record.ts), what source and target listen to
@@ -45,9 +52,9 @@ const IDS_OF_ONE_AGENT = 2 ** 32; // an agent that asks a thousand times a secon
  * few seconds, adoption from durable records, time limits. Left out: streams, members of a unit, memory that
  * follows (a post-copy move is one whose restore is short), children that outlive a root, PIDs used twice.
  */
-export interface HandoffStep {
-  readonly state: HandoffState;
-  readonly effects: readonly HandoffEffect[];
+export interface ProtocolStep {
+  readonly state: ProtocolState;
+  readonly effects: readonly ProtocolEffect[];
   /** When to send the next tick at the latest; Infinity: not before something else happens. */
   readonly nextDueMs: number;
 }
@@ -57,54 +64,54 @@ export interface HandoffStep {
  * what is not. `epoch` grows with every start on this node. `now`: ms of a monotonic clock of the node, from
  * its start on.
  */
-export function startHandoff(
+export function startProtocol(
   nodeId: number,
-  config: HandoffConfig,
+  config: ProtocolConfig,
   epoch: number,
   disk: Disk,
   copies: readonly KernelCopy[],
   now: number,
-): HandoffStep {
-  const none = new Map<number, never>();
+): ProtocolStep {
+  const empty = new Map<number, never>();
   const draft = new Draft(
     {
       nodeId,
       config,
-      awake: wake(now),
-      lastId: epoch * IDS_OF_ONE_AGENT,
-      wishes: none,
-      homes: none,
-      frozen: none,
-      pending: none,
-      bodies: none,
+      awake: startAwakeTime(now),
+      lastId: epoch * IDS_PER_AGENT,
+      requests: empty,
+      homes: empty,
+      frozen: empty,
+      pending: empty,
+      guests: empty,
     },
     now,
   );
   for (const [pid, record] of disk.frozen)
     draft.set('frozen', pid, {
       ...record,
-      isWaiting: true,
+      isInDoubt: true,
       dumpId: 0,
       imagesId: 0,
-      untilMs: Infinity,
-      lookMs: now,
-      askId: 0,
+      deadlineMs: Infinity,
+      nextPollMs: now,
+      queryId: 0,
       silentSinceMs: undefined,
     });
-  adoptBodies(draft, disk, copies);
-  for (const copy of copies) settleStranger(draft, disk, copy);
-  const stands = new Set(
-    copies.filter(({ state, incarnation }) => state === 'deputy' || incarnation === 0).map(({ pid }) => pid),
+  adoptGuests(draft, disk, copies);
+  for (const copy of copies) cleanUpUnrecorded(draft, disk, copy);
+  const pidsWithDeputy = new Set(
+    copies.filter(({ state, generation }) => state === 'deputy' || generation === 0).map(({ pid }) => pid),
   );
-  for (const [pid, record] of disk.homes) adoptHome(draft, pid, record, stands.has(pid));
+  for (const [pid, record] of disk.homes) adoptHome(draft, pid, record, pidsWithDeputy.has(pid));
   return finish(draft);
 }
 
 /**
  * One event. The engine performs the effects in order; what dies between two of them has not done the rest.
  */
-export function handoffStep(state: HandoffState, event: HandoffEvent, now: number): HandoffStep {
-  const draft = new Draft({ ...state, awake: look(state.awake, now) }, now);
+export function protocolStep(state: ProtocolState, event: ProtocolEvent, now: number): ProtocolStep {
+  const draft = new Draft({ ...state, awake: tickAwakeTime(state.awake, now) }, now);
   switch (event.kind) {
     case 'tick':
       tick(draft);
@@ -114,7 +121,7 @@ export function handoffStep(state: HandoffState, event: HandoffEvent, now: numbe
       else onRequest(draft, event.from, event.message, event.refusal);
       break;
     case 'move':
-      wish(draft, event);
+      requestMigration(draft, event);
       break;
     case 'done':
       onDone(draft, event);
@@ -126,7 +133,7 @@ export function handoffStep(state: HandoffState, event: HandoffEvent, now: numbe
       onKilledAtHome(draft, event.pid);
       break;
     case 'died':
-      onDied(draft, event.pid, event.incarnation);
+      onDied(draft, event.pid, event.generation);
       break;
   }
   return finish(draft);
@@ -134,19 +141,19 @@ export function handoffStep(state: HandoffState, event: HandoffEvent, now: numbe
 
 function onDone(
   draft: Draft,
-  { work, unit, ok, reason = '' }: Extract<HandoffEvent, { kind: 'done' }>,
+  { work, tree, ok, reason = '' }: Extract<ProtocolEvent, { kind: 'done' }>,
 ): void {
-  if (work === 'commit') onCommitted(draft, unit, ok);
-  else if (work === 'restore') onRestored(draft, unit, ok, reason);
-  else onSourceDone(draft, work, unit, ok, reason);
+  if (work === 'commit') onCommitted(draft, tree, ok);
+  else if (work === 'restore') onRestored(draft, tree, ok, reason);
+  else onSourceDone(draft, work, tree, ok, reason);
 }
 
-type Refusal = Extract<HandoffEvent, { kind: 'message' }>['refusal'];
+type Refusal = Extract<ProtocolEvent, { kind: 'message' }>['refusal'];
 
-const REQUESTS: Readonly<
+const REQUEST_HANDLERS: Readonly<
   Record<
-    HandoffRequest['kind'],
-    (draft: Draft, from: number, request: HandoffRequest, refusal: Refusal) => void
+    ProtocolRequest['kind'],
+    (draft: Draft, from: number, request: ProtocolRequest, refusal: Refusal) => void
   >
 > = {
   migrate: onMigrate,
@@ -162,9 +169,9 @@ const REQUESTS: Readonly<
     draft.reply(
       from,
       request,
-      go(draft, request.unit)
+      resume(draft, request.tree)
         ? {}
-        : { ok: false, code: 'not-found', reason: `${request.unit.pid} is not held` },
+        : { ok: false, code: 'not-found', reason: `${request.tree.pid} is not held` },
     ),
   discard: onDiscard,
   thaw: onThaw,
@@ -172,17 +179,17 @@ const REQUESTS: Readonly<
   join: onJoin,
   end: onEnd,
   where: onWhere,
-  exited: onExitedAway,
+  exited: onRemoteExited,
 };
 
-function onRequest(draft: Draft, from: number, request: HandoffRequest, refusal: Refusal): void {
-  REQUESTS[request.kind](draft, from, request, refusal);
+function onRequest(draft: Draft, from: number, request: ProtocolRequest, refusal: Refusal): void {
+  REQUEST_HANDLERS[request.kind](draft, from, request, refusal);
 }
 
-function onReply(draft: Draft, reply: HandoffReply): void {
+function onReply(draft: Draft, reply: ProtocolReply): void {
   switch (reply.to) {
     case 'where':
-      return onAnswer(draft, reply);
+      return onLocationReply(draft, reply);
     case 'images':
       return onImagesReply(draft, reply);
     case 'join':
@@ -192,106 +199,106 @@ function onReply(draft: Draft, reply: HandoffReply): void {
     case 'end':
       return;
     case 'migrate':
-      return fulfil(draft, reply);
+      return completeRequest(draft, reply);
     default:
-      return onActReply(draft, reply);
+      return onStepReply(draft, reply);
   }
 }
 
 // To whoever asked with that number; who has been told meanwhile does not wait for it any more.
-function onAnswer(draft: Draft, { pid, id, answer }: HandoffReply): void {
-  const { frozen, pending, bodies } = draft.state;
-  const [asFrozen, asPending, asBody] = [frozen.get(pid), pending.get(pid), bodies.get(pid)];
-  if (asFrozen?.askId === id) onFrozenAnswer(draft, asFrozen, answer);
-  else if (asPending?.askId === id) onPendingAnswer(draft, asPending, answer);
-  else if (asBody?.askId === id && !asBody.hasExited) onBodyAnswer(draft, asBody, answer);
+function onLocationReply(draft: Draft, { pid, id, answer }: ProtocolReply): void {
+  const { frozen, pending, guests } = draft.state;
+  const [asFrozen, asPending, asGuest] = [frozen.get(pid), pending.get(pid), guests.get(pid)];
+  if (asFrozen?.queryId === id) onFrozenAnswer(draft, asFrozen, answer);
+  else if (asPending?.queryId === id) onPendingAnswer(draft, asPending, answer);
+  else if (asGuest?.queryId === id && !asGuest.hasExited) onGuestAnswer(draft, asGuest, answer);
 }
 
-function wish(
+function requestMigration(
   draft: Draft,
-  { pid, home, target, limitRunnable }: Extract<HandoffEvent, { kind: 'move' }>,
+  { pid, home, target, limitRunnable }: Extract<ProtocolEvent, { kind: 'move' }>,
 ): void {
-  const id = draft.ask(
+  const id = draft.request(
     home,
     'migrate',
-    { pid, incarnation: 0, move: 0 },
+    { pid, generation: 0, migrationId: 0 },
     { peer: target, ...(limitRunnable === undefined ? {} : { limitRunnable }) },
   );
-  draft.set('wishes', pid, { id, target, untilMs: draft.now + draft.state.config.migrateLimitMs });
+  draft.set('requests', pid, { id, target, deadlineMs: draft.now + draft.state.config.migrateTimeoutMs });
 }
 
-function fulfil(
+function completeRequest(
   draft: Draft,
-  { pid, id, ok, code, reason }: Pick<HandoffReply, 'pid' | 'id' | 'ok' | 'code' | 'reason'>,
+  { pid, id, ok, code, reason }: Pick<ProtocolReply, 'pid' | 'id' | 'ok' | 'code' | 'reason'>,
 ): void {
-  const wished = draft.state.wishes.get(pid);
-  if (wished?.id !== id) return;
-  draft.act({
+  const requested = draft.state.requests.get(pid);
+  if (requested?.id !== id) return;
+  draft.emit({
     kind: 'moved',
     pid,
-    target: wished.target,
+    target: requested.target,
     ok,
     ...(code === undefined ? {} : { code }),
     reason,
   });
-  draft.set('wishes', pid, undefined);
+  draft.set('requests', pid, undefined);
 }
 
 function tick(draft: Draft): void {
-  for (const [pid, { id, untilMs }] of draft.state.wishes)
-    if (untilMs <= draft.now)
-      fulfil(draft, { pid, id, ok: false, code: 'unreachable', reason: 'its home does not answer' });
+  for (const [pid, { id, deadlineMs }] of draft.state.requests)
+    if (deadlineMs <= draft.now)
+      completeRequest(draft, { pid, id, ok: false, code: 'unreachable', reason: 'its home does not answer' });
   attemptsTick(draft);
   homeTick(draft);
   sourceTick(draft);
   targetTick(draft);
-  hostTick(draft);
+  guestTick(draft);
 }
 
 // What was let go is let go again, which does no harm; what was held waits for its home; what has no process
 // is forgotten.
-function adoptBodies(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): void {
-  for (const [pid, { unit, home, isHeld, isStill = false }] of disk.bodies) {
-    const copy = copies.find((other) => other.pid === pid && other.incarnation === unit.incarnation);
-    if (copy === undefined) draft.act({ kind: 'persist', store: 'bodies', pid, record: undefined });
-    else if (isHeld)
+function adoptGuests(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): void {
+  for (const [pid, { tree, home, isPaused, isSuspended = false }] of disk.guests) {
+    const copy = copies.find((other) => other.pid === pid && other.generation === tree.generation);
+    if (copy === undefined) draft.emit({ kind: 'persist', store: 'guests', pid, record: undefined });
+    else if (isPaused)
       draft.set('pending', pid, {
-        unit,
+        tree,
         home,
         source: 0,
         stage: 'held',
         restoreId: 0,
-        lookMs: draft.now,
-        askId: 0,
+        nextPollMs: draft.now,
+        queryId: 0,
         silentSinceMs: undefined,
       });
-    else draft.set('bodies', pid, { ...newBody(draft, unit, home, copy.state === 'exited'), isStill });
-    if (copy?.state === 'held' && !isHeld) draft.act({ kind: 'run', unit });
+    else draft.set('guests', pid, { ...newGuest(draft, tree, home, copy.state === 'exited'), isSuspended });
+    if (copy?.state === 'held' && !isPaused) draft.emit({ kind: 'run', tree });
   }
 }
 
 // The record is written before anything is frozen, and before anything that is held counts: without one it
 // belongs to a move that was not made.
-function settleStranger(draft: Draft, disk: Disk, { pid, incarnation, state }: KernelCopy): void {
-  const unit = { pid, incarnation, move: 0 };
-  const isStill = disk.bodies.get(pid)?.isStill === true;
-  if (state === 'frozen' && !isStill && disk.frozen.get(pid)?.unit.incarnation !== incarnation)
-    draft.act({ kind: 'thaw', unit });
-  if (state === 'held' && disk.bodies.get(pid)?.unit.incarnation !== incarnation)
-    draft.act({ kind: 'discard', unit, why: 'left-over' });
+function cleanUpUnrecorded(draft: Draft, disk: Disk, { pid, generation, state }: KernelCopy): void {
+  const tree = { pid, generation, migrationId: 0 };
+  const isSuspended = disk.guests.get(pid)?.isSuspended === true;
+  if (state === 'frozen' && !isSuspended && disk.frozen.get(pid)?.tree.generation !== generation)
+    draft.emit({ kind: 'thaw', tree });
+  if (state === 'held' && disk.guests.get(pid)?.tree.generation !== generation)
+    draft.emit({ kind: 'discard', tree, endReason: 'left-over' });
 }
 
-function finish(draft: Draft): HandoffStep {
+function finish(draft: Draft): ProtocolStep {
   return { state: draft.state, effects: draft.effects, nextDueMs: nextDue(draft.state) };
 }
 
-function nextDue({ wishes, homes, frozen, pending, bodies }: HandoffState): number {
+function nextDue({ requests, homes, frozen, pending, guests }: ProtocolState): number {
   let due = Infinity;
-  for (const { untilMs } of wishes.values()) due = Math.min(due, untilMs);
-  for (const { joinMs, attempt } of homes.values())
-    due = Math.min(due, joinMs, attempt?.untilMs ?? Infinity, attempt?.againMs ?? Infinity);
-  for (const { lookMs, untilMs } of frozen.values()) due = Math.min(due, lookMs, untilMs);
-  for (const { lookMs } of pending.values()) due = Math.min(due, lookMs);
-  for (const { lookMs } of bodies.values()) due = Math.min(due, lookMs);
+  for (const { deadlineMs } of requests.values()) due = Math.min(due, deadlineMs);
+  for (const { nextJoinMs, attempt } of homes.values())
+    due = Math.min(due, nextJoinMs, attempt?.deadlineMs ?? Infinity, attempt?.retryAtMs ?? Infinity);
+  for (const { nextPollMs, deadlineMs } of frozen.values()) due = Math.min(due, nextPollMs, deadlineMs);
+  for (const { nextPollMs } of pending.values()) due = Math.min(due, nextPollMs);
+  for (const { nextPollMs } of guests.values()) due = Math.min(due, nextPollMs);
   return due;
 }

@@ -1,205 +1,209 @@
 // The target in the model of a hand-off, which reserves, restores, holds, lets run or takes back, and the
 // host of a body that runs. What the home's answers mean is target-copy.ts and doubt.ts, as in the agent.
 import type { RefusalKind } from '../../../../proto/errors';
-import { judgeBody, judgeHeld } from '../../../../scheduler/handoff/doubt';
-import type { EndReason, HandoffReply, HandoffRequest } from './messages';
-import type { BodyCopy, Draft, PendingCopy, HandoffState } from './state';
+import { decideGuest, decidePaused } from '../../../../scheduler/handoff/doubt';
+import type { EndReason, ProtocolReply, ProtocolRequest } from './messages';
+import type { GuestCopy, Draft, PendingCopy, ProtocolState } from './state';
 import {
-  isMeant,
-  judgeGo,
-  judgeJoin,
-  judgePrepare,
+  matchesPending,
+  decideResume,
+  decideJoin,
+  decidePrepare,
   type PendingRef,
 } from '../../../../scheduler/handoff/target-copy';
-import type { HomeAnswer, UnitRef } from '../../../../scheduler/handoff/unit';
+import type { HomeAnswer, TreeRef } from '../../../../scheduler/handoff/unit';
 
 function refOf(pending: PendingCopy | undefined): PendingRef | undefined {
   return pending === undefined
     ? undefined
-    : { ...pending.unit, isHeld: pending.stage === 'held', isUndone: false };
+    : { ...pending.tree, isPaused: pending.stage === 'held', isRolledBack: false };
 }
 
-function find(draft: Draft, unit: UnitRef): PendingCopy | undefined {
-  const pending = draft.state.pending.get(unit.pid);
-  return isMeant(refOf(pending), unit) ? pending : undefined;
+function findPending(draft: Draft, tree: TreeRef): PendingCopy | undefined {
+  const pending = draft.state.pending.get(tree.pid);
+  return matchesPending(refOf(pending), tree) ? pending : undefined;
 }
 
 /** Prepare. `refusal`: what else speaks against it. */
 export function onPrepare(
   draft: Draft,
   home: number,
-  request: HandoffRequest,
+  request: ProtocolRequest,
   refusal: { readonly code: RefusalKind; readonly reason: string } | undefined,
 ): void {
-  const { unit, peer: source = 0 } = request;
+  const { tree, peer: source = 0 } = request;
   const { state, now } = draft;
   if (refusal !== undefined) return draft.reply(home, request, { ok: false, ...refusal });
-  const earlier = state.pending.get(unit.pid);
-  if (judgePrepare(earlier?.unit, unit) === 'stale')
+  const earlier = state.pending.get(tree.pid);
+  if (decidePrepare(earlier?.tree, tree) === 'stale')
     return draft.reply(home, request, {
       ok: false,
       code: 'busy',
-      reason: `${unit.pid} is on its way already`,
+      reason: `${tree.pid} is on its way already`,
     });
-  if (earlier !== undefined) giveUp(draft, earlier);
-  if (state.bodies.has(unit.pid))
-    return draft.reply(home, request, { ok: false, code: 'busy', reason: `its PID ${unit.pid} is taken` });
-  draft.set('pending', unit.pid, {
-    unit,
+  if (earlier !== undefined) abortArrival(draft, earlier);
+  if (state.guests.has(tree.pid))
+    return draft.reply(home, request, { ok: false, code: 'busy', reason: `its PID ${tree.pid} is taken` });
+  draft.set('pending', tree.pid, {
+    tree,
     home,
     source,
     stage: 'prepared',
     restoreId: 0,
-    lookMs: now + state.config.doubtMs,
-    askId: 0,
+    nextPollMs: now + state.config.inDoubtPollMs,
+    queryId: 0,
     silentSinceMs: undefined,
   });
   draft.reply(home, request);
 }
 
 /** The images have come: it is restored at once, before its home asks for that. */
-export function onImages(draft: Draft, source: number, request: HandoffRequest): void {
-  const pending = find(draft, request.unit);
+export function onImages(draft: Draft, source: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
   if (pending === undefined)
     return draft.reply(source, request, {
       ok: false,
       code: 'failed',
-      reason: `no images of ${request.unit.pid} are expected`,
+      reason: `no images of ${request.tree.pid} are expected`,
     });
   if (pending.stage === 'prepared') {
-    draft.act({ kind: 'restore', unit: pending.unit, peer: source });
-    draft.set('pending', pending.unit.pid, { ...pending, stage: 'restoring' });
+    draft.emit({ kind: 'restore', tree: pending.tree, peer: source });
+    draft.set('pending', pending.tree.pid, { ...pending, stage: 'restoring' });
   }
   draft.reply(source, request);
 }
 
 /** It is restored and held, or that failed. */
-export function onRestored(draft: Draft, unit: UnitRef, ok: boolean, reason: string): void {
-  const pending = find(draft, unit);
+export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: string): void {
+  const pending = findPending(draft, tree);
   if (pending?.stage !== 'restoring') return;
   const { home, restoreId } = pending;
   if (ok)
     // before its home may count on it
-    draft.act({ kind: 'persist', store: 'bodies', pid: unit.pid, record: { unit, home, isHeld: true } });
+    draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: { tree, home, isPaused: true } });
   if (restoreId !== 0)
     draft.reply(
       home,
-      { kind: 'restore', id: restoreId, unit },
+      { kind: 'restore', id: restoreId, tree },
       ok ? {} : { ok: false, code: 'failed', reason },
     );
-  if (!ok) return giveUp(draft, pending);
-  draft.set('pending', unit.pid, { ...pending, stage: 'held', restoreId: 0, silentSinceMs: undefined });
+  if (!ok) return abortArrival(draft, pending);
+  draft.set('pending', tree.pid, { ...pending, stage: 'held', restoreId: 0, silentSinceMs: undefined });
 }
 
 /** Restore: answered when it is held. Asked again, whether it still is. */
-export function onRestore(draft: Draft, home: number, request: HandoffRequest): void {
-  const pending = find(draft, request.unit);
+export function onRestore(draft: Draft, home: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
   if (pending === undefined || pending.stage === 'prepared')
     return draft.reply(home, request, {
       ok: false,
       code: 'failed',
-      reason: `${request.unit.pid} is not held`,
+      reason: `${request.tree.pid} is not held`,
     });
-  draft.set('pending', request.unit.pid, { ...pending, silentSinceMs: undefined, restoreId: request.id });
+  draft.set('pending', request.tree.pid, { ...pending, silentSinceMs: undefined, restoreId: request.id });
   if (pending.stage === 'held') draft.reply(home, request);
 }
 
 /** Abort. */
-export function onAbort(draft: Draft, home: number, request: HandoffRequest): void {
-  const pending = find(draft, request.unit);
-  if (pending !== undefined) giveUp(draft, pending);
+export function onAbort(draft: Draft, home: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
+  if (pending !== undefined) abortArrival(draft, pending);
   draft.reply(home, request);
 }
 
 /** Go, or what is as good. False: it is not held here. */
-export function go(draft: Draft, unit: UnitRef): boolean {
-  const pending = draft.state.pending.get(unit.pid);
-  const verdict = judgeGo(draft.state.bodies.get(unit.pid)?.unit.incarnation, refOf(pending), unit);
+export function resume(draft: Draft, tree: TreeRef): boolean {
+  const pending = draft.state.pending.get(tree.pid);
+  const verdict = decideResume(draft.state.guests.get(tree.pid)?.tree.generation, refOf(pending), tree);
   if (verdict !== 'go' || pending === undefined) return verdict === 'runs';
-  const record = { unit: pending.unit, home: pending.home, isHeld: false };
-  draft.act({ kind: 'persist', store: 'bodies', pid: unit.pid, record });
-  draft.act({ kind: 'run', unit: pending.unit });
-  draft.set('pending', unit.pid, undefined);
-  draft.set('bodies', unit.pid, newBody(draft, record.unit, record.home));
+  const record = { tree: pending.tree, home: pending.home, isPaused: false };
+  draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record });
+  draft.emit({ kind: 'run', tree: pending.tree });
+  draft.set('pending', tree.pid, undefined);
+  draft.set('guests', tree.pid, newGuest(draft, record.tree, record.home));
   return true;
 }
 
 /** A body as it is when it begins, or is found by an agent that begins. */
-export function newBody(draft: Draft, unit: UnitRef, home: number, hasExited = false): BodyCopy {
+export function newGuest(draft: Draft, tree: TreeRef, home: number, hasExited = false): GuestCopy {
   const {
     now,
     awakeMs,
     state: { config },
   } = draft;
   return {
-    unit,
+    tree,
     home,
-    isHeld: false,
+    isPaused: false,
     hasExited,
     joinedMs: awakeMs,
-    lookMs: hasExited ? now : now + config.aloneMs,
-    askId: 0,
+    nextPollMs: hasExited ? now : now + config.detachedTimeoutMs,
+    queryId: 0,
     silentSinceMs: undefined,
   };
 }
 
 // One that stands still asks at once whether it may go on.
-function patienceOf({ isStill }: BodyCopy, { config }: HandoffState): number {
-  return isStill === true ? 0 : config.aloneMs;
+function pollDelayOf({ isSuspended }: GuestCopy, { config }: ProtocolState): number {
+  return isSuspended === true ? 0 : config.detachedTimeoutMs;
 }
 
 /** Join: news of the last commit, and that its home is there. */
-export function onJoin(draft: Draft, home: number, request: HandoffRequest): void {
-  const { unit } = request;
+export function onJoin(draft: Draft, home: number, request: ProtocolRequest): void {
+  const { tree } = request;
   const { state, now, awakeMs } = draft;
-  const verdict = judgeJoin(
-    state.frozen.get(unit.pid)?.unit.incarnation,
-    judgeGo(state.bodies.get(unit.pid)?.unit.incarnation, refOf(state.pending.get(unit.pid)), unit),
-    unit,
+  const verdict = decideJoin(
+    state.frozen.get(tree.pid)?.tree.generation,
+    decideResume(state.guests.get(tree.pid)?.tree.generation, refOf(state.pending.get(tree.pid)), tree),
+    tree,
   );
-  const frozen = state.frozen.get(unit.pid);
-  if (verdict === 'frozen' && frozen?.isWaiting === true)
-    draft.set('frozen', unit.pid, { ...frozen, lookMs: now });
-  if (verdict === 'join') go(draft, unit);
-  const body = draft.state.bodies.get(unit.pid);
-  if (verdict === 'join' && body !== undefined && !body.hasExited)
-    draft.set('bodies', unit.pid, { ...body, joinedMs: awakeMs, lookMs: now + patienceOf(body, state) });
+  const frozen = state.frozen.get(tree.pid);
+  if (verdict === 'frozen' && frozen?.isInDoubt === true)
+    draft.set('frozen', tree.pid, { ...frozen, nextPollMs: now });
+  if (verdict === 'join') resume(draft, tree);
+  const guest = draft.state.guests.get(tree.pid);
+  if (verdict === 'join' && guest !== undefined && !guest.hasExited)
+    draft.set('guests', tree.pid, {
+      ...guest,
+      joinedMs: awakeMs,
+      nextPollMs: now + pollDelayOf(guest, state),
+    });
   draft.reply(
     home,
     request,
     verdict === 'join'
       ? {}
-      : { ok: false, code: verdict === 'gone' ? 'not-found' : 'busy', reason: `${unit.pid}: ${verdict}` },
+      : { ok: false, code: verdict === 'gone' ? 'not-found' : 'busy', reason: `${tree.pid}: ${verdict}` },
   );
 }
 
 /** End: what stood for the body at home is gone. */
-export function onEnd(draft: Draft, home: number, request: HandoffRequest): void {
-  const body = draft.state.bodies.get(request.unit.pid);
-  if (body?.unit.incarnation === request.unit.incarnation) endBody(draft, body, 'ended-at-home');
+export function onEnd(draft: Draft, home: number, request: ProtocolRequest): void {
+  const guest = draft.state.guests.get(request.tree.pid);
+  if (guest?.tree.generation === request.tree.generation) endGuest(draft, guest, 'ended-at-home');
   draft.reply(home, request);
 }
 
 /** A body has ended by itself: its home is told until it answers. */
 export function onExited(draft: Draft, pid: number): void {
-  const body = draft.state.bodies.get(pid);
-  if (body === undefined || body.hasExited) return;
-  draft.set('bodies', pid, { ...body, hasExited: true, lookMs: draft.now });
-  hostTick(draft);
+  const guest = draft.state.guests.get(pid);
+  if (guest === undefined || guest.hasExited) return;
+  draft.set('guests', pid, { ...guest, hasExited: true, nextPollMs: draft.now });
+  guestTick(draft);
 }
 
 /** The home has heard of the end. */
-export function onExitedReply(draft: Draft, reply: HandoffReply): void {
-  const body = draft.state.bodies.get(reply.pid);
-  if (body?.askId === reply.id && body.hasExited) endBody(draft, body, 'ended-at-home');
+export function onExitedReply(draft: Draft, reply: ProtocolReply): void {
+  const guest = draft.state.guests.get(reply.pid);
+  if (guest?.queryId === reply.id && guest.hasExited) endGuest(draft, guest, 'ended-at-home');
 }
 
 /** What held a unit, or ran it, died under it. */
-export function onDied(draft: Draft, pid: number, incarnation: number): void {
+export function onDied(draft: Draft, pid: number, generation: number): void {
   const pending = draft.state.pending.get(pid);
-  const body = draft.state.bodies.get(pid);
-  if (pending?.unit.incarnation === incarnation) giveUp(draft, pending);
-  if (body?.unit.incarnation === incarnation) forgetBody(draft, body);
+  const guest = draft.state.guests.get(pid);
+  if (pending?.tree.generation === generation) abortArrival(draft, pending);
+  if (guest?.tree.generation === generation) removeGuest(draft, guest);
 }
 
 /** The home's answer, or its silence, to a unit that is not running yet. */
@@ -209,43 +213,48 @@ export function onPendingAnswer(draft: Draft, pending: PendingCopy, answer: Home
     awakeMs,
     state: { config },
   } = draft;
-  const { unit, stage } = pending;
+  const { tree, stage } = pending;
   const silentSinceMs = answer === undefined ? (pending.silentSinceMs ?? awakeMs) : undefined;
-  const verdict = judgeHeld(
-    { node: self, incarnation: unit.incarnation, isHeld: stage === 'held' },
+  const verdict = decidePaused(
+    { node: self, generation: tree.generation, isPaused: stage === 'held' },
     answer,
     awakeMs - (silentSinceMs ?? awakeMs),
-    config.homeLostMs,
+    config.homeTimeoutMs,
   );
-  if (verdict === 'go') go(draft, unit);
-  else if (verdict === 'abort') giveUp(draft, pending);
-  else draft.set('pending', unit.pid, { ...pending, silentSinceMs, askId: 0 });
+  if (verdict === 'go') resume(draft, tree);
+  else if (verdict === 'abort') abortArrival(draft, pending);
+  else draft.set('pending', tree.pid, { ...pending, silentSinceMs, queryId: 0 });
 }
 
 /** The same to a body that nobody joins. */
-export function onBodyAnswer(draft: Draft, body: BodyCopy, answer: HomeAnswer | undefined): void {
+export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer | undefined): void {
   const {
     self,
     awakeMs,
     state: { config, frozen },
   } = draft;
-  const { pid, incarnation } = body.unit;
-  const verdict = judgeBody(
-    { node: self, incarnation, isFrozen: frozen.get(pid)?.unit.incarnation === incarnation },
+  const { pid, generation } = guest.tree;
+  const verdict = decideGuest(
+    { node: self, generation, isFrozen: frozen.get(pid)?.tree.generation === generation },
     answer,
-    awakeMs - body.joinedMs,
-    config.homeLostMs,
+    awakeMs - guest.joinedMs,
+    config.homeTimeoutMs,
   );
-  if (verdict === 'end-silent') endBody(draft, body, 'home-lost');
-  else if (verdict === 'end-unknown') endBody(draft, body, 'unknown-at-home');
+  if (verdict === 'end-silent') endGuest(draft, guest, 'home-lost');
+  else if (verdict === 'end-unknown') endGuest(draft, guest, 'unknown-at-home');
   else {
-    const isStill = verdict === 'wait' ? body.isStill === true : verdict === 'stand-still';
-    if (isStill !== (body.isStill === true)) {
-      const { unit, home } = body;
-      draft.act({ kind: 'persist', store: 'bodies', pid, record: { unit, home, isHeld: false, isStill } });
-      draft.act({ kind: isStill ? 'stand-still' : 'thaw', unit });
+    const isSuspended = verdict === 'wait' ? guest.isSuspended === true : verdict === 'stand-still';
+    if (isSuspended !== (guest.isSuspended === true)) {
+      const { tree, home } = guest;
+      draft.emit({
+        kind: 'persist',
+        store: 'guests',
+        pid,
+        record: { tree, home, isPaused: false, isSuspended },
+      });
+      draft.emit({ kind: isSuspended ? 'stand-still' : 'thaw', tree });
     }
-    draft.set('bodies', pid, { ...body, isStill, askId: 0 });
+    draft.set('guests', pid, { ...guest, isSuspended, queryId: 0 });
   }
 }
 
@@ -256,50 +265,50 @@ export function targetTick(draft: Draft): void {
     state: { config },
   } = draft;
   for (const [pid, pending] of draft.state.pending) {
-    if (pending.lookMs > now) continue;
-    if (pending.askId !== 0) onPendingAnswer(draft, pending, undefined);
-    const still = draft.state.pending.get(pid);
-    if (still !== undefined)
+    if (pending.nextPollMs > now) continue;
+    if (pending.queryId !== 0) onPendingAnswer(draft, pending, undefined);
+    const current = draft.state.pending.get(pid);
+    if (current !== undefined)
       draft.set('pending', pid, {
-        ...still,
-        askId: draft.ask(still.home, 'where', still.unit),
-        lookMs: now + config.doubtMs,
+        ...current,
+        queryId: draft.request(current.home, 'where', current.tree),
+        nextPollMs: now + config.inDoubtPollMs,
       });
   }
 }
 
-/** What time does to bodies: who is alone asks, who has ended says so. */
-export function hostTick(draft: Draft): void {
+/** What time does to guests: who is alone asks, who has ended says so. */
+export function guestTick(draft: Draft): void {
   const {
     now,
     state: { config },
   } = draft;
-  for (const [pid, body] of draft.state.bodies) {
-    if (body.lookMs > now) continue;
-    if (body.askId !== 0 && !body.hasExited) onBodyAnswer(draft, body, undefined);
-    const still = draft.state.bodies.get(pid);
-    if (still !== undefined)
-      draft.set('bodies', pid, {
-        ...still,
-        askId: draft.ask(still.home, still.hasExited ? 'exited' : 'where', still.unit),
-        lookMs: now + config.doubtMs,
+  for (const [pid, guest] of draft.state.guests) {
+    if (guest.nextPollMs > now) continue;
+    if (guest.queryId !== 0 && !guest.hasExited) onGuestAnswer(draft, guest, undefined);
+    const current = draft.state.guests.get(pid);
+    if (current !== undefined)
+      draft.set('guests', pid, {
+        ...current,
+        queryId: draft.request(current.home, current.hasExited ? 'exited' : 'where', current.tree),
+        nextPollMs: now + config.inDoubtPollMs,
       });
   }
 }
 
 // Nothing of it ever ran.
-function giveUp(draft: Draft, { unit, stage }: PendingCopy): void {
-  draft.act({ kind: 'discard', unit, why: 'given-up' });
-  if (stage === 'held') draft.act({ kind: 'persist', store: 'bodies', pid: unit.pid, record: undefined });
-  draft.set('pending', unit.pid, undefined);
+function abortArrival(draft: Draft, { tree, stage }: PendingCopy): void {
+  draft.emit({ kind: 'discard', tree, endReason: 'given-up' });
+  if (stage === 'held') draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: undefined });
+  draft.set('pending', tree.pid, undefined);
 }
 
-function endBody(draft: Draft, body: BodyCopy, why: EndReason): void {
-  draft.act({ kind: 'discard', unit: body.unit, why });
-  forgetBody(draft, body);
+function endGuest(draft: Draft, guest: GuestCopy, endReason: EndReason): void {
+  draft.emit({ kind: 'discard', tree: guest.tree, endReason });
+  removeGuest(draft, guest);
 }
 
-function forgetBody(draft: Draft, { unit: { pid } }: BodyCopy): void {
-  draft.act({ kind: 'persist', store: 'bodies', pid, record: undefined });
-  draft.set('bodies', pid, undefined);
+function removeGuest(draft: Draft, { tree: { pid } }: GuestCopy): void {
+  draft.emit({ kind: 'persist', store: 'guests', pid, record: undefined });
+  draft.set('guests', pid, undefined);
 }

@@ -2,53 +2,56 @@
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { calibrate, speedOf, YARDSTICK_MS } from '../../../../agent/balancing/cpu-benchmark';
+import { calibrate, speedFromRoundMs, REFERENCE_ROUND_MS } from '../../../../agent/balancing/cpu-benchmark';
 import { loginTerminals, UserPresence, readSession } from '../../../../agent/linux/user-presence';
 import { readIoBytes } from '../../../../agent/linux/proc/threads';
 
 test('a node is measured once for each kind of CPU, by its best round', () => {
-  const state = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
+  const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   let rounds = 0;
   const measure = (): number => [50, 24, 30][rounds++ % 3] ?? 0;
   try {
-    expect(calibrate(state, 'a slow CPU', measure)).toEqual({ speed: 0.5, reason: 'measured on a slow CPU' });
-    const first = rounds;
-    expect(calibrate(state, 'a slow CPU', measure).speed).toBe(0.5);
-    expect(rounds).toBe(first);
-    expect(calibrate(state, 'another CPU', () => YARDSTICK_MS / 2).speed).toBe(2);
-    expect(calibrate(state, 'another CPU', measure).speed).toBe(2);
+    expect(calibrate(stateDir, 'a slow CPU', measure)).toEqual({
+      speed: 0.5,
+      reason: 'measured on a slow CPU',
+    });
+    const roundsAfterFirstRun = rounds;
+    expect(calibrate(stateDir, 'a slow CPU', measure).speed).toBe(0.5);
+    expect(rounds).toBe(roundsAfterFirstRun);
+    expect(calibrate(stateDir, 'another CPU', () => REFERENCE_ROUND_MS / 2).speed).toBe(2);
+    expect(calibrate(stateDir, 'another CPU', measure).speed).toBe(2);
   } finally {
-    rmSync(state, { recursive: true });
+    rmSync(stateDir, { recursive: true });
   }
 });
 
 test('a kernel that counts CPU time coarsely makes no node infinitely fast, nor one that is remembered as such', () => {
-  const state = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
+  const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   let rounds = 0;
-  const coarse = (): number => (rounds++ % 3 === 0 ? 3 * YARDSTICK_MS : 0);
+  const measureCoarsely = (): number => (rounds++ % 3 === 0 ? 3 * REFERENCE_ROUND_MS : 0);
   try {
-    expect(calibrate(state, 'a CPU', () => 0).speed).toBe(1);
-    expect(calibrate(state, 'a CPU', coarse).speed).toBe(1);
-    const [file = ''] = readdirSync(join(state, 'speed'));
-    writeFileSync(join(state, 'speed', file), JSON.stringify({ model: 'a CPU', speed: null }));
-    expect(calibrate(state, 'a CPU', () => YARDSTICK_MS / 2).speed).toBe(2);
+    expect(calibrate(stateDir, 'a CPU', () => 0).speed).toBe(1);
+    expect(calibrate(stateDir, 'a CPU', measureCoarsely).speed).toBe(1);
+    const [file = ''] = readdirSync(join(stateDir, 'speed'));
+    writeFileSync(join(stateDir, 'speed', file), JSON.stringify({ model: 'a CPU', speed: null }));
+    expect(calibrate(stateDir, 'a CPU', () => REFERENCE_ROUND_MS / 2).speed).toBe(2);
   } finally {
-    rmSync(state, { recursive: true });
+    rmSync(stateDir, { recursive: true });
   }
 });
 
 test('this machine has a speed', () => {
-  const state = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
+  const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   try {
-    expect(calibrate(state).speed).toBeGreaterThan(0);
+    expect(calibrate(stateDir).speed).toBeGreaterThan(0);
   } finally {
-    rmSync(state, { recursive: true });
+    rmSync(stateDir, { recursive: true });
   }
-  expect(speedOf(1e9)).toBe(0.01); // never 0, which would divide by nothing
+  expect(speedFromRoundMs(1e9)).toBe(0.01); // never 0, which would divide by nothing
 });
 
 test('of utmp only logins count', () => {
-  const record = (type: number, line: string): Buffer => {
+  const utmpRecord = (type: number, line: string): Buffer => {
     const bytes = Buffer.alloc(384);
     bytes.writeInt16LE(type, 0);
     bytes.write(line, 8, 'latin1');
@@ -57,11 +60,11 @@ test('of utmp only logins count', () => {
   expect(
     loginTerminals(
       Buffer.concat([
-        record(2, '~'),
-        record(6, 'tty2'),
-        record(7, 'tty1'),
-        record(7, 'pts/3'),
-        record(8, 'pts/4'),
+        utmpRecord(2, '~'),
+        utmpRecord(6, 'tty2'),
+        utmpRecord(7, 'tty1'),
+        utmpRecord(7, 'pts/3'),
+        utmpRecord(8, 'pts/4'),
       ]),
     ),
   ).toEqual(['tty1', 'pts/3']);
@@ -69,14 +72,14 @@ test('of utmp only logins count', () => {
 });
 
 test('of sessions a screen that is in use counts, a locked or idle one does not', () => {
-  const screen = 'UID=1000\nACTIVE=1\nTYPE=wayland\nCLASS=user\nSEAT=seat0\n';
-  expect(readSession(screen)).toEqual({ terminal: '', isOnScreen: true });
-  expect(readSession(`${screen}LOCKED_HINT=1\n`).isOnScreen).toBe(false);
-  expect(readSession(`${screen}IDLE_HINT=1\n`).isOnScreen).toBe(false);
-  expect(readSession(screen.replace('CLASS=user', 'CLASS=greeter')).isOnScreen).toBe(false);
+  const graphicalSession = 'UID=1000\nACTIVE=1\nTYPE=wayland\nCLASS=user\nSEAT=seat0\n';
+  expect(readSession(graphicalSession)).toEqual({ terminal: '', isActiveDesktop: true });
+  expect(readSession(`${graphicalSession}LOCKED_HINT=1\n`).isActiveDesktop).toBe(false);
+  expect(readSession(`${graphicalSession}IDLE_HINT=1\n`).isActiveDesktop).toBe(false);
+  expect(readSession(graphicalSession.replace('CLASS=user', 'CLASS=greeter')).isActiveDesktop).toBe(false);
   expect(readSession('ACTIVE=1\nTYPE=tty\nCLASS=user\nTTY=pts/0\n')).toEqual({
     terminal: 'pts/0',
-    isOnScreen: false,
+    isActiveDesktop: false,
   });
 });
 

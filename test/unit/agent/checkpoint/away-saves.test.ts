@@ -2,10 +2,10 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import { fetchSave, takeIn } from '../../../../agent/checkpoint/away-saves';
+import { fetchRemoteCheckpoint, acceptCheckpoint } from '../../../../agent/checkpoint/away-saves';
 import { imageOf } from '../../../../agent/criu/image-format';
-import { readUnitFiles, writeUnitFiles } from '../../../../agent/migration/unit-manifest';
-import type { Machine } from '../../../../agent/units/machine';
+import { readManifest, writeManifest } from '../../../../agent/migration/unit-manifest';
+import type { AgentContext } from '../../../../agent/units/machine';
 import type { CheckpointRequest__Output } from '../../../../proto';
 import { scratchDirectory } from '../../../helpers/scratch';
 
@@ -18,82 +18,103 @@ jest.mock('../../../../agent/migration/incoming/receive-images', () => ({
 }));
 
 const PID = (1 << 16) + 100;
-const HOST = 3;
-const ANNA = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
+const UNTRUSTED_NODE = 3;
+const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
 const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9, shared: [] };
-const AT_HOME = { user: ANNA, fileServer: 7, ppid: 65_540, limits: LIMITS };
+const HOME_FACTS = { user: TEST_USER, fileServer: 7, ppid: 65_540, limits: LIMITS };
 // root opens terminals by their paths where it is begun again
-const TOLD = {
-  unit: { pid: PID, incarnation: 1, move: 0 },
-  members: [{ pid: PID, uid: ANNA.uid, comm: 'job' }],
-  terminals: { own: [{ index: 3, path: '/dev/watchdog' }] },
-  user: ANNA,
+const REPORTED_DESCRIPTION = {
+  tree: { pid: PID, generation: 1, migrationId: 0 },
+  processes: [{ pid: PID, uid: TEST_USER.uid, comm: 'job' }],
+  terminals: { internal: [{ index: 3, path: '/dev/watchdog' }] },
+  user: TEST_USER,
   files: [{ path: '/home/anna/.bashrc', use: 'written' }],
-  room: { id: 'of somebody else', home: 2 },
+  sandbox: { id: 'of somebody else', home: 2 },
   ppid: 1,
 };
 const agent = {
-  peers: { self: { id: 1 }, isBelieved: (id: number) => id !== HOST, name: String },
-  files: { find: async () => [{ uid: ANNA.uid }], findForRoot: async () => [] },
-  fileServers: { hidden: async () => [], judgeWriting: async () => () => false },
-} as unknown as Machine;
+  peers: { self: { id: 1 }, isTrusted: (id: number) => id !== UNTRUSTED_NODE, name: String },
+  files: { find: async () => [{ uid: TEST_USER.uid }], findForRoot: async () => [] },
+  fileServers: { hidden: async () => [], createWriteCheck: async () => () => false },
+} as unknown as AgentContext;
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
-async function keptFrom(
+async function storeCheckpointFrom(
   node: number,
-  open: Buffer = Buffer.alloc(8),
-  others: readonly string[] = [],
-  atHome: Parameters<typeof takeIn>[2] = AT_HOME,
+  filesImage: Buffer = Buffer.alloc(8),
+  extraFiles: readonly string[] = [],
+  homeFacts: Parameters<typeof acceptCheckpoint>[2] = HOME_FACTS,
 ): Promise<unknown> {
-  const base = mkdtempSync(join(scratch.path, 'save-'));
+  const tempDir = mkdtempSync(join(scratch.path, 'save-'));
   const [images = '', complete = '', directory = ''] = ['images', 'complete', 'kept'].map((name) =>
-    join(base, name),
+    join(tempDir, name),
   );
   mkdirSync(images, { recursive: true });
-  writeFileSync(join(images, 'files.img'), open); // CRIU's
-  for (const name of others) writeFileSync(join(images, name), '');
-  writeUnitFiles(images, TOLD, { mode: 'copy', lazy: [], ahead: 0 }, undefined);
+  writeFileSync(join(images, 'files.img'), filesImage); // CRIU's
+  for (const name of extraFiles) writeFileSync(join(images, name), '');
+  writeManifest(images, REPORTED_DESCRIPTION, { mode: 'copy', lazy: [], precopyRounds: 0 }, undefined);
   const request = { pid: PID, kill: false } as CheckpointRequest__Output;
-  const place = { version: 1, images, complete, directory };
-  const taken = await takeIn(agent, request, atHome, node, place, { round: 0, cameBy: '' });
-  return taken.ok ? readUnitFiles(directory).description : taken.error;
+  const location = { version: 1, images, complete, directory };
+  const result = await acceptCheckpoint(agent, request, homeFacts, node, location, {
+    round: 0,
+    transferToken: '',
+  });
+  return result.ok ? readManifest(directory).description : result.error;
 }
 
 test('it is begun again as its home knows it, whatever the host has written', async () => {
-  expect(await keptFrom(HOST)).toMatchObject({
-    user: ANNA,
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE)).toMatchObject({
+    user: TEST_USER,
     limits: LIMITS,
-    ppid: AT_HOME.ppid,
+    ppid: HOME_FACTS.ppid,
     terminals: { own: [] },
-    room: null,
+    sandbox: null,
     files: [],
   });
-  expect(await keptFrom(2)).toMatchObject({ ppid: 1, limits: null, terminals: { own: [{ index: 3 }] } });
+  expect(await storeCheckpointFrom(2)).toMatchObject({
+    ppid: 1,
+    limits: null,
+    terminals: { own: [{ index: 3 }] },
+  });
 });
 
 test('a host with files of its own names none that others are lent, or that are cut back', async () => {
-  expect(await keptFrom(HOST, undefined, [], { ...AT_HOME, fileServer: undefined })).toMatchObject({
+  expect(
+    await storeCheckpointFrom(UNTRUSTED_NODE, undefined, [], { ...HOME_FACTS, fileServer: undefined }),
+  ).toMatchObject({
     files: [],
   });
 });
 
 test('it does not count when its host has not had its files marked', async () => {
-  const endSaving = jest.fn();
-  const away = { user: ANNA, record: { ...AT_HOME, pid: PID } };
+  const endCheckpoint = jest.fn();
+  const remoteTree = { user: TEST_USER, record: { ...HOME_FACTS, pid: PID } };
   const home = {
     ...agent,
-    peers: { ...agent.peers, ask: async () => ({ ok: true, value: { refusal: null } }) },
-    awayUnits: { get: () => away, beginSaving: jest.fn(), endSaving, marks: new Map() },
-    failpoints: { pass: async () => undefined },
-  } as unknown as Machine;
+    peers: { ...agent.peers, call: async () => ({ ok: true, value: { refusal: null } }) },
+    remoteTrees: {
+      get: () => remoteTree,
+      beginCheckpoint: jest.fn(),
+      endCheckpoint,
+      savepointCallbacks: new Map(),
+    },
+    failpoints: { trigger: async () => undefined },
+  } as unknown as AgentContext;
   const request = { pid: PID, kill: false } as CheckpointRequest__Output;
-  const at = (name: string): string => join(scratch.path, 'unmarked', name);
-  const place = { version: 1, images: at('images'), complete: at('complete'), directory: at('kept') };
-  expect(await fetchSave(home, HOST, request, place, { mostBytes: 1, why: '' })).toMatchObject({
-    error: { sentence: expect.stringContaining('has not said when it stood still') as string },
+  const pathOf = (name: string): string => join(scratch.path, 'unmarked', name);
+  const location = {
+    version: 1,
+    images: pathOf('images'),
+    complete: pathOf('complete'),
+    directory: pathOf('kept'),
+  };
+  expect(
+    await fetchRemoteCheckpoint(home, UNTRUSTED_NODE, request, location, { maxBytes: 1, limitReason: '' }),
+  ).toMatchObject({
+    error: { message: expect.stringContaining('has not said when it stood still') as string },
   });
-  expect(endSaving).toHaveBeenCalledWith(PID, undefined, true);
+  expect(endCheckpoint).toHaveBeenCalledWith(PID, undefined, true);
 });
 
 test('no file is copied into it that its host could not have', async () => {
@@ -101,7 +122,7 @@ test('no file is copied into it that its host could not have', async () => {
   const file = Writer.create().uint32(16).uint32(1).uint32(50).string('/home/anna/.netrc').finish();
   const message = Buffer.from(Writer.create().uint32(26).bytes(file).finish());
   const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
-  expect(await keptFrom(HOST, image)).toMatchObject({
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE, image)).toMatchObject({
     sentence: '/home/anna/.netrc is none that its node could have open',
   });
 });
@@ -109,6 +130,8 @@ test('no file is copied into it that its host could not have', async () => {
 test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
   'its host does not add what its home adds: %s',
   async (name) => {
-    await expect(keptFrom(HOST, undefined, [name])).rejects.toThrow(`${name} is none of CRIU's images`);
+    await expect(storeCheckpointFrom(UNTRUSTED_NODE, undefined, [name])).rejects.toThrow(
+      `${name} is none of CRIU's images`,
+    );
   },
 );

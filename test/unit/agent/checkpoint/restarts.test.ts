@@ -3,38 +3,47 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Restarts } from '../../../../agent/checkpoint/restarts';
-import { FORMAT, type Manifest } from '../../../../agent/checkpoint/store';
+import { MANIFEST_FORMAT, type Manifest } from '../../../../agent/checkpoint/store';
 import { writeChecksums } from '../../../../agent/criu/checksums';
 
 const PID = 4_194_303; // of nobody
 const manifest: Manifest = {
-  ...{ format: FORMAT, pid: PID, version: 1, members: [PID], timeMs: 0, node: 'n1', uid: 0, user: null },
+  ...{
+    format: MANIFEST_FORMAT,
+    pid: PID,
+    version: 1,
+    members: [PID],
+    timeMs: 0,
+    node: 'n1',
+    uid: 0,
+    user: null,
+  },
   ...{ comm: 'sleep', command: 'sleep 9', userName: '', criuVersion: '4.2', channels: [] },
   ...{ ledTerminal: false, clocks: { monotonicUs: 0, boottimeUs: 0 }, capabilities: 'a record' },
 };
-let base: string;
-beforeEach(() => (base = mkdtempSync(join(tmpdir(), 'krg-restarts-'))));
-afterEach(() => rmSync(base, { recursive: true, force: true }));
+let tempDir: string;
+beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-restarts-'))));
+afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test('no copy of the images is left when its user lets nobody have a cgroup below his own', async () => {
-  const directory = join(base, 'v1');
-  const command = join(base, 'criu');
+  const directory = join(tempDir, 'v1');
+  const command = join(tempDir, 'criu');
   writeFileSync(command, '#!/bin/sh\necho Version: 4.2\n', { mode: 0o755 });
   mkdirSync(directory);
   writeFileSync(join(directory, 'inventory.img'), 'what CRIU says of it');
   await writeChecksums(directory);
-  const makeRecord = jest.fn(() => {
+  const createRecordCgroup = jest.fn(() => {
     throw new Error('EAGAIN');
   });
   const agent = {
     config: { criu: { command }, node: { id: 1 } },
     peers: { self: { id: 1, name: 'n1' } },
     files: { findForRoot: () => Promise.resolve([]) },
-    cgroups: { makeRecord },
+    cgroups: { createRecordCgroup },
   };
   const processes = { clusterProcesses: () => Promise.resolve({}), nodes: () => ({}) };
   const restarts = new Restarts(agent as never, processes);
   await expect(restarts.prepare({ manifest, directory }, 1)).rejects.toThrow('EAGAIN');
-  expect(makeRecord).toHaveBeenCalled();
-  expect(readdirSync(base).sort()).toEqual(['criu', 'v1']);
+  expect(createRecordCgroup).toHaveBeenCalled();
+  expect(readdirSync(tempDir).sort()).toEqual(['criu', 'v1']);
 });

@@ -1,12 +1,12 @@
 // Who may start his saved program again: whoever has all rights that it had.
-import { whyNotWith } from '../../../../agent/checkpoint/user-rights';
+import { checkStatusMayRestart } from '../../../../agent/checkpoint/user-rights';
 
-const SAVED = {
+const CHECKPOINT = {
   pid: 65_602,
   comm: 'sim',
   user: { uid: 1000, gid: 1000, groups: [4], bounding: 0x3 },
 };
-const status = (changes: Readonly<Record<string, string>> = {}): string =>
+const procStatus = (changes: Readonly<Record<string, string>> = {}): string =>
   Object.entries({
     Uid: '1000\t1000\t1000\t1000',
     Gid: '1000\t1000\t1000\t1000',
@@ -24,7 +24,7 @@ const status = (changes: Readonly<Record<string, string>> = {}): string =>
     .join('');
 
 test('his own, with what he has and more', () => {
-  expect(whyNotWith(SAVED, status())).toBeUndefined();
+  expect(checkStatusMayRestart(CHECKPOINT, procStatus())).toBeUndefined();
 });
 
 test.each([
@@ -34,13 +34,13 @@ test.each([
   [{ CapBnd: '1' }, /had more capabilities within reach/],
   [{ NoNewPrivs: '1' }, /under a filter or limit/],
   [{ Seccomp: '2' }, /under a filter or limit/],
-])('not with %p', (changes, why) => {
-  expect(whyNotWith(SAVED, status(changes))).toMatch(why);
+])('not with %p', (changes, expectedReason) => {
+  expect(checkStatusMayRestart(CHECKPOINT, procStatus(changes))).toMatch(expectedReason);
 });
 
 test('not where root would have to open something, nor root’s', () => {
-  expect(whyNotWith({ ...SAVED, entrusted: [{ path: '/var/log/x' } as never] }, status())).toMatch(
-    /had \/var\/log\/x open/,
-  );
-  expect(whyNotWith({ ...SAVED, user: null }, status())).toMatch(/is not yours/);
+  expect(
+    checkStatusMayRestart({ ...CHECKPOINT, rootOpened: [{ path: '/var/log/x' } as never] }, procStatus()),
+  ).toMatch(/had \/var\/log\/x open/);
+  expect(checkStatusMayRestart({ ...CHECKPOINT, user: null }, procStatus())).toMatch(/is not yours/);
 });

@@ -6,29 +6,29 @@ import type { Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { credentials, loadPackageDefinition, status, type ServiceError } from '@grpc/grpc-js';
 import { awakeMs } from '../../../../agent/daemon/awake-clock';
-import { CallServer } from '../../../../agent/cluster/call-server';
+import { RpcServer } from '../../../../agent/cluster/call-server';
 import type { Logger } from '../../../../agent/daemon/log';
 import { packageDefinition, type PeerClient, type PeerPackage } from '../../../../proto';
 
 const { krg } = loadPackageDefinition(packageDefinition) as unknown as PeerPackage;
-let calls: CallServer, listener: Server, client: PeerClient, socket: Socket;
-let waits: () => void;
+let rpcServer: RpcServer, listener: Server, client: PeerClient, socket: Socket;
+let onAwait: () => void;
 
 beforeEach(async () => {
-  const handlers = {
-    Await: () => waits(),
-    Expel: (stream: Readable) =>
+  const createPeerHandlers = {
+    AwaitExit: () => onAwait(),
+    Drain: (stream: Readable) =>
       stream.on('data', () => {
         throw new Error('at a message');
       }),
-    Roster: (_call: unknown, answer: (error: null, reply: object) => void) => answer(null, {}),
+    Roster: (_call: unknown, callback: (error: null, reply: object) => void) => callback(null, {}),
   };
-  calls = new CallServer([{ service: krg.Peer.service, handlers }], [], {
+  rpcServer = new RpcServer([{ service: krg.Peer.service, createPeerHandlers }], [], {
     error: () => undefined,
   } as unknown as Logger);
-  listener = createServer((one) => {
-    socket = one;
-    calls.take(one as TLSSocket);
+  listener = createServer((connection) => {
+    socket = connection;
+    rpcServer.accept(connection as TLSSocket);
   }).listen(0, '127.0.0.1');
   await once(listener, 'listening');
   client = new krg.Peer(
@@ -39,70 +39,70 @@ beforeEach(async () => {
 
 afterEach(() => {
   client.close();
-  calls.close();
+  rpcServer.close();
   socket.destroy();
   listener.close();
 });
 
 test('a handler that throws fails its own call, whenever it does', async () => {
-  waits = () => {
+  onAwait = () => {
     throw new Error('at once');
   };
-  const failed = await new Promise<ServiceError | null>((resolve) => {
-    client.await({ pid: 1 }, (error) => resolve(error));
+  const failure = await new Promise<ServiceError | null>((resolve) => {
+    client.awaitExit({ pid: 1 }, (error) => resolve(error));
   });
-  expect(failed).toMatchObject({ code: status.INTERNAL, details: 'at once' });
-  const stream = client.expel();
+  expect(failure).toMatchObject({ code: status.INTERNAL, details: 'at once' });
+  const stream = client.drain();
   stream.resume().write({});
   const [error] = (await once(stream, 'error')) as [ServiceError];
   expect(error).toMatchObject({ code: status.INTERNAL, details: 'at a message' });
-  expect(await answered()).toBeDefined();
+  expect(await callRoster()).toBeDefined();
 });
 
 /** Begins a call that is never answered; resolves when it has come, with how it ends. */
-async function begun(): Promise<{ readonly end: Promise<ServiceError | null> }> {
-  const come = new Promise<void>((resolve) => {
-    waits = resolve;
+async function startPendingCall(): Promise<{ readonly end: Promise<ServiceError | null> }> {
+  const arrived = new Promise<void>((resolve) => {
+    onAwait = resolve;
   });
   const end = new Promise<ServiceError | null>((resolve) => {
-    client.await({ pid: 1 }, (error) => resolve(error));
+    client.awaitExit({ pid: 1 }, (error) => resolve(error));
   });
-  await come;
+  await arrived;
   return { end };
 }
 
-const answered = (): Promise<unknown> =>
+const callRoster = (): Promise<unknown> =>
   new Promise((resolve, reject) => {
     client.roster({}, (error, reply) => (error === null ? resolve(reply) : reject(error)));
   });
 
 /** Once a second, as an agent does. */
-function look(fromMs: number, seconds: number): void {
-  for (let second = 0; second <= seconds; second++) calls.look(fromMs + 1000 * second);
+function pollEverySecond(fromMs: number, seconds: number): void {
+  for (let second = 0; second <= seconds; second++) rpcServer.closeSilentConnections(fromMs + 1000 * second);
 }
 
 test('a connection with an open call on which nothing comes any more is ended within eight seconds', async () => {
-  const { end } = await begun();
+  const { end } = await startPendingCall();
   const nowMs = awakeMs();
-  look(nowMs, 5);
+  pollEverySecond(nowMs, 5);
   expect(socket.destroyed).toBe(false);
-  look(nowMs + 6000, 2);
+  pollEverySecond(nowMs + 6000, 2);
   expect(socket.destroyed).toBe(true);
   expect((await end)?.code).toBe(status.UNAVAILABLE);
 });
 
 test('one on which something came meanwhile is not', async () => {
-  await begun();
+  await startPendingCall();
   const nowMs = awakeMs();
-  look(nowMs, 6);
-  await answered();
-  look(nowMs + 7000, 5);
+  pollEverySecond(nowMs, 6);
+  await callRoster();
+  pollEverySecond(nowMs + 7000, 5);
   expect(socket.destroyed).toBe(false);
 });
 
 test('one without open calls is left alone for as long as it lasts', async () => {
-  await answered();
-  look(awakeMs(), 3600);
+  await callRoster();
+  pollEverySecond(awakeMs(), 3600);
   expect(socket.destroyed).toBe(false);
-  await answered();
+  await callRoster();
 });

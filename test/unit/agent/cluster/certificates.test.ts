@@ -8,7 +8,7 @@ import {
   issueNodeCertificate,
   type KeyedCertificate,
 } from '../../../../agent/cluster/certificates';
-import { nodeIdOf } from '../../../../agent/cluster/member-names';
+import { trustedNodeIdOf } from '../../../../agent/cluster/member-names';
 
 const now = new Date();
 const DAY_MS = 86_400_000;
@@ -38,14 +38,14 @@ test('a host name as address becomes a second name', async () => {
 });
 
 test('the authority lasts ten years, a node certificate one, and both work on a clock that is slow', () => {
-  const life = ({ certPem }: KeyedCertificate): number[] => {
+  const validityDays = ({ certPem }: KeyedCertificate): number[] => {
     const { validFrom, validTo } = new X509Certificate(certPem);
     return [Date.parse(validFrom) - now.getTime(), Date.parse(validTo) - now.getTime()].map(
       (ms) => Math.round((ms / DAY_MS) * 24) / 24,
     );
   };
-  expect(life(authority)).toEqual([-1 / 24, 3653]);
-  expect(life(node)).toEqual([-1 / 24, 365]);
+  expect(validityDays(authority)).toEqual([-1 / 24, 3653]);
+  expect(validityDays(node)).toEqual([-1 / 24, 365]);
 });
 
 test.each([
@@ -58,12 +58,12 @@ test.each([
   ['', undefined],
   [undefined, undefined],
 ])('the id in %j is %j', (name, id) => {
-  expect(nodeIdOf(name)).toBe(id);
+  expect(trustedNodeIdOf(name)).toBe(id);
 });
 
 // A server that wants certificates and a client, both with certificates; what the server reads from the
 // client's.
-async function meet(ca: KeyedCertificate, client: KeyedCertificate): Promise<string> {
+async function handshake(ca: KeyedCertificate, client: KeyedCertificate): Promise<string> {
   const server = createServer({
     ca: ca.certPem,
     cert: node.certPem,
@@ -71,7 +71,7 @@ async function meet(ca: KeyedCertificate, client: KeyedCertificate): Promise<str
     requestCert: true,
     rejectUnauthorized: true,
   });
-  const met = new Promise<string>((resolve) => {
+  const peerName = new Promise<string>((resolve) => {
     server.on('secureConnection', (socket: TLSSocket) => {
       resolve(String(socket.getPeerCertificate().subject.CN));
     });
@@ -91,19 +91,19 @@ async function meet(ca: KeyedCertificate, client: KeyedCertificate): Promise<str
     key: client.keyPem,
   });
   socket.on('error', () => undefined); // the server says what became of it
-  const name = await met;
+  const name = await peerName;
   socket.destroy();
   server.close();
   return name;
 }
 
 test('two nodes of a cluster meet, and a node of another cluster is refused', async () => {
-  expect(await meet(authority, node)).toBe('krg-node-3');
-  const other = await createAuthority('another cluster', now);
-  const stranger = await issueNodeCertificate(
-    other,
+  expect(await handshake(authority, node)).toBe('krg-node-3');
+  const otherAuthority = await createAuthority('another cluster', now);
+  const foreignCertificate = await issueNodeCertificate(
+    otherAuthority,
     { nodeId: 3, nodeName: 'n3', address: '127.0.0.1' },
     now,
   );
-  expect(await meet(authority, stranger)).toBe('refused');
+  expect(await handshake(authority, foreignCertificate)).toBe('refused');
 });

@@ -6,12 +6,12 @@ import type * as Processes from '../../../../agent/linux/child-process';
 // In its place one that stands still at once, and is waited for no longer than a moment.
 jest.mock('../../../../agent/linux/child-process', () => {
   const { execFile } = jest.requireActual<typeof Processes>('../../../../agent/linux/child-process');
-  const stopped: typeof execFile = (_program, _args, options) =>
+  const execStoppedProcess: typeof execFile = (_program, _args, options) =>
     execFile('sh', ['-c', 'kill -STOP $$'], { ...options, timeout: 200 });
-  return { execFile: stopped };
+  return { execFile: execStoppedProcess };
 });
 
 test('a process that was stopped while it looked is ended when its time is over', async () => {
   const inventory = new Inventory({} as Peers, () => true);
-  await expect(inventory.own()).rejects.toMatchObject({ killed: true });
+  await expect(inventory.ofLocalNode()).rejects.toMatchObject({ killed: true });
 });

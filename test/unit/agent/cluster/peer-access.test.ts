@@ -8,15 +8,19 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as secure, type SecureContextOptions } from 'node:tls';
-import { MOST_OPEN } from '../../../../agent/cluster/open-calls';
-import { MOST_OF_A_USER } from '../../../../agent/native/peer-credentials';
+import { MAX_OPEN_CALLS } from '../../../../agent/cluster/open-calls';
+import { MAX_CONNECTIONS_PER_USER } from '../../../../agent/native/peer-credentials';
 import {
   createAuthority,
   issueNodeCertificate,
   type KeyedCertificate,
 } from '../../../../agent/cluster/certificates';
 import type { MemberKind, Owner } from '../../../../agent/cluster/member-names';
-import { inNameOf, isHis, whyNoTask } from '../../../../agent/cluster/peer-authorization';
+import {
+  withOwnerIdentity,
+  isOwnerOrRoot,
+  taskDenialReason,
+} from '../../../../agent/cluster/peer-authorization';
 import type { PeerListener } from '../../../../agent/cluster/peer-listener';
 import { RelaySocket } from '../../../../agent/cluster/relay-socket';
 import { signRemoval } from '../../../../agent/cluster/signed-removal';
@@ -24,227 +28,238 @@ import { Roster } from '../../../../agent/cluster/roster';
 import { FRAME, readRefused } from '../../../../agent/native/frames';
 import { alias } from '../../../../proto/pid';
 import {
-  ask,
-  everything,
+  callUnary,
+  recordingProxy,
   freePort,
   methodsOf,
-  serveNothing,
-  visit,
-  type Answer,
+  serveStubAgent,
+  openSession,
+  type RpcStatus,
 } from '../../../helpers/peer-server';
 
 const now = new Date();
-const ANYBODY = { ALPNProtocols: ['h2'], checkServerIdentity: () => undefined };
-const YEARS_MS = 2 * 366 * 86_400_000;
-const [REFUSED, TOO_MUCH, NO_SUCH_CALL] = [7, 8, 12];
-const NEVER_ENDS = 4242; // a process of which nobody says how it ended
-const [HOST, ITS_GUEST] = [6, (1 << 16) + 100];
-const CALLS = Object.keys(methodsOf('Peer'));
+const SKIP_SERVER_CHECK = { ALPNProtocols: ['h2'], checkServerIdentity: () => undefined };
+const TWO_YEARS_MS = 2 * 366 * 86_400_000;
+const [PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED] = [7, 8, 12];
+const HANGING_PID = 4242; // a process of which nobody says how it ended
+const [UNTRUSTED_NODE, GUEST_PID] = [6, (1 << 16) + 100];
+const METHODS = Object.keys(methodsOf('Peer'));
 /**
  * What a node may not say for another one. All else it asks, or does in the name of a person whom it has
  * judged.
  */
-const ONLY_HOME = [
+const HOME_ONLY_METHODS = [
   'Describe',
   'ExpectDump',
   'Dump',
   'Thaw',
   'Discard',
   'Prepare',
-  'Consider',
-  'AwaitHeld',
-  'StillHeld',
-  'Go',
+  'CheckTarget',
+  'AwaitPaused',
+  'StillPaused',
+  'Resume',
   'Abort',
-  'Settled',
-  'Save',
-  'End',
+  'AwaitMemory',
+  'WriteCheckpoint',
+  'Terminate',
   'Renice',
-  'Limit',
+  'SetLimits',
 ];
-const ONLY_OTHER_END = ['Transfer', 'Arrived', 'Kept'];
-const ONLY_ITSELF = ['Reserve', 'Steal'];
+const COUNTERPART_ONLY_METHODS = ['Transfer', 'FinishTransfer', 'CheckSourcePages'];
+const SELF_ONLY_METHODS = ['Reserve', 'Steal'];
 /** What is heard from the agent of a user without root. */
-const FOR_USERS = [
+const ROOTLESS_METHODS = [
   'Gossip',
   'Roster',
   'Renew',
   'ListProcesses',
   'Log',
   'Watch',
-  'Past',
+  'History',
   'Inventory',
   'Why',
   'Migrate',
   'Destinations',
-  'Act',
-  'Await',
+  'Control',
+  'AwaitExit',
 ];
 /** What is heard from a host, whatever it is about; and of programs of this home that run there. */
-const FOR_HOSTS = [
+const UNTRUSTED_METHODS = [
   'Gossip',
   'Roster',
   'Renew',
   'ListProcesses',
-  'View',
+  'ProcView',
   'Log',
   'Watch',
-  'Past',
+  'History',
   'Inventory',
   'Scheduler',
   'Why',
-  'Threads',
-  'Where',
+  'ResolveThreads',
+  'Locate',
   'FileLocks',
-  'MarkFiles',
+  'CreateSavepoint',
   'Steal',
 ];
-const OF_GUESTS = ['HandLocks', 'HandSockets'];
+const GUEST_METHODS = ['TransferLocks', 'TransferSockets'];
 const ALICE: Owner = { uid: 1000, gid: 1001 };
 
-let ours: KeyedCertificate, server: PeerListener, port: number, folder: string, roster: Roster;
-let reached: string[] = [];
+let clusterCa: KeyedCertificate, server: PeerListener, port: number, directory: string, roster: Roster;
+let reachedHandlers: string[] = [];
 let actors: unknown[] = [];
 
 const certificateOf = async (
   authority: KeyedCertificate,
   nodeId: number,
-  at = now,
+  issuedAt = now,
   kind: MemberKind = {},
 ): Promise<KeyedCertificate> =>
   issueNodeCertificate(
     authority,
     { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1', port: 7700, kind },
-    at,
+    issuedAt,
   );
-const shown = ({ certPem, keyPem }: KeyedCertificate): SecureContextOptions => ({
-  ca: ours.certPem,
+const tlsOptionsOf = ({ certPem, keyPem }: KeyedCertificate): SecureContextOptions => ({
+  ca: clusterCa.certPem,
   cert: certPem,
   key: keyPem,
 });
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'krg-access-'));
-  ours = await createAuthority('ours', now);
-  const own = await certificateOf(ours, 1);
-  roster = new Roster(folder, ours.certPem);
-  roster.remove(signRemoval(4, new X509Certificate(ours.certPem), ours.keyPem));
+  directory = mkdtempSync(join(tmpdir(), 'krg-access-'));
+  clusterCa = await createAuthority('ours', now);
+  const own = await certificateOf(clusterCa, 1);
+  roster = new Roster(directory, clusterCa.certPem);
+  roster.remove(signRemoval(4, new X509Certificate(clusterCa.certPem), clusterCa.keyPem));
   port = await freePort();
   const tls = {
-    ca: Buffer.from(ours.certPem),
+    ca: Buffer.from(clusterCa.certPem),
     cert: Buffer.from(own.certPem),
     key: Buffer.from(own.keyPem),
     isRemoved: (node: number) => roster.isRemoved(node),
   };
-  const awayUnits = { get: (pid: number) => ({ record: { node: pid === ITS_GUEST ? HOST : 3 } }) };
-  const moves = {
+  const remoteTrees = {
+    get: (pid: number) => ({ record: { node: pid === GUEST_PID ? UNTRUSTED_NODE : 3 } }),
+  };
+  const migrationStubs = {
     incomingMigrations: { expected: () => ({ source: 3 }) },
     postcopyServer: { targetOf: () => 3 },
   }; // every unit comes from node 3, or goes there
-  const reach = (path: string): void => void reached.push(path);
+  const recordReached = (path: string): void => void reachedHandlers.push(path);
   const migrate = ({ actor }: { actor: unknown }): object => (
-    reach('migrations.migrate'),
+    recordReached('migrations.migrate'),
     actors.push(actor),
     {}
   );
-  const wait = (
+  const awaitExit = (
     { request: { pid } }: { request: { pid: number } },
     _actor: unknown,
-    answer: (error: object) => void,
-  ): void => (pid === NEVER_ENDS ? undefined : (reach('ends.own'), answer({ code: 13 })));
+    callback: (error: object) => void,
+  ): void => (pid === HANGING_PID ? undefined : (recordReached('ends.own'), callback({ code: 13 })));
   const ownWhy = (pid: number): Promise<never> => {
-    if (pid === NEVER_ENDS) return new Promise(() => undefined);
-    reach('scheduler.ownWhy');
+    if (pid === HANGING_PID) return new Promise(() => undefined);
+    recordReached('scheduler.ownWhy');
     throw new Error('reached');
   };
-  server = await serveNothing(
+  server = await serveStubAgent(
     port,
     tls,
     {
       roster,
-      awayUnits,
-      ...moves,
-      migrations: everything(reach, 'migrations', { migrate }),
-      scheduler: everything(reach, 'scheduler', { ownWhy }),
-      ends: { own: wait },
+      remoteTrees,
+      ...migrationStubs,
+      migrations: recordingProxy(recordReached, 'migrations', { migrate }),
+      scheduler: recordingProxy(recordReached, 'scheduler', { ownWhy }),
+      ends: { own: awaitExit },
     },
-    reach,
+    recordReached,
   );
 });
 beforeEach(() => {
-  [reached, actors] = [[], []];
+  [reachedHandlers, actors] = [[], []];
 });
 afterAll(() => {
   server.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 /**
  * Says the same in every call, about the unit `pid` and as node `from`: each takes what it has a field for.
  */
-async function tryAll(
+async function callEveryMethod(
   credentials: SecureContextOptions,
   { pid, from }: { pid: number; from: number },
   service: 'Peer' | 'Local' = 'Peer',
-): Promise<Record<string, Answer['status']>> {
-  const said = {
+): Promise<Record<string, RpcStatus['status']>> {
+  const request = {
     pid,
     from,
     unit: { pid },
     description: { unit: { pid } },
     actor: { uid: 0, gid: 0, pid: 1 },
   };
-  const session = visit(port, credentials);
+  const session = openSession(port, credentials);
   const answers = Object.entries(methodsOf(service)).map(
     async ([name, { requestSerialize }]) =>
-      [name, (await ask(session, `/krg.${service}/${name}`, requestSerialize(said))).status] as const,
+      [
+        name,
+        (await callUnary(session, `/krg.${service}/${name}`, requestSerialize(request))).status,
+      ] as const,
   );
   const statuses = Object.fromEntries(await Promise.all(answers));
   session.destroy();
   return statuses;
 }
 
-const all = (names: readonly string[], status: Answer['status']): Record<string, Answer['status']> =>
-  Object.fromEntries(names.map((name) => [name, status]));
-const refusedIn = (answers: Readonly<Record<string, Answer['status']>>): string[] =>
-  Object.keys(answers).filter((name) => answers[name] === REFUSED);
+const withStatus = (
+  names: readonly string[],
+  status: RpcStatus['status'],
+): Record<string, RpcStatus['status']> => Object.fromEntries(names.map((name) => [name, status]));
+const deniedMethods = (answers: Readonly<Record<string, RpcStatus['status']>>): string[] =>
+  Object.keys(answers).filter((name) => answers[name] === PERMISSION_DENIED);
 
 test.each<[string, () => Promise<SecureContextOptions>]>([
-  ['without a certificate', async () => ({ ca: ours.certPem })],
+  ['without a certificate', async () => ({ ca: clusterCa.certPem })],
   [
     'with one of another cluster',
-    async () => shown(await certificateOf(await createAuthority('theirs', now), 2)),
+    async () => tlsOptionsOf(await certificateOf(await createAuthority('theirs', now), 2)),
   ],
   [
     'with one of another authority of the same name',
-    async () => shown(await certificateOf(await createAuthority('ours', now), 2)),
+    async () => tlsOptionsOf(await certificateOf(await createAuthority('ours', now), 2)),
   ],
   [
     'with one that has expired',
-    async () => shown(await certificateOf(ours, 2, new Date(now.getTime() - YEARS_MS))),
+    async () => tlsOptionsOf(await certificateOf(clusterCa, 2, new Date(now.getTime() - TWO_YEARS_MS))),
   ],
   [
     'with one that is not valid yet',
-    async () => shown(await certificateOf(ours, 2, new Date(now.getTime() + YEARS_MS))),
+    async () => tlsOptionsOf(await certificateOf(clusterCa, 2, new Date(now.getTime() + TWO_YEARS_MS))),
   ],
   [
     'with one that a node has issued',
-    async () => shown(await certificateOf(await certificateOf(ours, 2), 3)),
+    async () => tlsOptionsOf(await certificateOf(await certificateOf(clusterCa, 2), 3)),
   ],
-  ['with that of the authority itself, which is no node', async () => shown(ours)],
-  ['as a node that was removed', async () => shown(await certificateOf(ours, 4))],
-])('nobody gets an answer to any call %s', async (_who, credentials) => {
-  expect(await tryAll(await credentials(), { pid: 2 << 16, from: 2 })).toEqual(all(CALLS, 'closed'));
-  expect(reached).toEqual([]);
+  ['with that of the authority itself, which is no node', async () => tlsOptionsOf(clusterCa)],
+  ['as a node that was removed', async () => tlsOptionsOf(await certificateOf(clusterCa, 4))],
+])('nobody gets an answer to any call %s', async (_label, credentials) => {
+  expect(await callEveryMethod(await credentials(), { pid: 2 << 16, from: 2 })).toEqual(
+    withStatus(METHODS, 'closed'),
+  );
+  expect(reachedHandlers).toEqual([]);
 });
 
 test('who connects and says nothing makes place for others, and keeps no node out', async () => {
-  const silent = Array.from({ length: 80 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
-  await Promise.all(silent.slice(0, 16).map((socket) => once(socket.resume(), 'close')));
-  const second = shown(await certificateOf(ours, 2));
-  expect((await tryAll(second, { pid: 2 << 16, from: 2 }))['Why']).toBe(13);
-  expect(silent.filter(({ closed }) => !closed).length).toBeGreaterThan(60);
-  for (const socket of silent) socket.destroy();
+  const idleSockets = Array.from({ length: 80 }, () =>
+    connect(port, '127.0.0.1').on('error', () => undefined),
+  );
+  await Promise.all(idleSockets.slice(0, 16).map((socket) => once(socket.resume(), 'close')));
+  const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
+  expect((await callEveryMethod(second, { pid: 2 << 16, from: 2 }))['Why']).toBe(13);
+  expect(idleSockets.filter(({ closed }) => !closed).length).toBeGreaterThan(60);
+  for (const socket of idleSockets) socket.destroy();
 });
 
 test('who connects often throws out his own connections, not one that another machine has begun', async () => {
@@ -252,19 +267,23 @@ test('who connects often throws out his own connections, not one that another ma
   await once(slow, 'connect');
   const flood = Array.from({ length: 100 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
   await Promise.all(flood.slice(0, 30).map((socket) => once(socket.resume(), 'close')));
-  const secured = secure({ socket: slow, ...shown(await certificateOf(ours, 2)), ...ANYBODY });
+  const secured = secure({
+    socket: slow,
+    ...tlsOptionsOf(await certificateOf(clusterCa, 2)),
+    ...SKIP_SERVER_CHECK,
+  });
   await once(secured, 'secureConnect');
   for (const socket of [secured, ...flood]) socket.destroy();
 });
 
 test('a session that is taken up again lets in nobody: its certificate may have expired since', async () => {
-  const second = { port, ...shown(await certificateOf(ours, 2)), ...ANYBODY };
+  const second = { port, ...tlsOptionsOf(await certificateOf(clusterCa, 2)), ...SKIP_SERVER_CHECK };
   const first = secure(second);
   const [session] = (await once(first.resume(), 'session')) as [Buffer];
-  const again = secure({ ...second, session }).resume();
-  const refused = once(again, 'close');
-  await once(again, 'secureConnect');
-  expect(again.isSessionReused()).toBe(true);
+  const resumed = secure({ ...second, session }).resume();
+  const refused = once(resumed, 'close');
+  await once(resumed, 'secureConnect');
+  expect(resumed.isSessionReused()).toBe(true);
   await refused;
   expect(first.destroyed).toBe(false);
   first.destroy();
@@ -272,12 +291,16 @@ test('a session that is taken up again lets in nobody: its certificate may have 
 
 test.each<[string, MemberKind]>([
   ['the agents of a user have', { owner: ALICE }],
-  ['a host has', { isHost: true }],
+  ['a host has', { isUntrusted: true }],
 ])(
   '%s no more connections than a user could have on a machine',
-  async (_who, kind) => {
-    const credentials = { port, ...shown(await certificateOf(ours, 5, now, kind)), ...ANYBODY };
-    const sockets = Array.from({ length: MOST_OF_A_USER + 1 }, () => secure(credentials).resume());
+  async (_label, kind) => {
+    const credentials = {
+      port,
+      ...tlsOptionsOf(await certificateOf(clusterCa, 5, now, kind)),
+      ...SKIP_SERVER_CHECK,
+    };
+    const sockets = Array.from({ length: MAX_CONNECTIONS_PER_USER + 1 }, () => secure(credentials).resume());
     const refused = Promise.race(sockets.map((socket) => once(socket, 'close')));
     await Promise.all(sockets.map((socket) => once(socket, 'secureConnect')));
     await refused;
@@ -288,94 +311,102 @@ test.each<[string, MemberKind]>([
 );
 
 test('a node speaks for itself, its own units and the moves it has part in', async () => {
-  const second = shown(await certificateOf(ours, 2));
+  const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
   const [own, foreign] = [
-    await tryAll(second, { pid: (2 << 16) + 100, from: 2 }),
-    await tryAll(second, { pid: (3 << 16) + 100, from: 3 }),
+    await callEveryMethod(second, { pid: (2 << 16) + 100, from: 2 }),
+    await callEveryMethod(second, { pid: (3 << 16) + 100, from: 3 }),
   ];
-  expect(refusedIn(own).sort()).toEqual([...ONLY_OTHER_END].sort());
-  expect(refusedIn(foreign).sort()).toEqual([...ONLY_HOME, ...ONLY_OTHER_END, ...ONLY_ITSELF].sort());
-  const third = shown(await certificateOf(ours, 3));
-  expect(refusedIn(await tryAll(third, { pid: (3 << 16) + 100, from: 3 }))).toEqual([]);
-  expect(reached.length).toBeGreaterThan(CALLS.length); // the doors that are open do lead somewhere
+  expect(deniedMethods(own).sort()).toEqual([...COUNTERPART_ONLY_METHODS].sort());
+  expect(deniedMethods(foreign).sort()).toEqual(
+    [...HOME_ONLY_METHODS, ...COUNTERPART_ONLY_METHODS, ...SELF_ONLY_METHODS].sort(),
+  );
+  const thirdNodeTls = tlsOptionsOf(await certificateOf(clusterCa, 3));
+  expect(deniedMethods(await callEveryMethod(thirdNodeTls, { pid: (3 << 16) + 100, from: 3 }))).toEqual([]);
+  expect(reachedHandlers.length).toBeGreaterThan(METHODS.length); // the doors that are open do lead somewhere
 });
 
 test('the agent of a user without root is heard about his own things, in his name', async () => {
-  const fifth = shown(await certificateOf(ours, 5, now, { owner: ALICE }));
+  const rootlessTls = tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner: ALICE }));
   for (const from of [5, 3]) {
-    const answers = await tryAll(fifth, { pid: (from << 16) + 100, from });
-    expect(refusedIn(answers).sort()).toEqual(CALLS.filter((name) => !FOR_USERS.includes(name)).sort());
+    const answers = await callEveryMethod(rootlessTls, { pid: (from << 16) + 100, from });
+    expect(deniedMethods(answers).sort()).toEqual(
+      METHODS.filter((name) => !ROOTLESS_METHODS.includes(name)).sort(),
+    );
   }
-  expect(reached).toContain('migrations.migrate');
+  expect(reachedHandlers).toContain('migrations.migrate');
   expect(actors).toEqual([
     { ...ALICE, pid: 0 },
     { ...ALICE, pid: 0 },
   ]); // it said root
-  await tryAll(shown(await certificateOf(ours, 2)), { pid: 2 << 16, from: 2 });
+  await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 2)), { pid: 2 << 16, from: 2 });
   expect(actors.at(-1)).toEqual({ uid: 0, gid: 0, pid: 1 }); // a machine knows its callers
 });
 
 test('a host is heard about itself and the programs that it was sent, and has no say in anything else', async () => {
-  const host = shown(await certificateOf(ours, HOST, now, { isHost: true }));
-  const refusedTo = async (pid: number): Promise<string[]> =>
-    refusedIn(await tryAll(host, { pid, from: HOST })).sort();
-  const refused = (heard: readonly string[]): string[] =>
-    CALLS.filter((name) => !heard.includes(name)).sort();
-  expect(await refusedTo(ITS_GUEST)).toEqual(refused([...FOR_HOSTS, ...OF_GUESTS]));
+  const host = tlsOptionsOf(await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }));
+  const deniedMethodsFor = async (pid: number): Promise<string[]> =>
+    deniedMethods(await callEveryMethod(host, { pid, from: UNTRUSTED_NODE })).sort();
+  const refused = (allowed: readonly string[]): string[] =>
+    METHODS.filter((name) => !allowed.includes(name)).sort();
+  expect(await deniedMethodsFor(GUEST_PID)).toEqual(refused([...UNTRUSTED_METHODS, ...GUEST_METHODS]));
   // of its own, and of others that run elsewhere
-  for (const pid of [(HOST << 16) + 100, (1 << 16) + 101])
-    expect(await refusedTo(pid)).toEqual(refused(FOR_HOSTS));
-  expect(refusedIn(await tryAll(host, { pid: ITS_GUEST, from: 2 }))).toContain('Steal');
-  const session = visit(port, host);
-  const says = async (name: string, said: object): Promise<boolean> =>
-    (await ask(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize(said))).status !==
-    REFUSED;
+  for (const pid of [(UNTRUSTED_NODE << 16) + 100, (1 << 16) + 101])
+    expect(await deniedMethodsFor(pid)).toEqual(refused(UNTRUSTED_METHODS));
+  expect(deniedMethods(await callEveryMethod(host, { pid: GUEST_PID, from: 2 }))).toContain('Steal');
+  const session = openSession(port, host);
+  const isAccepted = async (name: string, request: object): Promise<boolean> =>
+    (await callUnary(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize(request)))
+      .status !== PERMISSION_DENIED;
   const migrate = { actor: { uid: 0, gid: 0, pid: 0 } };
   expect([
-    await says('Migrate', { ...migrate, pid: ITS_GUEST, target: 'home' }),
-    await says('Migrate', { ...migrate, pid: ITS_GUEST, target: '2' }),
-    await says('Migrate', { ...migrate, pid: ITS_GUEST + 1, target: 'home' }),
-    await says('Reserve', { from: HOST, pid: ITS_GUEST, purpose: 'move' }),
-    await says('Reserve', { from: HOST, pid: ITS_GUEST, purpose: 'birth' }),
-    await says('ViewFile', { pid: 1, name: 'limits' }),
-    await says('ViewFile', { pid: 1, name: 'environ' }),
-    await says('View', { kinds: ['threads', 'environ'] }),
-    await says('Scheduler', { settings: [{ name: 'speed', value: '9' }] }),
+    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID, target: 'home' }),
+    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID, target: '2' }),
+    await isAccepted('Migrate', { ...migrate, pid: GUEST_PID + 1, target: 'home' }),
+    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'move' }),
+    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'birth' }),
+    await isAccepted('ProcFile', { pid: 1, name: 'limits' }),
+    await isAccepted('ProcFile', { pid: 1, name: 'environ' }),
+    await isAccepted('ProcView', { kinds: ['threads', 'environ'] }),
+    await isAccepted('Scheduler', { settings: [{ name: 'speed', value: '9' }] }),
   ]).toEqual([true, false, false, true, false, true, false, false, false]);
   session.destroy();
 });
 
 test('of each call he may have so many open by way of his agents, and those that are given up do not count', async () => {
-  const credentials = shown(await certificateOf(ours, 5, now, { owner: ALICE }));
-  const [first, second] = [visit(port, credentials), visit(port, credentials)];
-  const askAbout = (session: ClientHttp2Session, name: string, pid: number): Promise<Answer> =>
-    ask(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize({ pid }));
-  const waiting = Array.from({ length: MOST_OF_A_USER }, () => askAbout(first, 'Await', NEVER_ENDS));
-  expect(await askAbout(first, 'Await', 1)).toMatchObject({
-    status: TOO_MUCH,
+  const credentials = tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner: ALICE }));
+  const [first, second] = [openSession(port, credentials), openSession(port, credentials)];
+  const callWithPid = (session: ClientHttp2Session, name: string, pid: number): Promise<RpcStatus> =>
+    callUnary(session, `/krg.Peer/${name}`, methodsOf('Peer')[name]!.requestSerialize({ pid }));
+  const waiting = Array.from({ length: MAX_CONNECTIONS_PER_USER }, () =>
+    callWithPid(first, 'AwaitExit', HANGING_PID),
+  );
+  expect(await callWithPid(first, 'AwaitExit', 1)).toMatchObject({
+    status: RESOURCE_EXHAUSTED,
     details: expect.stringContaining('the most at a time') as string,
   });
-  expect(await askAbout(second, 'Await', 1)).toMatchObject({ status: TOO_MUCH });
-  expect(await askAbout(second, 'Why', 1)).not.toMatchObject({ status: TOO_MUCH });
+  expect(await callWithPid(second, 'AwaitExit', 1)).toMatchObject({ status: RESOURCE_EXHAUSTED });
+  expect(await callWithPid(second, 'Why', 1)).not.toMatchObject({ status: RESOURCE_EXHAUSTED });
   first.destroy();
   expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual(waiting.map(() => 'closed'));
-  while ((await askAbout(second, 'Await', 1)).status === TOO_MUCH); // until the server has heard of it
+  while ((await callWithPid(second, 'AwaitExit', 1)).status === RESOURCE_EXHAUSTED); // until the server has heard of it
   second.destroy();
 });
 
 test('a host has so many questions open at a time, over all its connections', async () => {
-  const credentials = shown(await certificateOf(ours, HOST, now, { isHost: true }));
-  const sessions = [visit(port, credentials), visit(port, credentials)] as const;
-  const askAbout = (index: number, pid: number): Promise<Answer> =>
-    ask(
+  const credentials = tlsOptionsOf(
+    await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }),
+  );
+  const sessions = [openSession(port, credentials), openSession(port, credentials)] as const;
+  const callWithPid = (index: number, pid: number): Promise<RpcStatus> =>
+    callUnary(
       sessions[index % 2 === 0 ? 0 : 1],
       '/krg.Peer/Why',
       methodsOf('Peer')['Why']!.requestSerialize({ pid }),
     );
-  for (let count = 0; count < 2 * MOST_OPEN; count += 1) void askAbout(count, NEVER_ENDS);
-  while ((await askAbout(0, 1)).status !== TOO_MUCH);
+  for (let count = 0; count < 2 * MAX_OPEN_CALLS; count += 1) void callWithPid(count, HANGING_PID);
+  while ((await callWithPid(0, 1)).status !== RESOURCE_EXHAUSTED);
   sessions[0].destroy();
-  while ((await askAbout(1, 1)).status === TOO_MUCH);
+  while ((await callWithPid(1, 1)).status === RESOURCE_EXHAUSTED);
   sessions[1].destroy();
 });
 
@@ -383,32 +414,35 @@ test.each<[string, Owner]>([
   ['root', { uid: 0, gid: 1001 }],
   ["root's group", { uid: 1000, gid: 0 }],
   ['the user that setuid(2) takes for none', { uid: 2 ** 32 - 1, gid: 1001 }],
-])('a certificate for the tasks of %s lets in nobody', async (_who, owner) => {
+])('a certificate for the tasks of %s lets in nobody', async (_label, owner) => {
   expect(
-    await tryAll(shown(await certificateOf(ours, 5, now, { owner })), { pid: 5 << 16, from: 5 }),
-  ).toEqual(all(CALLS, 'closed'));
+    await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner })), {
+      pid: 5 << 16,
+      from: 5,
+    }),
+  ).toEqual(withStatus(METHODS, 'closed'));
 });
 
 test('a task that it sends has the rights of its user, and it takes those of nobody else', () => {
   const start = { pid: alias(5, 100), uid: 0, gid: 0, file: 'x.ts' };
-  expect(inNameOf(ALICE, { kind: 'prepare', start })).toEqual({
+  expect(withOwnerIdentity(ALICE, { kind: 'prepare', start })).toEqual({
     kind: 'prepare',
     start: { ...start, ...ALICE, rights: [] },
   });
-  expect(inNameOf(ALICE, { kind: 'due', start: null })).toEqual({ kind: 'due', start: null });
-  expect(whyNoTask({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();
+  expect(withOwnerIdentity(ALICE, { kind: 'due', start: null })).toEqual({ kind: 'due', start: null });
+  expect(taskDenialReason({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();
   for (const uid of [0, 1001])
-    expect(whyNoTask({ start: { pid: alias(2, 100), uid } }, 2, ALICE)).toBe(
+    expect(taskDenialReason({ start: { pid: alias(2, 100), uid } }, 2, ALICE)).toBe(
       'it hosts the tasks of user 1000 alone',
     );
-  const may = (uid: number, own?: Owner): boolean => isHis({ uid, gid: uid, pid: 0 }, own);
-  expect([may(1000, ALICE), may(0, ALICE), may(1001, ALICE), isHis(null, ALICE), may(1001)]).toEqual([
-    true,
-    true,
-    false,
-    false,
-    true,
-  ]);
+  const isPermitted = (uid: number, own?: Owner): boolean => isOwnerOrRoot({ uid, gid: uid, pid: 0 }, own);
+  expect([
+    isPermitted(1000, ALICE),
+    isPermitted(0, ALICE),
+    isPermitted(1001, ALICE),
+    isOwnerOrRoot(null, ALICE),
+    isPermitted(1001),
+  ]).toEqual([true, true, false, false, true]);
 });
 
 test.each<[string, { start?: { pid: number } }, number, boolean]>([
@@ -417,59 +451,67 @@ test.each<[string, { start?: { pid: number } }, number, boolean]>([
   ['another node', { start: { pid: (2 << 16) + 100 } }, 3, false],
   ['a node that says more of one that has begun', {}, 3, true],
   ['no node', {}, 0, false],
-])('a task begins on the word of its home: %s', (_who, said, caller, isHeard) => {
-  expect(whyNoTask(said, caller) === undefined).toBe(isHeard);
+])('a task begins on the word of its home: %s', (_label, request, caller, expected) => {
+  expect(taskDenialReason(request, caller) === undefined).toBe(expected);
 });
 
 test('a host has no task begin', () => {
   const start = { pid: (5 << 16) + 100 };
-  expect(whyNoTask({ start }, 5, undefined, { isHost: true })).toBe(
+  expect(taskDenialReason({ start }, 5, undefined, { isUntrusted: true })).toBe(
     'node 5 is a host, which sends nothing to others',
   );
 });
 
 test('what only the tools of a node may ask is not served to nodes at all', async () => {
-  const second = shown(await certificateOf(ours, 2));
-  expect(await tryAll(second, { pid: 2 << 16, from: 2 }, 'Local')).toEqual(
-    all(Object.keys(methodsOf('Local')), NO_SUCH_CALL),
+  const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
+  expect(await callEveryMethod(second, { pid: 2 << 16, from: 2 }, 'Local')).toEqual(
+    withStatus(Object.keys(methodsOf('Local')), UNIMPLEMENTED),
   );
-  expect(reached).toEqual([]);
+  expect(reachedHandlers).toEqual([]);
 });
 
 test.each<[string, MemberKind]>([
   ['the agent of a user', { owner: ALICE }],
-  ['a host', { isHost: true }],
-])('%s joins no streams at all', async (_who, kind) => {
-  const own = await certificateOf(ours, 5, now, kind);
-  const tls = { ca: Buffer.from(ours.certPem), cert: Buffer.from(own.certPem), key: Buffer.from(own.keyPem) };
+  ['a host', { isUntrusted: true }],
+])('%s joins no streams at all', async (_label, kind) => {
+  const own = await certificateOf(clusterCa, 5, now, kind);
+  const tls = {
+    ca: Buffer.from(clusterCa.certPem),
+    cert: Buffer.from(own.certPem),
+    key: Buffer.from(own.keyPem),
+  };
   const relay = RelaySocket.join({ id: 1, address: '127.0.0.1', port }, tls, {
     pid: (5 << 16) + 100,
-    incarnation: 1,
+    generation: 1,
   });
-  const heard: unknown[] = [];
-  relay.on('frame', (frame) => heard.push(frame));
+  const allowed: unknown[] = [];
+  relay.on('frame', (frame) => allowed.push(frame));
   await new Promise<void>((resolve) => {
     relay.once('close', () => resolve());
   });
   relay.close();
-  expect([heard, reached]).toEqual([[], []]);
+  expect([allowed, reachedHandlers]).toEqual([[], []]);
 });
 
 test('the streams of a unit are for its home alone', async () => {
-  const own = await certificateOf(ours, 2);
-  const tls = { ca: Buffer.from(ours.certPem), cert: Buffer.from(own.certPem), key: Buffer.from(own.keyPem) };
+  const own = await certificateOf(clusterCa, 2);
+  const tls = {
+    ca: Buffer.from(clusterCa.certPem),
+    cert: Buffer.from(own.certPem),
+    key: Buffer.from(own.keyPem),
+  };
   const relay = RelaySocket.join({ id: 1, address: '127.0.0.1', port }, tls, {
     pid: (3 << 16) + 100,
-    incarnation: 1,
+    generation: 1,
   });
   const frame = await new Promise<Parameters<typeof readRefused>[0]>((resolve) => {
     relay.once('frame', resolve);
   });
   expect(frame.type).toBe(FRAME.refused);
   expect(readRefused(frame)).toEqual({
-    gone: false,
-    sentence: 'only the home of 196708 may join it, not node 2',
+    permanent: false,
+    message: 'only the home of 196708 may join it, not node 2',
   });
-  expect(reached).toEqual([]);
+  expect(reachedHandlers).toEqual([]);
   relay.close();
 });

@@ -18,7 +18,7 @@ import { RelaySocket } from '../../../../agent/cluster/relay-socket';
 import type { TlsFiles } from '../../../../agent/cluster/peer-client';
 
 const now = new Date();
-const UNIT = { pid: 65602, incarnation: 3 };
+const TREE_REF = { pid: 65602, generation: 3 };
 
 async function tlsOf(
   authority: Awaited<ReturnType<typeof createAuthority>>,
@@ -32,32 +32,32 @@ async function tlsOf(
   return { ca: Buffer.from(authority.certPem), cert: Buffer.from(certPem), key: Buffer.from(keyPem) };
 }
 
-async function next(relay: RelaySocket, event: 'frame' | 'close'): Promise<ReceivedFrame> {
+async function nextEvent(relay: RelaySocket, event: 'frame' | 'close'): Promise<ReceivedFrame> {
   return (await once(relay as unknown as EventEmitter, event))[0] as ReceivedFrame;
 }
 
 describe('over TLS', () => {
   const port = 20_000 + (process.pid % 20_000);
   const kinds: string[] = [];
-  let home: TlsFiles, host: TlsFiles, stranger: TlsFiles, listener: PeerListener;
-  let taken: RelaySocket | undefined;
+  let home: TlsFiles, remote: TlsFiles, foreignTls: TlsFiles, listener: PeerListener;
+  let accepted: RelaySocket | undefined;
 
   beforeAll(async () => {
     const authority = await createAuthority('a cluster', now);
-    [home, host] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
-    stranger = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: host.ca };
-    listener = await listenForPeers('127.0.0.1', port, host, undefined, {
+    [home, remote] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
+    foreignTls = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: remote.ca };
+    listener = await listenForPeers('127.0.0.1', port, remote, undefined, {
       call: () => kinds.push('call'),
       relay: (socket) => {
         kinds.push('relay');
-        taken = new RelaySocket(socket);
-        taken.on('frame', (frame) =>
-          taken?.send(
+        accepted = new RelaySocket(socket);
+        accepted.on('frame', (frame) =>
+          accepted?.send(
             FRAME.refused,
-            encodeRefused(true, `no ${readJoin(frame).pid}.${readJoin(frame).incarnation}`),
+            encodeRefused(true, `no ${readJoin(frame).pid}.${readJoin(frame).generation}`),
           ),
         );
-        taken.on('frame', () => taken?.finish());
+        accepted.on('frame', () => accepted?.finish());
       },
     });
   });
@@ -65,32 +65,32 @@ describe('over TLS', () => {
   afterAll(() => listener.close());
 
   test('a home names the unit, and hears why it is refused before the relay closes', async () => {
-    const relay = RelaySocket.join({ id: 2, address: '127.0.0.1', port }, home, UNIT);
-    expect(readRefused(await next(relay, 'frame'))).toEqual({ gone: true, sentence: 'no 65602.3' });
-    await next(relay, 'close');
+    const relay = RelaySocket.join({ id: 2, address: '127.0.0.1', port }, home, TREE_REF);
+    expect(readRefused(await nextEvent(relay, 'frame'))).toEqual({ permanent: true, message: 'no 65602.3' });
+    await nextEvent(relay, 'close');
     expect(kinds).toEqual(['relay']);
   });
 
   test.each([
     [
       'whoever has no certificate of the cluster',
-      () => RelaySocket.join({ id: 2, address: '127.0.0.1', port }, stranger, UNIT),
+      () => RelaySocket.join({ id: 2, address: '127.0.0.1', port }, foreignTls, TREE_REF),
     ],
     [
       'a node that is not the one that was meant',
-      () => RelaySocket.join({ id: 7, address: '127.0.0.1', port }, home, UNIT),
+      () => RelaySocket.join({ id: 7, address: '127.0.0.1', port }, home, TREE_REF),
     ],
-  ])('%s is not joined', async (_who, join) => {
+  ])('%s is not joined', async (_label, join) => {
     const frames: ReceivedFrame[] = [];
     const relay = join();
     relay.on('frame', (frame) => frames.push(frame));
-    await next(relay, 'close');
+    await nextEvent(relay, 'close');
     expect(frames).toEqual([]);
   });
 });
 
 describe('a silent relay', () => {
-  let server: ReturnType<typeof createPlainServer>, far: Socket, relay: RelaySocket;
+  let server: ReturnType<typeof createPlainServer>, peerSocket: Socket, relay: RelaySocket;
 
   beforeEach(async () => {
     jest.useFakeTimers({
@@ -106,40 +106,40 @@ describe('a silent relay', () => {
     });
     server = createPlainServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
-    const near = connect((server.address() as AddressInfo).port, '127.0.0.1');
-    [[far]] = (await Promise.all([once(server, 'connection'), once(near, 'connect')])) as unknown as [
-      [Socket],
-      unknown,
-    ];
-    relay = new RelaySocket(near as TLSSocket);
+    const localSocket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+    [[peerSocket]] = (await Promise.all([
+      once(server, 'connection'),
+      once(localSocket, 'connect'),
+    ])) as unknown as [[Socket], unknown];
+    relay = new RelaySocket(localSocket as TLSSocket);
   });
 
   afterEach(() => {
     jest.useRealTimers();
-    far.destroy();
+    peerSocket.destroy();
     relay.close();
     server.close();
   });
 
-  async function pingHeard(): Promise<void> {
+  async function expectPing(): Promise<void> {
     jest.advanceTimersByTime(5000);
-    expect(new FrameReader().push((await once(far, 'data'))[0] as Buffer).map(({ type }) => type)).toEqual([
-      FRAME.ping,
-    ]);
+    expect(
+      new FrameReader().push((await once(peerSocket, 'data'))[0] as Buffer).map(({ type }) => type),
+    ).toEqual([FRAME.ping]);
   }
 
   test('is closed when a ping is not answered', async () => {
-    await pingHeard();
+    await expectPing();
     jest.advanceTimersByTime(3000);
-    await next(relay, 'close');
+    await nextEvent(relay, 'close');
   });
 
   test('stays when it is', async () => {
-    await pingHeard();
-    far.write(encodeFrame(FRAME.pong));
-    await next(relay, 'frame');
+    await expectPing();
+    peerSocket.write(encodeFrame(FRAME.pong));
+    await nextEvent(relay, 'frame');
     jest.advanceTimersByTime(3000);
-    await pingHeard();
+    await expectPing();
     expect(relay.closed).toBe(false);
   });
 });

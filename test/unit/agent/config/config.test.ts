@@ -6,21 +6,21 @@ const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
 const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
 const PEER = '[[peers]]\nid = 2\nname = "n2"\naddress = "10.77.0.2"\n';
 
-function parsed(toml: string): Config {
+function parseOrThrow(toml: string): Config {
   const result = parseConfig(toml, 'krg.toml');
-  if (!result.ok) throw new Error(result.error.sentence);
+  if (!result.ok) throw new Error(result.error.message);
   return result.value;
 }
 
-function sentence(toml: string): string {
+function errorMessageOf(toml: string): string {
   const result = parseConfig(toml, 'krg.toml');
   if (result.ok) throw new Error('it was accepted');
   expect(result.error.kind).toBe('bad-input');
-  return result.error.sentence;
+  return result.error.message;
 }
 
 test('what is left out has its default', () => {
-  expect(parsed(NODE + TLS)).toEqual({
+  expect(parseOrThrow(NODE + TLS)).toEqual({
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],
@@ -44,7 +44,7 @@ test('what is left out has its default', () => {
 });
 
 test('what is given is taken', () => {
-  const config = parsed(
+  const config = parseOrThrow(
     `${NODE}port = 1\n${TLS}${PEER}port = 2\n[paths]\nstate = "/s"\nlib = "/l"\n[criu]\ncommand = "/c"\n[balance]\nenabled = false\ninterval_ms = 100\nspeed = 0.5\npolicy = "mosix"\nperson = "no"\nperson_factor = 2\nmax_guests = 4\n[limits]\nhost_lost_s = 5\n[rooms]\nhidden = ["/a", "~/b"]\n[move]\nmode = "copy"\npostcopy = "never"\npostcopy_min_mib = 64\n`,
   );
   expect(config.node.port).toBe(1);
@@ -67,8 +67,8 @@ test('what is given is taken', () => {
 });
 
 test('what is rendered is read back as it was', () => {
-  const config = parsed(NODE + TLS + PEER);
-  expect(parsed(renderConfig(config))).toEqual(config);
+  const config = parseOrThrow(NODE + TLS + PEER);
+  expect(parseOrThrow(renderConfig(config))).toEqual(config);
 });
 
 test.each([
@@ -130,7 +130,7 @@ test.each([
     `${NODE}id = 2\n${TLS}`,
     'krg.toml: line 5, column 1 is not TOML: trying to redefine an already defined table or value',
   ],
-])('%j is refused', (toml, wanted) => {
+])('%j is refused', (toml, expected) => {
   // key-lines.test.ts has the lines
-  expect(sentence(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ')).toBe(wanted);
+  expect(errorMessageOf(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ')).toBe(expected);
 });

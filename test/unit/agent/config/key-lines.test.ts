@@ -1,15 +1,15 @@
 // The lines of keys, what can change while the agent runs, and that every default has its reason.
 import { parseConfig, type Config } from '../../../../agent/config/config';
-import { applyLive, changesBetween, flatten, sayChange } from '../../../../agent/config/diff';
+import { applyReloadable, changesBetween, flatten, describeChange } from '../../../../agent/config/diff';
 import { keyLines, lineOf } from '../../../../agent/config/key-lines';
 import { defaultReason } from '../../../../agent/config/defaults';
 
 const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
 const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
 
-function parsed(toml: string): Config {
+function parseOrThrow(toml: string): Config {
   const result = parseConfig(toml, 'krg.toml');
-  if (!result.ok) throw new Error(result.error.sentence);
+  if (!result.ok) throw new Error(result.error.message);
   return result.value;
 }
 
@@ -59,37 +59,39 @@ test.each([
     `${NODE}${TLS}[[peers]]\nid = 2\nname = "b"\naddress = "b"\n[[peers]]\nid = 2\nname = "c"\naddress = "c"\n`,
     'line 14: peers[1].id is 2, which another peer has',
   ],
-])('an error names the line: %#', (toml, wanted) => {
+])('an error names the line: %#', (toml, expected) => {
   expect(parseConfig(toml, 'krg.toml')).toMatchObject({
     ok: false,
-    error: { sentence: `krg.toml: ${wanted}` },
+    error: { message: `krg.toml: ${expected}` },
   });
 });
 
 test('every default has a reason', () => {
-  const config = parsed(`${NODE}${TLS}[metrics]\n`);
-  const given = ['node.id', 'node.name', 'node.address', 'tls.ca', 'tls.cert', 'tls.key'];
+  const config = parseOrThrow(`${NODE}${TLS}[metrics]\n`);
+  const requiredKeys = ['node.id', 'node.name', 'node.address', 'tls.ca', 'tls.cert', 'tls.key'];
   expect(
-    [...flatten(config).keys()].filter((key) => !given.includes(key) && defaultReason(key) === undefined),
+    [...flatten(config).keys()].filter(
+      (key) => !requiredKeys.includes(key) && defaultReason(key) === undefined,
+    ),
   ).toEqual([]);
 });
 
 test('what can change while the agent runs changes in place, the rest is said to wait', () => {
-  const running = parsed(`${NODE}${TLS}[balance]\nspeed = 2\n`);
+  const running = parseOrThrow(`${NODE}${TLS}[balance]\nspeed = 2\n`);
   const { balance } = running;
   const changes = changesBetween(
     running,
-    parsed(
+    parseOrThrow(
       `${NODE}port = 7000\n${TLS}[balance]\nenabled = false\n[move]\nmode = "copy"\n[[peers]]\nid = 2\nname = "b"\naddress = "b"\n`,
     ),
   );
   expect(
     changes
-      .filter(({ isLive }) => isLive)
+      .filter(({ isReloadable }) => isReloadable)
       .map(({ key }) => key)
       .sort(),
   ).toEqual(['balance.enabled', 'balance.speed', 'move.mode']);
-  applyLive(running, changes);
+  applyReloadable(running, changes);
   expect(running.balance).toBe(balance); // who has it sees it
   expect([balance.enabled, 'speed' in balance, running.move.mode, running.node.port, running.peers]).toEqual([
     false,
@@ -98,8 +100,8 @@ test('what can change while the agent runs changes in place, the rest is said to
     7700,
     [],
   ]);
-  expect(changes.map(sayChange)).toContain(
+  expect(changes.map(describeChange)).toContain(
     'node.port is 7000 instead of 7700 in the file: that takes effect when krgd is started anew',
   );
-  expect(changes.map(sayChange)).toContain('balance.speed is nothing instead of 2');
+  expect(changes.map(describeChange)).toContain('balance.speed is nothing instead of 2');
 });

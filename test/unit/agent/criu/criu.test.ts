@@ -7,7 +7,7 @@ import {
   deletedFileReason,
   dumpRequest,
   firstError,
-  isOlder,
+  isOlderVersion,
   restoreRequest,
 } from '../../../../agent/criu/criu';
 import { decodeCriuResponse } from '../../../../agent/criu/rpc';
@@ -32,10 +32,10 @@ test('a failure is explained by the first error line, without time stamp and sou
 
 test('a CRIU that did not answer once is asked again after a minute, one that did is not', () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
-  const [program, answer] = [join(directory, 'criu'), join(directory, 'answer')];
-  writeFileSync(program, `#!/bin/sh\ncat ${answer}\n`, { mode: 0o755 });
+  const [program, response] = [join(directory, 'criu'), join(directory, 'answer')];
+  writeFileSync(program, `#!/bin/sh\ncat ${response}\n`, { mode: 0o755 });
   expect(criuVersion(program, 0)).toBeUndefined();
-  writeFileSync(answer, 'Version: 4.2.1\n');
+  writeFileSync(response, 'Version: 4.2.1\n');
   expect(criuVersion(program, 59_000)).toBeUndefined();
   expect(criuVersion(program, 60_000)).toBe('4.2.1');
   rmSync(directory, { recursive: true });
@@ -61,9 +61,9 @@ function optionsOf(request: Buffer): Buffer {
   return bytesIn(request, 2) ?? Buffer.alloc(0);
 }
 
-function texts(message: Buffer, wanted: number): string[] {
+function stringFields(message: Buffer, fieldNumber: number): string[] {
   return fieldsOf(message)
-    .filter(({ number }) => number === wanted)
+    .filter(({ number }) => number === fieldNumber)
     .map(({ value }) => String(value));
 }
 
@@ -74,7 +74,7 @@ test('dump names every channel as external, once, and never lets CRIU thaw or pl
     { kind: 'pipe', key: 'pipe:[1]' },
     { kind: 'file', key: '/f' },
   ] as const;
-  const request = dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels, locked: false });
+  const request = dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels, hasFileLocks: false });
   expect(numberIn(request, 1)).toBe(1);
   const options = optionsOf(request);
   expect(
@@ -82,18 +82,20 @@ test('dump names every channel as external, once, and never lets CRIU thaw or pl
       numberIn(options, field),
     ),
   ).toEqual([7, 1, 1, 0, 256 << 20]);
-  expect([FIELD.freezeCgroup, FIELD.imagesDir].flatMap((field) => texts(options, field))).toEqual([
+  expect([FIELD.freezeCgroup, FIELD.imagesDir].flatMap((field) => stringFields(options, field))).toEqual([
     '/c',
     '/i',
   ]);
-  expect(texts(options, FIELD.external)).toEqual(['pipe:[1]', 'tty[8803:1a]']);
+  expect(stringFields(options, FIELD.external)).toEqual(['pipe:[1]', 'tty[8803:1a]']);
   expect(numberIn(options, FIELD.fileLocks)).toBeUndefined();
 });
 
 test('CRIU is told of file locks at the dump, and takes those that are in the images', () => {
   expect(
     numberIn(
-      optionsOf(dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], locked: true })),
+      optionsOf(
+        dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], hasFileLocks: true }),
+      ),
       FIELD.fileLocks,
     ),
   ).toBe(1);
@@ -141,9 +143,9 @@ test.each([
   ['08011000', false],
   ['08011000420474657874', false],
 ])('an answer %s: %s', (hex, success) => {
-  const answer = Buffer.from(hex, 'hex');
-  if (hex.endsWith('18')) expect(() => decodeCriuResponse(answer)).toThrow();
-  else expect(decodeCriuResponse(answer)).toEqual({ type: 1, success });
+  const response = Buffer.from(hex, 'hex');
+  if (hex.endsWith('18')) expect(() => decodeCriuResponse(response)).toThrow();
+  else expect(decodeCriuResponse(response)).toEqual({ type: 1, success });
 });
 
 test.each([
@@ -153,8 +155,8 @@ test.each([
   ['3.17.1', '4.0', true],
   ['4.2.1', '4.2.1', false],
   ['4.2.1', '', false],
-])('criu %s is older than %s: %s', (here, there, older) => {
-  expect(isOlder(here, there)).toBe(older);
+])('criu %s is older than %s: %s', (localVersion, remoteVersion, expected) => {
+  expect(isOlderVersion(localVersion, remoteVersion)).toBe(expected);
 });
 
 test('a deleted file travels when it is small and has no other name', () => {

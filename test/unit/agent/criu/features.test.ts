@@ -8,11 +8,11 @@ test('a CRIU that was too slow once is asked again', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-features-'));
   const program = join(directory, 'criu');
   writeFileSync(program, '#!/bin/sh\n[ -e "$0.was" ] || { : > "$0.was"; exec sleep 60; }\n', { mode: 0o755 });
-  const said: string[] = [];
-  const journal = { add: (_kind: string, sentence: string) => void said.push(sentence) };
-  const features = new CriuFeatures([program], journal, ['false'], { answerMs: 1000, againMs: 10 });
-  await features.look();
+  const journalLines: string[] = [];
+  const journal = { add: (_kind: string, message: string) => void journalLines.push(message) };
+  const features = new CriuFeatures([program], journal, ['false'], { timeoutMs: 1000, retryMs: 10 });
+  await features.probe();
   expect(features.has(DIRTY_TRACKING)).toBe(true);
-  expect(said).toEqual(['memory can be sent ahead of a move (pre-copy)']);
+  expect(journalLines).toEqual(['memory can be sent ahead of a move (pre-copy)']);
   rmSync(directory, { recursive: true });
 });

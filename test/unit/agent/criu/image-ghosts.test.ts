@@ -9,7 +9,7 @@ import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
 const USER = { uid: 1000, gid: 100, groups: [27] };
-const NONE = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 let directory: string;
 
 beforeEach(() => {
@@ -22,15 +22,15 @@ afterEach(() => {
 const message = (...values: number[]): Buffer =>
   Buffer.from(
     values
-      .reduce((writer, value, at) => writer.uint32((at + 1) << 3).uint32(value), Writer.create())
+      .reduce((writer, value, index) => writer.uint32((index + 1) << 3).uint32(value), Writer.create())
       .finish(),
   );
 const image = (...messages: Buffer[]): Buffer =>
   imageOf(
     HEADER,
-    messages.map((one) => ({ message: one, raw: NONE })),
+    messages.map((encoded) => ({ message: encoded, raw: EMPTY })),
   );
-const file = (id: number, name: string): Buffer => {
+const fileEntry = (id: number, name: string): Buffer => {
   const entry = Writer.create()
     .uint32(8)
     .uint32(id)
@@ -46,9 +46,12 @@ const file = (id: number, name: string): Buffer => {
 };
 
 /** Images of files with these names, all but the first ghosts; `owner`: uid, gid, mode of each ghost. */
-function write(names: readonly string[], owner: readonly [number, number, number]): void {
-  const ghosts = names.slice(1).map((_name, at) => at + 2);
-  writeFileSync(join(directory, 'files.img'), image(...names.map((name, at) => file(at + 1, name))));
+function writeImages(readNames: readonly string[], owner: readonly [number, number, number]): void {
+  const ghosts = readNames.slice(1).map((_name, index) => index + 2);
+  writeFileSync(
+    join(directory, 'files.img'),
+    image(...readNames.map((name, index) => fileEntry(index + 1, name))),
+  );
   writeFileSync(join(directory, 'remap-fpath.img'), image(...ghosts.map((id) => message(id, id + 14, 1))));
   for (const id of ghosts)
     writeFileSync(
@@ -57,16 +60,16 @@ function write(names: readonly string[], owner: readonly [number, number, number
     );
 }
 
-const names = (): string[] =>
+const readNames = (): string[] =>
   entriesOf(readFileSync(join(directory, 'files.img'))).map((entry) =>
-    String(bytesIn(bytesIn(entry.message, 3) ?? NONE, 6)),
+    String(bytesIn(bytesIn(entry.message, 3) ?? EMPTY, 6)),
   );
-const ghost = (id: string): Buffer => readFileSync(join(directory, `ghost-file-${id}.img`));
+const readGhost = (id: string): Buffer => readFileSync(join(directory, `ghost-file-${id}.img`));
 
 test('each ghost gets a name that nobody could know, where nobody can exchange it', async () => {
-  write(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
+  writeImages(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
   expect(await renameGhosts(directory, null)).toBeUndefined();
-  const first = names();
+  const first = readNames();
   expect(first).toEqual([
     '/home/a/kept',
     expect.stringMatching(/^\/var\/tmp\/krg-[0-9a-f]{16}-16$/),
@@ -74,16 +77,16 @@ test('each ghost gets a name that nobody could know, where nobody can exchange i
     expect.stringMatching(/^\/tmp\/krg-[0-9a-f]{16}-18$/),
   ]);
   await renameGhosts(directory, null);
-  expect(names()[1]).not.toBe(first[1]); // images can be restored again
+  expect(readNames()[1]).not.toBe(first[1]); // images can be restored again
 });
 
 test("what a user's CRIU makes anew is the user's, with the same contents", async () => {
-  write(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o100755]);
+  writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o100755]);
   expect(await renameGhosts(directory, USER)).toBeUndefined();
-  const head = ghost('10').subarray(12, 12 + ghost('10').readUInt32LE(8));
+  const head = readGhost('10').subarray(12, 12 + readGhost('10').readUInt32LE(8));
   expect([1, 2, 3].map((field) => numberIn(head, field))).toEqual([1000, 100, 0o100755]);
   expect(
-    ghost('10')
+    readGhost('10')
       .subarray(12 + head.length)
       .toString(),
   ).toBe('contents');
@@ -96,10 +99,10 @@ test.each([
   ['of one of his groups', [0, 27, 0o100640], true],
   ['closed to one of his groups alone', [0, 27, 0o100604], false],
   ["a directory of root's, which is empty", [0, 0, 0o040700], true],
-] as const)('contents are given to whom they are readable: %s', async (_what, owner, isGiven) => {
-  write(['/x', '/root/secret'], owner);
+] as const)('contents are given to whom they are readable: %s', async (_label, owner, isReadable) => {
+  writeImages(['/x', '/root/secret'], owner);
   const refusal = await renameGhosts(directory, USER);
-  expect(refusal).toEqual(isGiven ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
+  expect(refusal).toEqual(isReadable ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
 });
 
 test('without ghosts nothing is looked at', async () => {

@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { makeEager, withEagerPages } from '../../../../agent/criu/image-pagemaps';
+import { clearLazyFlags, withEagerPages } from '../../../../agent/criu/image-pagemaps';
 import { entriesOf, imageOf, numberIn } from '../../../../agent/criu/image-format';
 
 // A head (pages_id), then entries: vaddr, compat_nr_pages, flags, nr_pages.
@@ -51,7 +51,7 @@ test('all pagemaps of a directory are made eager, and no other file is touched',
   try {
     for (const name of ['pagemap-7.img', 'pagemap-shmem-1.img', 'pages-1.img'])
       writeFileSync(join(directory, name), pagemap([0x08, 1], ENTRY(6, 3)));
-    makeEager(directory);
+    clearLazyFlags(directory);
     const flags = ['pagemap-7.img', 'pagemap-shmem-1.img', 'pages-1.img'].map(
       (name) => flagsOf(readFileSync(join(directory, name)))[1],
     );

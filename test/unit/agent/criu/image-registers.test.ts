@@ -33,6 +33,6 @@ test('only the registers asked for change in a core image, and all 64 bits of th
   );
   expect(changed).toEqual(coreImage(7n, (1n << 46n) - 2n));
   expect(withRegisters(changed, () => ({ ax: EINTR, ip: 1n << 46n }))).toEqual(coreImage(EINTR, 1n << 46n));
-  const same = coreImage(0n, 5n);
-  expect(withRegisters(same, () => undefined)).toBe(same);
+  const unchanged = coreImage(0n, 5n);
+  expect(withRegisters(unchanged, () => undefined)).toBe(unchanged);
 });

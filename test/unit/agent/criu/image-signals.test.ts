@@ -36,22 +36,27 @@ test('signals that wait are counted one by one, those of the thread first; other
   ]);
   expect(pendingSignals(core)).toEqual([12, 34, 34, 10]);
   expect(pendingSignals(Buffer.alloc(0))).toEqual([]);
-  const inState = (state: number): Buffer =>
+  const coreInState = (state: number): Buffer =>
     Buffer.from(field(3, varint(1, state), queue(10, [10, constants.signals.SIGCONT])));
-  expect([isStopped(inState(1)), pendingSignals(inState(1))]).toEqual([false, [10, 18]]);
+  expect([isStopped(coreInState(1)), pendingSignals(coreInState(1))]).toEqual([false, [10, 18]]);
   // the stop that CRIU restores wipes out a SIGCONT
-  expect([isStopped(inState(3)), pendingSignals(inState(3))]).toEqual([true, [10]]);
+  expect([isStopped(coreInState(3)), pendingSignals(coreInState(3))]).toEqual([true, [10]]);
 });
 
-interface Facts {
+interface SignalState {
   readonly shared?: number[];
-  readonly own?: number[];
+  readonly threadSignals?: number[];
   readonly blocked?: bigint;
-  readonly before?: number;
+  readonly savedMask?: number;
 }
 
 // SIGTERM has a handler, SIGUSR1 one with SA_RESTART, SIGCHLD is ignored.
-function leader({ shared = [], own = [], blocked = 0n, before = 0 }: Facts): ThreadImage {
+function leaderImage({
+  shared = [],
+  threadSignals = [],
+  blocked = 0n,
+  savedMask = 0,
+}: SignalState): ThreadImage {
   const handlers = new Map([
     [15, [0x4000, 0]],
     [10, [0x4000, SA_RESTART]],
@@ -60,33 +65,38 @@ function leader({ shared = [], own = [], blocked = 0n, before = 0 }: Facts): Thr
   const actions = Array.from({ length: 64 }, (_unused, index) => index + 1)
     .filter((signal) => signal !== 9 && signal !== 19)
     .map((signal) =>
-      field(15, ...(handlers.get(signal) ?? [0, 0]).map((value, at) => varint(at + 1, value))),
+      field(15, ...(handlers.get(signal) ?? [0, 0]).map((value, position) => varint(position + 1, value))),
     );
   const core = Buffer.concat([
     field(3, queue(10, shared), ...actions),
-    field(5, varint(6, before), queue(9, own)),
+    field(5, varint(6, savedMask), queue(9, threadSignals)),
   ]);
   return { core, blocked };
 }
 
-test.each<[string, Facts, string]>([
+test.each<[string, SignalState, string]>([
   ['nothing', {}, 'none'],
   ['a handled signal', { shared: [15] }, 'ends'],
-  ['one of its own', { own: [15] }, 'ends'],
+  ['one of its own', { threadSignals: [15] }, 'ends'],
   ['one whose handler restarts', { shared: [10] }, 'restarts'],
   ['the lower number first', { shared: [15, 10] }, 'restarts'],
   ['one that is ignored, one without a handler', { shared: [17, 28] }, 'none'],
   ['one that nobody handles', { shared: [19] }, 'none'],
   ['one that is blocked', { shared: [15], blocked: 1n << 14n }, 'none'],
-  ['one that only the call lets through, and will', { shared: [15], before: 1 << 14 }, 'none'],
-])('what waits for a process does to the call of its only thread: %s', (_name, facts, expected) => {
-  const image = leader(facts);
+  ['one that only the call lets through, and will', { shared: [15], savedMask: 1 << 14 }, 'none'],
+])('what waits for a process does to the call of its only thread: %s', (_name, signalState, expected) => {
+  const image = leaderImage(signalState);
   expect(interruptionOf(image, image)).toBe(expected);
 });
 
 test('another thread is interrupted by its own signals, and by what the first thread blocks', () => {
-  const other = (own: number[]): ThreadImage => ({ core: Buffer.from(field(5, queue(9, own))), blocked: 0n });
-  expect(interruptionOf(other([]), leader({ shared: [15] }))).toBe('none');
-  expect(interruptionOf(other([]), leader({ shared: [15], blocked: 1n << 14n }))).toBe('ends');
-  expect(interruptionOf(other([15]), leader({}))).toBe('ends');
+  const otherThreadImage = (threadSignals: number[]): ThreadImage => ({
+    core: Buffer.from(field(5, queue(9, threadSignals))),
+    blocked: 0n,
+  });
+  expect(interruptionOf(otherThreadImage([]), leaderImage({ shared: [15] }))).toBe('none');
+  expect(interruptionOf(otherThreadImage([]), leaderImage({ shared: [15], blocked: 1n << 14n }))).toBe(
+    'ends',
+  );
+  expect(interruptionOf(otherThreadImage([15]), leaderImage({}))).toBe('ends');
 });

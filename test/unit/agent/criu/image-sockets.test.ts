@@ -43,17 +43,17 @@ test('flags, time limits, and the buffers that the program has set itself, halve
     [1, 1],
     [3, message([[1, 2]])],
   ]);
-  const never = '0'.repeat(32);
+  const zeroTimeval = '0'.repeat(32);
   expect([...settingsOfSockets(image(other, message([[16, socket]])))]).toEqual([
-    ['unix[4711]', `4002,7:30750000,21:${never},20:070000000000000020a1070000000000,16:01000000`],
+    ['unix[4711]', `4002,7:30750000,21:${zeroTimeval},20:070000000000000020a1070000000000,16:01000000`],
   ]);
 });
 
 test('a connection that a server has accepted loses its name, the server keeps it', () => {
   const name = Buffer.from('/tmp/server');
-  const socket = (state: number, type: number, known: Uint8Array): Uint8Array =>
+  const socket = (state: number, type: number, socketName: Uint8Array): Uint8Array =>
     message([
-      [16, message([[3, type], [4, state], [11, known]])],
+      [16, message([[3, type], [4, state], [11, socketName]])],
     ]); // prettier-ignore
   const before = image(socket(1, 1, name), socket(10, 1, name), socket(1, 2, name));
   const after = image(socket(1, 1, Buffer.alloc(0)), socket(10, 1, name), socket(1, 2, name));
@@ -62,9 +62,9 @@ test('a connection that a server has accepted loses its name, the server keeps i
 });
 
 test('a connection to a service is made without its other end, and stays closed for writing', () => {
-  const socket = (inode: number, state: number, peer: number, closed: number[]): Uint8Array =>
+  const socket = (inode: number, state: number, peer: number, shutdownModes: number[]): Uint8Array =>
     message([
-      [16, message([[2, inode], [4, state], [8, peer], ...closed.map((half): [number, number] => [12, half])])],
+      [16, message([[2, inode], [4, state], [8, peer], ...shutdownModes.map((shutdownMode): [number, number] => [12, shutdownMode])])],
     ]); // prettier-ignore
   const before = image(socket(5, 1, 9, []), socket(6, 1, 9, [3]), socket(7, 1, 9, [1]), socket(8, 1, 9, [1]));
   const after = image(socket(5, 7, 0, []), socket(6, 7, 0, [2]), socket(7, 7, 0, []), socket(8, 1, 9, [1]));

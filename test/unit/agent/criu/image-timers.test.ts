@@ -8,7 +8,7 @@ const TIMER = 12; // of file_entry
 const OTHER = 2;
 
 // A file of type 17 whose message `kind` has 1, `flags` and 3 in its fields 4, 6 and 7.
-function file(kind: number, flags: number): { message: Buffer; raw: Buffer } {
+function fileEntry(kind: number, flags: number): { message: Buffer; raw: Buffer } {
   const entry = Writer.create()
     .uint32(0x08)
     .uint32(17)
@@ -20,8 +20,12 @@ function file(kind: number, flags: number): { message: Buffer; raw: Buffer } {
 
 test('absolute timers become relative, those cancelled with the date stay', () => {
   expect(
-    withRelativeTimers(imageOf(HEADER, [file(TIMER, 1), file(OTHER, 1), file(TIMER, 0), file(TIMER, 3)])),
-  ).toEqual(imageOf(HEADER, [file(TIMER, 0), file(OTHER, 1), file(TIMER, 0), file(TIMER, 3)]));
+    withRelativeTimers(
+      imageOf(HEADER, [fileEntry(TIMER, 1), fileEntry(OTHER, 1), fileEntry(TIMER, 0), fileEntry(TIMER, 3)]),
+    ),
+  ).toEqual(
+    imageOf(HEADER, [fileEntry(TIMER, 0), fileEntry(OTHER, 1), fileEntry(TIMER, 0), fileEntry(TIMER, 3)]),
+  );
 });
 
 // A message with these numbers in its fields, or messages where there are several in one.
@@ -33,9 +37,9 @@ function message(fields: readonly (readonly [number, number | Buffer])[]): Buffe
   return Buffer.from(writer.finish());
 }
 
-const alarm = (microseconds: number): Buffer =>
+const alarmTimer = (microseconds: number): Buffer =>
   message([1, 2, 3, 4].map((field) => [field, field === 4 ? microseconds : 0]));
-const posix = (signal: number, nanoseconds: number): Buffer =>
+const posixTimer = (signal: number, nanoseconds: number): Buffer =>
   message([3, 9, 10].map((field) => [field, field === 3 ? signal : field === 10 ? nanoseconds : 0]));
 const core = (...timers: readonly Buffer[]): Buffer =>
   imageOf(HEADER, [
@@ -49,11 +53,16 @@ const core = (...timers: readonly Buffer[]): Buffer =>
 
 test('what went off after the signals were looked at goes off at once, and nothing else', () => {
   const [SIGUSR1, SIGALRM] = [10, 14];
-  const late = 1n << BigInt(SIGALRM - 1);
-  const before = core(alarm(0), posix(SIGUSR1, 0), posix(SIGALRM, 0), posix(SIGALRM, 700));
-  expect(withDueTimers(before, late)).toEqual(
-    core(alarm(0), posix(SIGUSR1, 0), posix(SIGALRM, 1), posix(SIGALRM, 700)),
+  const lateSignals = 1n << BigInt(SIGALRM - 1);
+  const before = core(
+    alarmTimer(0),
+    posixTimer(SIGUSR1, 0),
+    posixTimer(SIGALRM, 0),
+    posixTimer(SIGALRM, 700),
   );
-  expect(withDueTimers(core(alarm(0)), late)).toEqual(core(alarm(1)));
+  expect(withDueTimers(before, lateSignals)).toEqual(
+    core(alarmTimer(0), posixTimer(SIGUSR1, 0), posixTimer(SIGALRM, 1), posixTimer(SIGALRM, 700)),
+  );
+  expect(withDueTimers(core(alarmTimer(0)), lateSignals)).toEqual(core(alarmTimer(1)));
   expect(withDueTimers(before, 1n)).toBe(before);
 });

@@ -59,7 +59,7 @@ function field(number: number, ...parts: Uint8Array[]): Uint8Array {
 test('sizes of terminals, by index; what is no pty, or was hung up, has none', () => {
   const numbers = (...values: number[]): Uint8Array =>
     values
-      .reduce((writer, value, at) => writer.uint32((at + 1) << 3).uint32(value), Writer.create())
+      .reduce((writer, value, index) => writer.uint32((index + 1) << 3).uint32(value), Writer.create())
       .finish();
   const entries = [
     [field(11, numbers(24, 80, 0, 0)), field(12, numbers(3))],

@@ -1,44 +1,44 @@
 // Lines as /proc/PID/maps and smaps have them.
-import { expectedRanges, pickLazyRanges, skipFile } from '../../../../agent/criu/lazy-pages';
+import { expectedRanges, pickLazyRanges, renderSkipFile } from '../../../../agent/criu/lazy-pages';
 
 const MIB = 1 << 20;
-const line = (start: number, bytes: number, rights: string, inode: number, name = ''): string =>
-  `${start.toString(16)}-${(start + bytes).toString(16)} ${rights} 00000000 00:00 ${inode}${name === '' ? '' : `                          ${name}`}`;
-const A = 0x7f0000000000;
+const mapsLine = (start: number, bytes: number, permissions: string, inode: number, name = ''): string =>
+  `${start.toString(16)}-${(start + bytes).toString(16)} ${permissions} 00000000 00:00 ${inode}${name === '' ? '' : `                          ${name}`}`;
+const BASE_ADDRESS = 0x7f0000000000;
 
 test.each<[string, string, boolean]>([
-  ['private memory of 1 MiB', line(A, MIB, 'rw-p', 0), true],
-  ['a page less', line(A, MIB - 4096, 'rw-p', 0), false],
-  ['reserved, not accessible', line(A, 64 * MIB, '---p', 0), true],
-  ['the heap', line(A, MIB, 'rw-p', 0, '[heap]'), true],
-  ['memory with an odd name', line(A, MIB, 'rw-p', 0, '[anon: v8 code [x]]'), true],
-  ['memory named by prctl', line(A, MIB, 'rw-p', 0, '[anon:glibc: malloc]'), true],
-  ['the stack', line(A, 8 * MIB, 'rw-p', 0, '[stack]'), false],
-  ['shared memory', line(A, MIB, 'rw-s', 0), false],
-  ['shared memory by name', line(A, MIB, 'rw-s', 1025, '/dev/zero (deleted)'), false],
-  ['a file', line(A, MIB, 'r--p', 77, '/usr/lib/a b.so'), false],
-  ['huge pages', line(A, 2 * MIB, 'rw-p', 4711, '/anon_hugepage (deleted)'), false],
-  ['vvar', line(A, MIB, 'r--p', 0, '[vvar]'), false],
-])('%s', (_what, text, isLazy) => {
+  ['private memory of 1 MiB', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0), true],
+  ['a page less', mapsLine(BASE_ADDRESS, MIB - 4096, 'rw-p', 0), false],
+  ['reserved, not accessible', mapsLine(BASE_ADDRESS, 64 * MIB, '---p', 0), true],
+  ['the heap', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0, '[heap]'), true],
+  ['memory with an odd name', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0, '[anon: v8 code [x]]'), true],
+  ['memory named by prctl', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0, '[anon:glibc: malloc]'), true],
+  ['the stack', mapsLine(BASE_ADDRESS, 8 * MIB, 'rw-p', 0, '[stack]'), false],
+  ['shared memory', mapsLine(BASE_ADDRESS, MIB, 'rw-s', 0), false],
+  ['shared memory by name', mapsLine(BASE_ADDRESS, MIB, 'rw-s', 1025, '/dev/zero (deleted)'), false],
+  ['a file', mapsLine(BASE_ADDRESS, MIB, 'r--p', 77, '/usr/lib/a b.so'), false],
+  ['huge pages', mapsLine(BASE_ADDRESS, 2 * MIB, 'rw-p', 4711, '/anon_hugepage (deleted)'), false],
+  ['vvar', mapsLine(BASE_ADDRESS, MIB, 'r--p', 0, '[vvar]'), false],
+])('%s', (_label, text, isLazy) => {
   expect(pickLazyRanges(`${text}\n`)).toEqual(
-    isLazy ? [{ start: A, end: Number.parseInt(text.split(/[- ]/)[1] ?? '', 16) }] : [],
+    isLazy ? [{ start: BASE_ADDRESS, end: Number.parseInt(text.split(/[- ]/)[1] ?? '', 16) }] : [],
   );
 });
 
 test('flags of smaps: what is locked or of huge pages stays in the images', () => {
   const mapping = (start: number, flags: string): string =>
-    `${line(start, MIB, 'rw-p', 0)}\nSize:               1024 kB\nRss:                   8 kB\nVmFlags: ${flags} \n`;
+    `${mapsLine(start, MIB, 'rw-p', 0)}\nSize:               1024 kB\nRss:                   8 kB\nVmFlags: ${flags} \n`;
   const text =
-    mapping(A, 'rd wr mr mw me ac') +
-    mapping(A + MIB, 'rd wr mr mw me lo ac') +
-    mapping(A + 2 * MIB, 'rd wr ht') +
-    mapping(A + 3 * MIB, 'rd wr mr mw me ac sd');
-  expect(pickLazyRanges(text).map(({ start }) => (start - A) / MIB)).toEqual([0, 3]);
+    mapping(BASE_ADDRESS, 'rd wr mr mw me ac') +
+    mapping(BASE_ADDRESS + MIB, 'rd wr mr mw me lo ac') +
+    mapping(BASE_ADDRESS + 2 * MIB, 'rd wr ht') +
+    mapping(BASE_ADDRESS + 3 * MIB, 'rd wr mr mw me ac sd');
+  expect(pickLazyRanges(text).map(({ start }) => (start - BASE_ADDRESS) / MIB)).toEqual([0, 3]);
 });
 
 test('the lists for krg-skip.so and krg-pages', () => {
   const members = [
-    { pid: 65601, ranges: [{ start: A, end: A + MIB }] },
+    { pid: 65601, ranges: [{ start: BASE_ADDRESS, end: BASE_ADDRESS + MIB }] },
     {
       pid: 65602,
       ranges: [
@@ -47,7 +47,7 @@ test('the lists for krg-skip.so and krg-pages', () => {
       ],
     },
   ];
-  expect(skipFile(members)).toBe(
+  expect(renderSkipFile(members)).toBe(
     '65601 7f0000000000-7f0000100000\n65602 1000-201000\n65602 555500000000-555500200000\n',
   );
   expect(expectedRanges(members)).toEqual([

@@ -12,50 +12,60 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { memoryFile, packMemory, removeCopy, unpackedCopy } from '../../../../agent/criu/packed-memory';
+import {
+  pagesFileName,
+  compressMemory,
+  removeCopy,
+  makeDecompressedCopy,
+} from '../../../../agent/criu/packed-memory';
 
-const LARGE = 2 << 20;
+const LARGE_BYTES = 2 << 20;
 const FILES: Readonly<Record<string, Buffer>> = {
-  'pages-1.img': Buffer.alloc(LARGE, 'much the same '),
-  'pages-2.img': randomBytes(LARGE),
+  'pages-1.img': Buffer.alloc(LARGE_BYTES, 'much the same '),
+  'pages-2.img': randomBytes(LARGE_BYTES),
   'pages-3.img': Buffer.from('little'),
-  'pagemap-7.img': Buffer.alloc(LARGE),
-  '1/pages-1.img': Buffer.alloc(LARGE, 'of an earlier round '),
+  'pagemap-7.img': Buffer.alloc(LARGE_BYTES),
+  '1/pages-1.img': Buffer.alloc(LARGE_BYTES, 'of an earlier round '),
 };
-let base: string;
-let save: string;
+let tempDir: string;
+let checkpointDir: string;
 
 beforeEach(() => {
-  base = mkdtempSync(join(tmpdir(), 'krg-packed-'));
-  save = join(base, 'v1');
-  mkdirSync(join(save, '1'), { recursive: true });
-  for (const [name, data] of Object.entries(FILES)) writeFileSync(join(save, name), data);
-  symlinkSync('1', join(save, 'parent'));
+  tempDir = mkdtempSync(join(tmpdir(), 'krg-packed-'));
+  checkpointDir = join(tempDir, 'v1');
+  mkdirSync(join(checkpointDir, '1'), { recursive: true });
+  for (const [name, data] of Object.entries(FILES)) writeFileSync(join(checkpointDir, name), data);
+  symlinkSync('1', join(checkpointDir, 'parent'));
 });
-afterEach(() => rmSync(base, { recursive: true, force: true }));
+afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test('what gets smaller is packed, and a copy has all as it was', async () => {
-  await packMemory(save);
+  await compressMemory(checkpointDir);
   const names = ['pages-1.img.zst', 'pages-2.img', 'pages-3.img', 'pagemap-7.img', '1/pages-1.img.zst'];
-  const found = [...readdirSync(save), ...readdirSync(join(save, '1')).map((name) => `1/${name}`)];
+  const found = [
+    ...readdirSync(checkpointDir),
+    ...readdirSync(join(checkpointDir, '1')).map((name) => `1/${name}`),
+  ];
   expect(found.sort()).toEqual([...names, '1', 'parent'].sort());
-  expect(['pages-1.img', 'pages-2.img'].map((name) => memoryFile(save, name))).toEqual(names.slice(0, 2));
-  const copy = await unpackedCopy(save);
+  expect(['pages-1.img', 'pages-2.img'].map((name) => pagesFileName(checkpointDir, name))).toEqual(
+    names.slice(0, 2),
+  );
+  const copy = await makeDecompressedCopy(checkpointDir);
   for (const [name, data] of Object.entries(FILES))
     expect(readFileSync(join(copy, name)).equals(data)).toBe(true);
   await removeCopy(copy);
-  expect(readdirSync(base)).toEqual(['v1']);
+  expect(readdirSync(tempDir)).toEqual(['v1']);
 });
 
 test('what an earlier save has in common with it stays as that has it', async () => {
-  linkSync(join(save, 'pages-1.img'), join(base, 'earlier'));
-  await packMemory(save);
-  expect(readdirSync(save)).toContain('pages-1.img');
+  linkSync(join(checkpointDir, 'pages-1.img'), join(tempDir, 'earlier'));
+  await compressMemory(checkpointDir);
+  expect(readdirSync(checkpointDir)).toContain('pages-1.img');
 });
 
 test('packed memory that is damaged is told, and nothing is left of the copy', async () => {
-  await packMemory(save);
-  writeFileSync(join(save, 'pages-1.img.zst'), 'damaged');
-  await expect(unpackedCopy(save)).rejects.toThrow(/pages-1.img.zst cannot be unpacked: /);
-  expect(readdirSync(base)).toEqual(['v1']);
+  await compressMemory(checkpointDir);
+  writeFileSync(join(checkpointDir, 'pages-1.img.zst'), 'damaged');
+  await expect(makeDecompressedCopy(checkpointDir)).rejects.toThrow(/pages-1.img.zst cannot be unpacked: /);
+  expect(readdirSync(tempDir)).toEqual(['v1']);
 });

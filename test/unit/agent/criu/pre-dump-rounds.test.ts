@@ -13,58 +13,61 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  emptyPages,
-  forgetRounds,
-  openFinal,
-  openRound,
+  truncatePages,
+  removeRounds,
+  createFinalDirectory,
+  createRoundDirectory,
   previousRound,
   roundDirectory,
 } from '../../../../agent/criu/pre-dump-rounds';
 
-let unit: string;
+let imageDir: string;
 
 beforeEach(() => {
-  unit = join(mkdtempSync(join(tmpdir(), 'krg-rounds-')), '65601.1.in');
+  imageDir = join(mkdtempSync(join(tmpdir(), 'krg-rounds-')), '65601.1.in');
 });
-afterEach(() => rmSync(join(unit, '..'), { recursive: true, force: true }));
+afterEach(() => rmSync(join(imageDir, '..'), { recursive: true, force: true }));
 
 test('each round links to the one before it, and the final images to the last', () => {
-  for (const round of [1, 2, 3]) writeFileSync(join(openRound(unit, round), 'which'), String(round));
-  expect(openFinal(unit, 3)).toBe(unit);
+  for (const round of [1, 2, 3])
+    writeFileSync(join(createRoundDirectory(imageDir, round), 'which'), String(round));
+  expect(createFinalDirectory(imageDir, 3)).toBe(imageDir);
   expect(
     ['parent', 'parent/parent', 'parent/parent/parent'].map((path) =>
-      readFileSync(join(unit, path, 'which'), 'utf8'),
+      readFileSync(join(imageDir, path, 'which'), 'utf8'),
     ),
   ).toEqual(['3', '2', '1']);
-  expect(existsSync(join(unit, '1/parent'))).toBe(false);
-  expect(readlinkSync(join(unit, '2/parent'))).toBe(previousRound(2));
+  expect(existsSync(join(imageDir, '1/parent'))).toBe(false);
+  expect(readlinkSync(join(imageDir, '2/parent'))).toBe(previousRound(2));
 });
 
 test('rounds that were in vain go, and with them the link', () => {
-  openRound(unit, 1);
-  openRound(unit, 2);
-  openFinal(unit, 2);
-  expect(readdirSync(openFinal(unit, 0))).toEqual([]);
+  createRoundDirectory(imageDir, 1);
+  createRoundDirectory(imageDir, 2);
+  createFinalDirectory(imageDir, 2);
+  expect(readdirSync(createFinalDirectory(imageDir, 0))).toEqual([]);
 });
 
 test('a round that is sent again begins anew', () => {
-  writeFileSync(join(openRound(unit, 1), 'pages-1.img'), 'x');
-  expect(readdirSync(openRound(unit, 1))).toEqual([]);
+  writeFileSync(join(createRoundDirectory(imageDir, 1), 'pages-1.img'), 'x');
+  expect(readdirSync(createRoundDirectory(imageDir, 1))).toEqual([]);
 });
 
 test.each([0, 100, -1, 1.5])('there is no round %d', (round) => {
-  expect(() => openRound(unit, round)).toThrow(`there is no round ${round}`);
+  expect(() => createRoundDirectory(imageDir, round)).toThrow(`there is no round ${round}`);
 });
 
 test('at the source only the contents of pages go once they are sent, and everything when it was in vain', () => {
-  mkdirSync(roundDirectory(unit, 1), { recursive: true });
+  mkdirSync(roundDirectory(imageDir, 1), { recursive: true });
   for (const name of ['pages-1.img', 'pages-shmem.img', 'pagemap-7.img'])
-    writeFileSync(join(unit, '1', name), 'x');
-  emptyPages(roundDirectory(unit, 1));
+    writeFileSync(join(imageDir, '1', name), 'x');
+  truncatePages(roundDirectory(imageDir, 1));
   expect(
-    ['pages-1.img', 'pages-shmem.img', 'pagemap-7.img'].map((name) => statSync(join(unit, '1', name)).size),
+    ['pages-1.img', 'pages-shmem.img', 'pagemap-7.img'].map(
+      (name) => statSync(join(imageDir, '1', name)).size,
+    ),
   ).toEqual([0, 1, 1]);
-  writeFileSync(join(unit, 'core-7.img'), '');
-  forgetRounds(unit);
-  expect(readdirSync(unit)).toEqual(['core-7.img']);
+  writeFileSync(join(imageDir, 'core-7.img'), '');
+  removeRounds(imageDir);
+  expect(readdirSync(imageDir)).toEqual(['core-7.img']);
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { dumpRequest } from '../../../../agent/criu/criu';
 import {
   dumpedBytesOf,
-  hasLetGo,
+  hasReleasedProcesses,
   preDumpLog,
   preDumpRequest,
   readDumpedBytes,
@@ -14,7 +14,7 @@ import { bytesIn, numberIn } from '../../../../agent/criu/image-format';
 
 // stats-dump of `criu dump --leave-running` 4.2.1 for a program with 32 MiB of random words, on a kernel
 // without soft-dirty: almost all pages scanned are written, none is left to a parent.
-const RECORDED = Buffer.from(
+const RECORDED_STATS = Buffer.from(
   '4059105506330957270000000a2508c6011094' +
     '8c0e18c89c0d20c0c00c28ab403000389d404000480050095809603268' +
     '00700c',
@@ -22,13 +22,13 @@ const RECORDED = Buffer.from(
 );
 
 test("CRIU's statistics are read", () => {
-  expect(dumpedBytesOf(RECORDED)).toBe((8221 + 12) * 4096);
+  expect(dumpedBytesOf(RECORDED_STATS)).toBe((8221 + 12) * 4096);
 });
 
 test('what is no statistics of a dump says nothing', () => {
-  expect(dumpedBytesOf(RECORDED.subarray(0, 8))).toBeUndefined();
+  expect(dumpedBytesOf(RECORDED_STATS.subarray(0, 8))).toBeUndefined();
   expect(
-    dumpedBytesOf(Buffer.concat([RECORDED.subarray(0, 8), Buffer.from([2, 0, 0, 0, 0x12, 0])])),
+    dumpedBytesOf(Buffer.concat([RECORDED_STATS.subarray(0, 8), Buffer.from([2, 0, 0, 0, 0x12, 0])])),
   ).toBeUndefined(); // of a restore
 });
 
@@ -44,7 +44,7 @@ const FIELD = {
   imagesDir: 68,
 };
 const optionsOf = (request: Buffer): Buffer => bytesIn(request, 2) ?? Buffer.alloc(0);
-const textIn = (request: Buffer, field: number): string | undefined =>
+const stringOption = (request: Buffer, field: number): string | undefined =>
   bytesIn(optionsOf(request), field)?.toString();
 
 test('a round tracks, reads late, stops nobody for long, and knows the round before it', () => {
@@ -55,11 +55,11 @@ test('a round tracks, reads late, stops nobody for long, and knows the round bef
       numberIn(optionsOf(first), field),
     ),
   ).toEqual([7, 1, 2, 0, 2]);
-  expect([FIELD.imagesDir, FIELD.freezeCgroup, FIELD.parentImg].map((field) => textIn(first, field))).toEqual(
-    ['/i/1', '/c', undefined],
-  );
   expect(
-    textIn(
+    [FIELD.imagesDir, FIELD.freezeCgroup, FIELD.parentImg].map((field) => stringOption(first, field)),
+  ).toEqual(['/i/1', '/c', undefined]);
+  expect(
+    stringOption(
       preDumpRequest({ pid: 7, directory: '/i/2', freezeCgroup: '/c', previous: '../1' }),
       FIELD.parentImg,
     ),
@@ -67,28 +67,31 @@ test('a round tracks, reads late, stops nobody for long, and knows the round bef
 });
 
 test('the dump after the rounds tracks and builds on the last of them; one without rounds does neither', () => {
-  const options = { pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], locked: false };
-  const built = dumpRequest({ ...options, parent: '3' });
-  expect([numberIn(optionsOf(built), FIELD.trackMem), textIn(built, FIELD.parentImg)]).toEqual([1, '3']);
+  const options = { pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], hasFileLocks: false };
+  const incremental = dumpRequest({ ...options, parent: '3' });
+  expect([
+    numberIn(optionsOf(incremental), FIELD.trackMem),
+    stringOption(incremental, FIELD.parentImg),
+  ]).toEqual([1, '3']);
   expect([
     numberIn(optionsOf(dumpRequest(options)), FIELD.trackMem),
-    textIn(dumpRequest(options), FIELD.parentImg),
+    stringOption(dumpRequest(options), FIELD.parentImg),
   ]).toEqual([undefined, undefined]);
 });
 
 test("CRIU has let go when it opens the image of a process's memory, not that of shared memory", () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-predump-'));
   try {
-    expect([hasLetGo(directory), preDumpLog(directory), readDumpedBytes(directory)]).toEqual([
+    expect([hasReleasedProcesses(directory), preDumpLog(directory), readDumpedBytes(directory)]).toEqual([
       false,
       '',
       undefined,
     ]);
     writeFileSync(join(directory, 'pagemap-shmem-65010.img'), '');
-    expect(hasLetGo(directory)).toBe(false);
+    expect(hasReleasedProcesses(directory)).toBe(false);
     writeFileSync(join(directory, 'pagemap-65010.img'), '');
-    writeFileSync(join(directory, 'stats-dump'), RECORDED);
-    expect(hasLetGo(directory)).toBe(true);
+    writeFileSync(join(directory, 'stats-dump'), RECORDED_STATS);
+    expect(hasReleasedProcesses(directory)).toBe(true);
     expect(readDumpedBytes(directory)).toBe((8221 + 12) * 4096);
   } finally {
     rmSync(directory, { recursive: true, force: true });

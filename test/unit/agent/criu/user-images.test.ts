@@ -6,11 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import {
-  giveImages,
-  makeDumpPlace,
-  rankIn,
-  takeImages,
-  withAllBounds,
+  prepareImagesForUser,
+  createDumpDirectory,
+  privilegedSchedulingIn,
+  collectImages,
+  withFullBoundingSet,
   withGroups,
 } from '../../../../agent/criu/user-images';
 import { bytesIn, entriesOf, fieldsOf, imageOf } from '../../../../agent/criu/image-format';
@@ -27,11 +27,11 @@ function core(nice: number, policy: number, oomScore = 0): Buffer {
 }
 
 test('a rank that a user can give is not told, any other with all that belongs to it', () => {
-  expect(rankIn(core(0, 0))).toBeUndefined();
-  expect(rankIn(core(19, 5, 200))).toBeUndefined(); // SCHED_IDLE
-  expect(rankIn(core(-5, 0))).toBe('-5:0:7:0');
-  expect(rankIn(core(0, 0x40000001))).toBe('0:1073741825:7:0'); // SCHED_FIFO, not for its children
-  expect(rankIn(core(3, 3, -500))).toBe('3:3:7:-500');
+  expect(privilegedSchedulingIn(core(0, 0))).toBeUndefined();
+  expect(privilegedSchedulingIn(core(19, 5, 200))).toBeUndefined(); // SCHED_IDLE
+  expect(privilegedSchedulingIn(core(-5, 0))).toBe('-5:0:7:0');
+  expect(privilegedSchedulingIn(core(0, 0x40000001))).toBe('0:1073741825:7:0'); // SCHED_FIFO, not for its children
+  expect(privilegedSchedulingIn(core(3, 3, -500))).toBe('3:3:7:-500');
 });
 
 test('groups that its user has left are not given back', () => {
@@ -41,15 +41,15 @@ test('groups that its user has left are not given back', () => {
   const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
   expect(withGroups(image, [50, 60, 70])).toBe(image);
   const [entry] = entriesOf(withGroups(image, [60]));
-  const left = bytesIn(bytesIn(entry?.message ?? Buffer.alloc(0), 5) ?? Buffer.alloc(0), 10);
-  expect(fieldsOf(left ?? Buffer.alloc(0)).map(({ number, value }) => [number, value])).toEqual([
+  const remainingCreds = bytesIn(bytesIn(entry?.message ?? Buffer.alloc(0), 5) ?? Buffer.alloc(0), 10);
+  expect(fieldsOf(remainingCreds ?? Buffer.alloc(0)).map(({ number, value }) => [number, value])).toEqual([
     [1, 7n],
     [14, 60n],
   ]);
 });
 
 test('its bounding set becomes the whole one, and nothing else changes', () => {
-  const [entry] = entriesOf(withAllBounds(core(0, 0)));
+  const [entry] = entriesOf(withFullBoundingSet(core(0, 0)));
   const creds = bytesIn(bytesIn(entry?.message ?? Buffer.alloc(0), 5) ?? Buffer.alloc(0), 10);
   expect(fieldsOf(creds ?? Buffer.alloc(0)).map(({ number, value }) => [number, value])).toEqual([
     [10, 1n],
@@ -63,16 +63,16 @@ test('images become those of their user, who can exchange none that root reads o
   try {
     mkdirSync(join(directory, '1'));
     writeFileSync(join(directory, '1/pages-1.img'), '');
-    giveImages(directory, { uid: 4711, gid: 4712, groups: [], bounding: 0 });
-    const facts = (name: string): number[] => {
+    prepareImagesForUser(directory, { uid: 4711, gid: 4712, groups: [], bounding: 0 });
+    const ownerAndMode = (name: string): number[] => {
       const { uid, mode } = statSync(join(directory, name));
       return [uid, mode & 0o7777];
     };
-    expect([facts('.'), facts('1')]).toEqual([
+    expect([ownerAndMode('.'), ownerAndMode('1')]).toEqual([
       [0, 0o755],
       [0, 0o755],
     ]);
-    expect([facts('restore.log')[0], facts('1/pages-1.img')[0]]).toEqual([4711, 4711]);
+    expect([ownerAndMode('restore.log')[0], ownerAndMode('1/pages-1.img')[0]]).toEqual([4711, 4711]);
   } finally {
     rmSync(directory, { recursive: true });
   }
@@ -80,21 +80,21 @@ test('images become those of their user, who can exchange none that root reads o
 
 test('when root reads what CRIU has written its user can exchange nothing, wherever he stands', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-images-'));
-  const [place, images] = [join(directory, 'place'), join(directory, 'images')];
+  const [dumpDir, images] = [join(directory, 'place'), join(directory, 'images')];
   try {
     mkdirSync(images);
-    makeDumpPlace(place, { uid: 4711, gid: 4712, groups: [], bounding: 0 });
+    createDumpDirectory(dumpDir, { uid: 4711, gid: 4712, groups: [], bounding: 0 });
     const script =
       'mkdir inner; echo >core-1.img; read go; ln -s /etc/passwd core-2.img || ln -s / inner/there';
     const user = spawn('/bin/sh', ['-c', `echo; ${script}`], {
       uid: 4711,
       gid: 4712,
-      cwd: place,
+      cwd: dumpDir,
       stdio: ['pipe', 'pipe', 'ignore'],
     });
     await once(user.stdout, 'data');
-    while (!readdirSync(place).includes('core-1.img')) await new Promise(setImmediate);
-    await takeImages(place, images);
+    while (!readdirSync(dumpDir).includes('core-1.img')) await new Promise(setImmediate);
+    await collectImages(dumpDir, images);
     user.stdin.write('\n');
     expect(await once(user, 'exit')).toEqual([1, null]);
     expect(readdirSync(images)).toEqual(['core-1.img']);

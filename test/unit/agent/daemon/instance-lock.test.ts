@@ -9,18 +9,20 @@ import { acquireInstanceLock } from '../../../../agent/daemon/instance-lock';
 test("a run directory is one agent's until that ends, and no other user can hold it", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
   const file = join(directory, 'krgd.lock');
-  const other = spawn('flock', [file, '-c', 'echo; read -r line'], { stdio: ['pipe', 'pipe', 'ignore'] });
+  const lockHolder = spawn('flock', [file, '-c', 'echo; read -r line'], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
   try {
-    await once(other.stdout, 'data');
+    await once(lockHolder.stdout, 'data');
     expect(() => acquireInstanceLock(directory)).toThrow(`another krgd is running with ${directory}`);
-    other.stdin.end();
-    await once(other, 'exit');
+    lockHolder.stdin.end();
+    await once(lockHolder, 'exit');
     rmSync(file);
     acquireInstanceLock(directory);
     expect(() => acquireInstanceLock(directory)).toThrow('another krgd');
     expect(statSync(file).mode & 0o777).toBe(0o600);
   } finally {
-    other.kill();
+    lockHolder.kill();
     rmSync(directory, { recursive: true });
   }
 });

@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Histogram, renderMetrics } from '../../../../agent/daemon/prometheus-text';
-import { notMoved } from '../../../../agent/units/move-metrics';
-import { MoveMetrics } from '../../../../agent/units/move-metrics';
+import { alreadyThereResult } from '../../../../agent/units/move-metrics';
+import { MigrationMetrics } from '../../../../agent/units/move-metrics';
 
 test("labels are escaped, numbers are Prometheus' own, a histogram is cumulative", () => {
   const histogram = new Histogram([0.1, 1]);
@@ -38,11 +38,11 @@ test("labels are escaped, numbers are Prometheus' own, a histogram is cumulative
 });
 
 test('moves are counted by what came of them; who was there already did not move', () => {
-  const figures = new MoveMetrics();
-  figures.note({ ok: true, value: notMoved(1) });
-  figures.note({ ok: true, value: { ...notMoved(2), frozenMs: 40, totalMs: 300 } });
-  figures.note({ ok: false, error: { kind: 'no-room', sentence: 'n2 is full' } });
-  const text = renderMetrics(figures.metrics);
+  const migrationMetrics = new MigrationMetrics();
+  migrationMetrics.record({ ok: true, value: alreadyThereResult(1) });
+  migrationMetrics.record({ ok: true, value: { ...alreadyThereResult(2), downtimeMs: 40, totalMs: 300 } });
+  migrationMetrics.record({ ok: false, error: { kind: 'no-room', message: 'n2 is full' } });
+  const text = renderMetrics(migrationMetrics.metrics);
   expect(text).toContain('krg_moves_total{result="moved"} 1\nkrg_moves_total{result="no-room"} 1\n');
   expect(text).toContain('krg_move_seconds_bucket{le="0.2"} 0\nkrg_move_seconds_bucket{le="0.5"} 1\n');
   expect(text).toContain('krg_freeze_seconds_sum 0.04\n');
@@ -50,13 +50,15 @@ test('moves are counted by what came of them; who was there already did not move
 
 test('every metric that an alert asks for is documented', () => {
   const read = (path: string): string => readFileSync(join(__dirname, '../../../..', path), 'utf8');
-  const asked =
+  const alertMetrics =
     read('systemd/krg-alerts.yml')
       .match(/expr:.*/g)
       ?.flatMap((line) => line.match(/\b(krg|process)_\w+/g) ?? []) ?? [];
   const documented = read('docs/operations.md');
-  expect(asked.length).toBeGreaterThan(5);
+  expect(alertMetrics.length).toBeGreaterThan(5);
   expect(
-    asked.map((name) => name.replace(/_bucket$/, '')).filter((name) => !documented.includes(`\`${name}`)),
+    alertMetrics
+      .map((name) => name.replace(/_bucket$/, ''))
+      .filter((name) => !documented.includes(`\`${name}`)),
   ).toEqual([]);
 });

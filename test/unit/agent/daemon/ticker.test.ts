@@ -3,20 +3,20 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NODE_FLAGS } from '../../../../agent/config/node-flags';
 import { createLogger } from '../../../../agent/daemon/log';
-import { every, untilTick } from '../../../../agent/daemon/ticker';
+import { every, msUntilNextTick } from '../../../../agent/daemon/ticker';
 
 test('loops of different periods tick at the same moments', () => {
-  const moments = [1000, 500, 250].map(
-    (intervalMs) => (10_010 + untilTick(10_010, intervalMs, 250)) % intervalMs,
+  const phases = [1000, 500, 250].map(
+    (intervalMs) => (10_010 + msUntilNextTick(10_010, intervalMs, 250)) % intervalMs,
   );
-  expect(moments).toEqual([250, 250, 0]);
+  expect(phases).toEqual([250, 250, 0]);
 });
 
 test('a timer that fires early or late does not make it tick twice, nor drift', () => {
-  expect(untilTick(10_249.5, 1000, 250)).toBe(1000.5);
-  expect(untilTick(10_250, 1000, 250)).toBe(1000);
-  expect(untilTick(10_310, 1000, 250)).toBe(940);
-  expect(untilTick(100, 1000, 250)).toBe(1150);
+  expect(msUntilNextTick(10_249.5, 1000, 250)).toBe(1000.5);
+  expect(msUntilNextTick(10_250, 1000, 250)).toBe(1000);
+  expect(msUntilNextTick(10_310, 1000, 250)).toBe(940);
+  expect(msUntilNextTick(100, 1000, 250)).toBe(1150);
 });
 
 describe('loops', () => {

@@ -8,7 +8,7 @@ import {
   type PeerClient,
 } from '../../../../proto';
 import type { Peers } from '../../../../agent/cluster/peers';
-import { presentStays, type PresentStream } from '../../../../agent/gossip/crossed-streams';
+import { shouldKeepExisting, type ExistingStream } from '../../../../agent/gossip/crossed-streams';
 import { GossipStreams } from '../../../../agent/gossip/streams';
 
 const { requestSerialize: encode, requestDeserialize: decode } = (
@@ -20,31 +20,31 @@ const { requestSerialize: encode, requestDeserialize: decode } = (
   }
 ).Gossip;
 
-const dialling: PresentStream = { open: false, epoch: 0, dial: 0 };
-const open: PresentStream = { open: true, epoch: 7, dial: 3 };
+const dialing: ExistingStream = { open: false, epoch: 0, dial: 0 };
+const open: ExistingStream = { open: true, epoch: 7, dial: 3 };
 
 describe('which of two streams stays', () => {
   test('of two that cross, both ends keep the one of the smaller id', () => {
-    expect(presentStays(dialling, 1, 2, { epoch: 7, dial: 4 })).toBe(true);
-    expect(presentStays(dialling, 2, 1, { epoch: 7, dial: 4 })).toBe(false);
+    expect(shouldKeepExisting(dialing, 1, 2, { epoch: 7, dial: 4 })).toBe(true);
+    expect(shouldKeepExisting(dialing, 2, 1, { epoch: 7, dial: 4 })).toBe(false);
   });
 
   test('an open one is replaced by one dialled later, and not by one that was long under way', () => {
-    expect(presentStays(open, 1, 2, { epoch: 7, dial: 4 })).toBe(false);
-    expect(presentStays(open, 1, 2, { epoch: 7, dial: 3 })).toBe(true);
-    expect(presentStays(open, 2, 1, { epoch: 7, dial: 2 })).toBe(true);
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 4 })).toBe(false);
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 3 })).toBe(true);
+    expect(shouldKeepExisting(open, 2, 1, { epoch: 7, dial: 2 })).toBe(true);
   });
 
   test('one to an earlier run of the peer goes, and one from an earlier run does not come', () => {
-    expect(presentStays(open, 1, 2, { epoch: 8, dial: 1 })).toBe(false);
-    expect(presentStays(open, 2, 1, { epoch: 6, dial: 4 })).toBe(true);
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 8, dial: 1 })).toBe(false);
+    expect(shouldKeepExisting(open, 2, 1, { epoch: 6, dial: 4 })).toBe(true);
   });
 });
 
 /** One end of a call whose messages take `delayMs`. What the peer has not read when it is cancelled is lost. */
 class SlowCall extends EventEmitter {
   readonly writableLength = 0;
-  other!: SlowCall;
+  peerEnd!: SlowCall;
   private isCancelled = false;
 
   constructor(
@@ -55,27 +55,27 @@ class SlowCall extends EventEmitter {
   }
 
   write(message: GossipMessage): void {
-    this.later(() => this.other.emit('data', decode(encode(message))));
+    this.deliverLater(() => this.peerEnd.emit('data', decode(encode(message))));
   }
 
   end(): void {
-    this.later(() => this.other.emit(this.other instanceof SlowDial ? 'status' : 'end'));
+    this.deliverLater(() => this.peerEnd.emit(this.peerEnd instanceof SlowDial ? 'status' : 'end'));
   }
 
-  protected cancelOther(): void {
+  protected cancelPeerEnd(): void {
     this.isCancelled = true;
-    setTimeout(() => this.other.emit('cancelled'), this.delayMs / 2);
+    setTimeout(() => this.peerEnd.emit('cancelled'), this.delayMs / 2);
   }
 
-  private later(arrive: () => void): void {
+  private deliverLater(deliver: () => void): void {
     const waitMs = Math.max(0, this.upAtMs - performance.now()) + this.delayMs;
-    setTimeout(() => !this.isCancelled && arrive(), waitMs);
+    setTimeout(() => !this.isCancelled && deliver(), waitMs);
   }
 }
 
 class SlowDial extends SlowCall {
   cancel(): void {
-    this.cancelOther();
+    this.cancelPeerEnd();
   }
 }
 
@@ -86,41 +86,42 @@ describe('two nodes that dial at once', () => {
   // a connection takes two round trips, so the last one takes three seconds
   test.each([1, 200, 400, 700])('keep one stream when a message takes %d ms', (delayMs) => {
     const ids = [1, 2] as const;
-    const troubles: string[] = [];
+    const disruptions: string[] = [];
     const nodes = new Map<number, GossipStreams>();
     const dial = (from: number, to: number): PeerClient => {
       const upAtMs = performance.now() + 4 * delayMs;
-      const [near, far] = [new SlowDial(delayMs, upAtMs), new SlowCall(delayMs, upAtMs)];
-      [near.other, far.other] = [far, near];
-      const call = far as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>;
+      const [callerEnd, calleeEnd] = [new SlowDial(delayMs, upAtMs), new SlowCall(delayMs, upAtMs)];
+      [callerEnd.peerEnd, calleeEnd.peerEnd] = [calleeEnd, callerEnd];
+      const call = calleeEnd as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>;
       setTimeout(() => nodes.get(to)?.accept(call, from), 4 * delayMs);
       const stateNow = (): connectivityState =>
         performance.now() < upAtMs ? connectivityState.CONNECTING : connectivityState.READY;
       return {
-        gossip: () => near,
+        gossip: () => callerEnd,
         getChannel: () => ({ getConnectivityState: stateNow }),
         close: () => undefined,
       } as unknown as PeerClient;
     };
     for (const id of ids) {
-      const [other] = ids.filter((one) => one !== id);
+      const [peerEnd] = ids.filter((candidate) => candidate !== id);
       const peers = {
         self: { id },
-        otherMembers: [{ id: other }],
+        otherMembers: [{ id: peerEnd }],
         gossipClient: (to: number) => dial(id, to),
       };
       const streams = new GossipStreams(peers as unknown as Peers, 7);
-      streams.on('closed', () => troubles.push(`n${id} closed`));
-      streams.on('reset', () => troubles.push(`n${id} reset`));
-      streams.begin();
-      streams.keep(new Set(), performance.now());
+      streams.on('closed', () => disruptions.push(`n${id} closed`));
+      streams.on('reset', () => disruptions.push(`n${id} reset`));
+      streams.start();
+      streams.maintain(new Set(), performance.now());
       nodes.set(id, streams);
     }
     jest.advanceTimersByTime(1000); // both have been there for a while, as when a machine has joined
-    for (let passedMs = 0; passedMs < 20_000; passedMs += 100) {
-      for (const id of ids) nodes.get(id)?.keep(new Set(ids.filter((one) => one !== id)), performance.now());
+    for (let elapsedMs = 0; elapsedMs < 20_000; elapsedMs += 100) {
+      for (const id of ids)
+        nodes.get(id)?.maintain(new Set(ids.filter((candidate) => candidate !== id)), performance.now());
       jest.advanceTimersByTime(100);
     }
-    expect([troubles, nodes.get(1)?.open, nodes.get(2)?.open]).toEqual([[], [2], [1]]);
+    expect([disruptions, nodes.get(1)?.open, nodes.get(2)?.open]).toEqual([[], [2], [1]]);
   });
 });

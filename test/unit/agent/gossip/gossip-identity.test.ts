@@ -25,14 +25,17 @@ test.each([
   [2, [2]],
   [3, []],
   [0, []],
-])('a hello of node 2 with the certificate of %j opens %j', (certified, opened) => {
+])('a hello of node 2 with the certificate of %j opens %j', (certificateNodeId, opened) => {
   const streams = new GossipStreams(peers, 1);
-  streams.begin();
+  streams.start();
   const call = new FakeCall();
-  streams.accept(call as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>, certified);
+  streams.accept(
+    call as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>,
+    certificateNodeId,
+  );
   call.emit('data', {
-    hello: { from: 2, epoch: 7, dial: 1 },
-    members: [],
+    hello: { from: 2, epoch: 7, dialCount: 1 },
+    swim: [],
     facts: [],
     window: null,
     bye: false,
@@ -45,8 +48,8 @@ test('a stream that comes in while the agent starts is heard when somebody liste
   const streams = new GossipStreams(peers, 1);
   const call = new PassThrough({ objectMode: true }); // keeps what nobody has read yet, as a real one
   streams.accept(call as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>, 2);
-  call.write({ hello: { from: 2, epoch: 7, dial: 1 }, members: [], facts: [], window: null, bye: false });
+  call.write({ hello: { from: 2, epoch: 7, dialCount: 1 }, swim: [], facts: [], window: null, bye: false });
   const opened = new Promise((resolve) => streams.on('opened', resolve));
-  streams.begin();
+  streams.start();
   return expect(opened).resolves.toBe(2);
 });

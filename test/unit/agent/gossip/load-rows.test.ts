@@ -2,7 +2,7 @@
 // told in the old way.
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { withoutRows, withRows } from '../../../../agent/gossip/load-rows';
+import { unpackRows, packRows } from '../../../../agent/gossip/load-rows';
 import { GossipStream, type StreamOwner } from '../../../../agent/gossip/stream';
 import {
   packageDefinition,
@@ -19,9 +19,9 @@ interface Codec {
 const { requestSerialize: encode, requestDeserialize: decode } = (
   packageDefinition['krg.Peer'] as unknown as { Gossip: Codec }
 ).Gossip;
-const across = (message: GossipMessage): GossipMessage__Output => decode(encode(message));
+const roundTrip = (message: GossipMessage): GossipMessage__Output => decode(encode(message));
 const EPOCH = 1_795_000_000;
-const VERSIONS = 1 << 10;
+const VERSIONS_PER_EPOCH = 1 << 10;
 
 const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
   node,
@@ -34,7 +34,7 @@ const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
   exportAgeDs: 123,
   memFreeMib: 21_345,
   guests: 3,
-  away: 4,
+  remoteCount: 4,
   flags: 5,
   guestPercent: 80,
   usedPercent: 99,
@@ -44,14 +44,14 @@ const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
 describe('rows', () => {
   test('arrive as they were, with the epochs of the facts heard before and with them', () => {
     const facts = [{ node: 2, epoch: EPOCH + 2 }];
-    const message = across({
+    const message = roundTrip({
       facts,
-      window: withRows({ wantsReply: true, reports: [report(1), report(2, EPOCH + 2)] }, (node) =>
+      window: packRows({ wantsReply: true, reports: [report(1), report(2, EPOCH + 2)] }, (node) =>
         node === 1 ? EPOCH : EPOCH + 2,
       ),
     });
     expect(message.window?.reports).toEqual([]);
-    expect(withoutRows(message, new Map([[1, EPOCH]])).window).toEqual({
+    expect(unpackRows(message, new Map([[1, EPOCH]])).window).toEqual({
       wantsReply: true,
       reports: [report(1), report(2, EPOCH + 2)],
       rows: [],
@@ -61,23 +61,23 @@ describe('rows', () => {
 
   test('a report of another life than the facts keeps its epoch, and one without facts as well', () => {
     const reports = [report(1, EPOCH - 9), report(2)];
-    const message = across({
-      window: withRows({ wantsReply: false, reports }, (node) => (node === 1 ? EPOCH : undefined)),
+    const message = roundTrip({
+      window: packRows({ wantsReply: false, reports }, (node) => (node === 1 ? EPOCH : undefined)),
     });
-    expect(withoutRows(message, new Map([[1, EPOCH]])).window?.reports).toEqual(reports);
+    expect(unpackRows(message, new Map([[1, EPOCH]])).window?.reports).toEqual(reports);
   });
 
   test('figures that a later version adds are passed over, and a row whose facts were not heard is, too', () => {
-    const { rows = [], columns = 0 } = withRows({ reports: [report(1)] }, () => EPOCH);
-    const longer = across({ window: { rows: [...rows, 7, ...rows, 7], columns: columns + 1 } });
-    expect(withoutRows(longer, new Map([[1, EPOCH]])).window?.reports).toEqual([report(1), report(1)]);
-    expect(withoutRows(longer, new Map()).window?.reports).toEqual([]);
+    const { rows = [], columns = 0 } = packRows({ reports: [report(1)] }, () => EPOCH);
+    const longer = roundTrip({ window: { rows: [...rows, 7, ...rows, 7], columns: columns + 1 } });
+    expect(unpackRows(longer, new Map([[1, EPOCH]])).window?.reports).toEqual([report(1), report(1)]);
+    expect(unpackRows(longer, new Map()).window?.reports).toEqual([]);
   });
 
   test('a peer that tells of nodes that cannot be does not fill the memory', () => {
     const epochs = new Map<number, number>();
-    withoutRows(
-      across({
+    unpackRows(
+      roundTrip({
         facts: [
           { node: 1, epoch: EPOCH },
           { node: 2 ** 31, epoch: EPOCH },
@@ -90,23 +90,23 @@ describe('rows', () => {
 
   test.each([[0], [99]])('rows of %i figures that are not there are none', (columns) => {
     expect(
-      withoutRows(across({ window: { rows: [1, 2, 3], columns } }), new Map([[1, EPOCH]])).window?.reports,
+      unpackRows(roundTrip({ window: { rows: [1, 2, 3], columns } }), new Map([[1, EPOCH]])).window?.reports,
     ).toEqual([]);
   });
 });
 
 describe('a stream', () => {
   const owner: StreamOwner = {
-    hello: (stream) => {
+    onHello: (stream) => {
       stream.peer = 2;
       stream.epoch = 7;
     },
     message: () => undefined,
-    ended: () => undefined,
+    onEnded: () => undefined,
   };
 
   /** What a peer that says hello in this way is sent of nodes 1 and 2, itself. */
-  async function sentTo(hello: { readonly readsRows?: boolean }): Promise<GossipMessage | undefined> {
+  async function sentTo(hello: { readonly acceptsRows?: boolean }): Promise<GossipMessage | undefined> {
     const written: GossipMessage[] = [];
     const call = Object.assign(new EventEmitter(), {
       writableLength: 0,
@@ -118,8 +118,8 @@ describe('a stream', () => {
       owner,
       0,
     );
-    call.emit('data', across({ hello: { from: 2, epoch: 7, dial: 1, ...hello } }));
-    for (const node of [1, 2]) stream.told.set(node, EPOCH * VERSIONS + 1);
+    call.emit('data', roundTrip({ hello: { from: 2, epoch: 7, dialCount: 1, ...hello } }));
+    for (const node of [1, 2]) stream.sentVersions.set(node, EPOCH * VERSIONS_PER_EPOCH + 1);
     stream.send({ window: { wantsReply: true, reports: [report(1), report(2)] } });
     await Promise.resolve();
     return written[0];
@@ -130,7 +130,7 @@ describe('a stream', () => {
   });
 
   test('tells one that says so rows', async () => {
-    expect((await sentTo({ readsRows: true }))?.window).toMatchObject({
+    expect((await sentTo({ acceptsRows: true }))?.window).toMatchObject({
       reports: [],
       rows: expect.arrayContaining([86_400]) as number[],
     });

@@ -1,12 +1,12 @@
 // Limits of a program's cgroups at home, as they are set where it runs.
-import { jointLimits, limitTexts } from '../../../../agent/linux/cgroup-limits';
+import { effectiveLimits, limitTexts } from '../../../../agent/linux/cgroup-limits';
 
-const NONE = { cpu: 'max 100000\n', memory: 'max\n', pids: 'max\n' };
+const UNLIMITED = { cpu: 'max 100000\n', memory: 'max\n', pids: 'max\n' };
 
-test.each<readonly [string, Parameters<typeof jointLimits>[0], ReturnType<typeof jointLimits>]>([
+test.each<readonly [string, Parameters<typeof effectiveLimits>[0], ReturnType<typeof effectiveLimits>]>([
   ['no controller, as on a machine with cgroup v1', [{}, {}], undefined],
-  ['no limit', [NONE, { memory: 'max\n' }], undefined],
-  ['CPUQuota=150% of its service', [{}, { ...NONE, cpu: '150000 100000\n' }], { cpus: 1.5 }],
+  ['no limit', [UNLIMITED, { memory: 'max\n' }], undefined],
+  ['CPUQuota=150% of its service', [{}, { ...UNLIMITED, cpu: '150000 100000\n' }], { cpus: 1.5 }],
   [
     'the least of those above each other',
     [
@@ -16,8 +16,8 @@ test.each<readonly [string, Parameters<typeof jointLimits>[0], ReturnType<typeof
     { cpus: 0.5, memoryBytes: 2_097_152, pids: 9 },
   ],
   ['no child at all', [{ pids: '0\n' }], { pids: 1 }],
-])('%s', (_what, cgroups, limits) => {
-  expect(jointLimits(cgroups)).toEqual(limits);
+])('%s', (_label, cgroups, limits) => {
+  expect(effectiveLimits(cgroups)).toEqual(limits);
 });
 
 test('what is set leaves a program what it has already, and nothing where nothing was said', () => {

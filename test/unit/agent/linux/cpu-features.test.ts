@@ -1,9 +1,9 @@
 // Equal CPUs with other mitigations are equal; what a program may have chosen counts.
-import { programFeatures } from '../../../../agent/linux/cpu-features';
+import { userVisibleFeatures } from '../../../../agent/linux/cpu-features';
 
 test('instructions count, what concerns the kernel does not', () => {
   expect(
-    programFeatures([
+    userVisibleFeatures([
       'fpu',
       'avx2',
       'avx512f',

@@ -1,11 +1,16 @@
 // How the next PID of the kernel is kept within the range of this node.
 import fc from 'fast-check';
-import { decideCursor, hasOwnPidMax, partWithout, wantedPidMax } from '../../../../agent/linux/pid-cursor';
-import { nativeRange } from '../../../../proto/pid';
+import {
+  decideCursor,
+  hasPerNamespacePidMax,
+  largestFreeRange,
+  wantedPidMax,
+} from '../../../../agent/linux/pid-cursor';
+import { localRange } from '../../../../proto/pid';
 
-const range = nativeRange(1);
+const range = localRange(1);
 const { low, high } = range;
-const at = (cursor: number, atMs = 0): { cursor: number; atMs: number } => ({ cursor, atMs });
+const sampleAt = (cursor: number, atMs = 0): { cursor: number; atMs: number } => ({ cursor, atMs });
 
 test.each([
   [300, low],
@@ -17,17 +22,20 @@ test.each([
   [high + 1, low],
   [4_000_000, low],
 ])('a cursor at %d is set to %p', (cursor, set) => {
-  expect(decideCursor(undefined, at(cursor), range).set).toBe(set);
+  expect(decideCursor(undefined, sampleAt(cursor), range).newCursor).toBe(set);
 });
 
 test('nobody forks: the next look is in a second; the faster PIDs go, the sooner', () => {
-  expect(decideCursor(at(low + 5), at(low + 5, 1000), range).waitMs).toBe(1000);
-  expect(decideCursor(at(low), at(low + 1000, 1000), range).waitMs).toBe(1000);
-  expect(decideCursor(at(low), at(low + 10_000, 1000), range).waitMs).toBeCloseTo(
+  expect(decideCursor(sampleAt(low + 5), sampleAt(low + 5, 1000), range).waitMs).toBe(1000);
+  expect(decideCursor(sampleAt(low), sampleAt(low + 1000, 1000), range).waitMs).toBe(1000);
+  expect(decideCursor(sampleAt(low), sampleAt(low + 10_000, 1000), range).waitMs).toBeCloseTo(
     (high - low - 10_000) / 40,
     3,
   );
-  expect(decideCursor(at(low), at(high + 70_000, 10), range)).toEqual({ set: low, waitMs: 5 });
+  expect(decideCursor(sampleAt(low), sampleAt(high + 70_000, 10), range)).toEqual({
+    newCursor: low,
+    waitMs: 5,
+  });
 });
 
 test('a storm that becomes at most four times as fast between two looks never leaves the range', () => {
@@ -35,21 +43,27 @@ test('a storm that becomes at most four times as fast between two looks never le
     fc.property(
       fc.array(fc.double({ min: 0.25, max: 3.9, noNaN: true }), { minLength: 1, maxLength: 60 }),
       fc.double({ min: 0.1, max: 16, noNaN: true }),
-      (factors, first) => {
-        let look = { cursor: low, atMs: 0 };
-        let perMs = first; // PIDs a millisecond
-        let { waitMs } = decideCursor(undefined, look, range);
+      (factors, initialRate) => {
+        let previous = { cursor: low, atMs: 0 };
+        let pidsPerMs = initialRate; // PIDs a millisecond
+        let { waitMs } = decideCursor(undefined, previous, range);
         for (const factor of factors) {
           if (waitMs === 5) return; // sooner than that nobody looks, so nothing is promised
-          const now = { cursor: Math.floor(look.cursor + perMs * waitMs), atMs: look.atMs + waitMs };
-          expect(now.cursor).toBeLessThanOrEqual(high);
+          const current = {
+            cursor: Math.floor(previous.cursor + pidsPerMs * waitMs),
+            atMs: previous.atMs + waitMs,
+          };
+          expect(current.cursor).toBeLessThanOrEqual(high);
           // PIDs are whole: a little less than what went
-          const seenPerMs = (now.cursor - look.cursor) / waitMs;
-          const decision = decideCursor(look, now, range);
-          look = { cursor: decision.set ?? now.cursor, atMs: now.atMs };
+          const observedPidsPerMs = (current.cursor - previous.cursor) / waitMs;
+          const decision = decideCursor(previous, current, range);
+          previous = { cursor: decision.newCursor ?? current.cursor, atMs: current.atMs };
           waitMs = decision.waitMs;
           // No faster than four times what was seen, nor than the idle look stands.
-          perMs = Math.min(seenPerMs * factor, waitMs === 1000 ? (high - look.cursor) / 1000 : Infinity);
+          pidsPerMs = Math.min(
+            observedPidsPerMs * factor,
+            waitMs === 1000 ? (high - previous.cursor) / 1000 : Infinity,
+          );
         }
       },
     ),
@@ -57,29 +71,29 @@ test('a storm that becomes at most four times as fast between two looks never le
 });
 
 test('the longest part without PIDs that are held elsewhere is used, unless hardly any is left', () => {
-  const tens = { low: 100, high: 199 };
-  expect(partWithout(tens, [])).toEqual(tens);
-  expect(partWithout(tens, [120, 7, 500])).toEqual({ low: 121, high: 199 });
-  expect(partWithout(tens, [180, 120, 181])).toEqual({ low: 121, high: 179 });
-  expect(partWithout(tens, [199, 100])).toEqual({ low: 101, high: 198 });
+  const smallRange = { low: 100, high: 199 };
+  expect(largestFreeRange(smallRange, [])).toEqual(smallRange);
+  expect(largestFreeRange(smallRange, [120, 7, 500])).toEqual({ low: 121, high: 199 });
+  expect(largestFreeRange(smallRange, [180, 120, 181])).toEqual({ low: 121, high: 179 });
+  expect(largestFreeRange(smallRange, [199, 100])).toEqual({ low: 101, high: 198 });
   expect(
-    partWithout(
-      tens,
+    largestFreeRange(
+      smallRange,
       Array.from({ length: 100 }, (_, index) => 100 + index),
     ),
-  ).toEqual(tens);
+  ).toEqual(smallRange);
   fc.assert(
-    fc.property(fc.array(fc.integer({ min: 90, max: 210 }), { maxLength: 5 }), (taken) => {
-      const part = partWithout(tens, taken);
-      expect(taken.some((pid) => pid >= part.low && pid <= part.high)).toBe(false);
-      expect(part.low).toBeGreaterThanOrEqual(tens.low);
-      expect(part.high).toBeLessThanOrEqual(tens.high);
+    fc.property(fc.array(fc.integer({ min: 90, max: 210 }), { maxLength: 5 }), (reservedPids) => {
+      const freeRange = largestFreeRange(smallRange, reservedPids);
+      expect(reservedPids.some((pid) => pid >= freeRange.low && pid <= freeRange.high)).toBe(false);
+      expect(freeRange.low).toBeGreaterThanOrEqual(smallRange.low);
+      expect(freeRange.high).toBeLessThanOrEqual(smallRange.high);
     }),
   );
 });
 
 test("pid_max is the fence where it is the node's own, and else left alone", () => {
-  expect(['6.14.0', '6.18.44-x', '7.0', '6.13.9', '5.10'].map(hasOwnPidMax)).toEqual([
+  expect(['6.14.0', '6.18.44-x', '7.0', '6.13.9', '5.10'].map(hasPerNamespacePidMax)).toEqual([
     true,
     true,
     true,

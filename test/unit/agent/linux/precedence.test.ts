@@ -3,21 +3,27 @@
 import { mkdtempSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { enterGroup, isOfService, neverKilled } from '../../../../agent/linux/precedence';
+import {
+  enterAgentCgroup,
+  isSystemdServiceCgroup,
+  exemptFromOomKiller,
+} from '../../../../agent/linux/precedence';
 
 const mount = mkdtempSync(join(tmpdir(), 'krg-own-cgroup-'));
-const group = join(mount, 'krgd');
-const read = (name: string): string => readFileSync(join(group, name), 'utf8');
+const agentCgroup = join(mount, 'krgd');
+const read = (name: string): string => readFileSync(join(agentCgroup, name), 'utf8');
 
 beforeEach(() => {
-  rmSync(group, { recursive: true, force: true });
+  rmSync(agentCgroup, { recursive: true, force: true });
   mkdirSync(mount, { recursive: true });
 });
 afterAll(() => rmSync(mount, { recursive: true }));
 
 test('where the hierarchy hands out CPU and memory the agent has the highest weight and is protected', () => {
   writeFileSync(join(mount, 'cgroup.subtree_control'), 'cpuset cpu memory pids\n');
-  expect(enterGroup(mount, join(mount, 'system.slice'))).toBe(join(mount, 'system.slice', 'cgroup.procs'));
+  expect(enterAgentCgroup(mount, join(mount, 'system.slice'))).toBe(
+    join(mount, 'system.slice', 'cgroup.procs'),
+  );
   expect(read('cpu.weight')).toBe('10000');
   expect(read('memory.min')).toBe(String(128 << 20));
   expect(read('cgroup.procs')).toBe(String(process.pid));
@@ -25,31 +31,31 @@ test('where the hierarchy hands out CPU and memory the agent has the highest wei
 
 test('only what is handed out is asked for', () => {
   writeFileSync(join(mount, 'cgroup.subtree_control'), 'cpu\n');
-  enterGroup(mount, mount);
+  enterAgentCgroup(mount, mount);
   expect(read('cpu.weight')).toBe('10000');
-  expect(existsSync(join(group, 'memory.min'))).toBe(false);
+  expect(existsSync(join(agentCgroup, 'memory.min'))).toBe(false);
 });
 
 test('where nothing is handed out the agent stays where it is', () => {
   writeFileSync(join(mount, 'cgroup.subtree_control'), '\n');
-  expect(enterGroup(mount, mount)).toBeUndefined();
-  expect(existsSync(group)).toBe(false);
+  expect(enterAgentCgroup(mount, mount)).toBeUndefined();
+  expect(existsSync(agentCgroup)).toBe(false);
 });
 
 test.each([
   ['0', '0'],
   ['321', '321'],
   ['-1000', '0'],
-])('an agent that began with %s is never killed, and starts programs with %s', (before, ordinary) => {
+])('an agent that began with %s is never killed, and starts programs with %s', (initialScore, childScore) => {
   const file = join(mount, 'oom_score_adj');
-  writeFileSync(file, `${before}\n`);
-  const asOrdinary = neverKilled(file);
+  writeFileSync(file, `${initialScore}\n`);
+  const withDefaultScore = exemptFromOomKiller(file);
   const read = (): string => readFileSync(file, 'utf8');
   expect(read()).toBe('-1000');
-  expect(asOrdinary(read)).toBe(ordinary);
+  expect(withDefaultScore(read)).toBe(childScore);
   expect(read()).toBe('-1000');
   expect(() =>
-    asOrdinary(() => {
+    withDefaultScore(() => {
       throw new Error('it does not start');
     }),
   ).toThrow('it does not start');
@@ -61,6 +67,6 @@ test.each([
   ['/krg.slice/krgd.service/below', true],
   ['/user.slice/session-1.scope', false],
   ['/', false],
-])('in %s systemd looks after the agent: %s', (cgroup, is) => {
-  expect(isOfService(cgroup)).toBe(is);
+])('in %s systemd looks after the agent: %s', (cgroup, expected) => {
+  expect(isSystemdServiceCgroup(cgroup)).toBe(expected);
 });

@@ -7,7 +7,7 @@ import { parseMaps, parseStat } from '../../../../agent/linux/proc/proc';
 import { numberAfter } from '../../../../agent/linux/proc/read-text';
 import { RecordStore } from '../../../../agent/daemon/record-store';
 import type { NodeProcess } from '../../../../agent/linux/process-table';
-import { isReadByKeys, terminalName } from '../../../../agent/linux/terminal';
+import { isNonCanonical, terminalName } from '../../../../agent/linux/terminal';
 
 const STAT =
   '65602 (a (b) c) S 65601 65602 65601 34819 65602 4194304 107 0 0 0 150 50 0 0 20 -5 3 0 777 1000 25 18446744073709551615';
@@ -48,7 +48,7 @@ test('a mapping without a name does not swallow the next one', () => {
     ['rw-p', 0, ''],
     ['r-xp', 77, '/usr/bin/a b'],
   ]);
-  expect(parseMaps('00400000-00401000 r-xp 00000000 fe:00 7 /a\n', 9)[0]?.at).toBe(
+  expect(parseMaps('00400000-00401000 r-xp 00000000 fe:00 7 /a\n', 9)[0]?.procPath).toBe(
     '/proc/9/map_files/400000-401000',
   );
 });
@@ -56,12 +56,12 @@ test('a mapping without a name does not swallow the next one', () => {
 test('state letters are those of ps', () => {
   const process: NodeProcess = {
     pid: 1,
-    hostPid: 1,
-    parentHostPid: 0,
-    place: 'native',
+    outerPid: 1,
+    parentOuterPid: 0,
+    kind: 'native',
     uid: 0,
     stat: parseStat(STAT),
-    counted: '',
+    schedstat: '',
   };
   expect(stateLetters(process, { group: 1, session: 7, ttyNr: 34819, foreground: 1 })).toBe('S<l+');
   expect(stateLetters(process, { group: 1, session: 1, ttyNr: 0, foreground: 1 })).toBe('S<sl');
@@ -72,8 +72,8 @@ test('state letters are those of ps', () => {
 
 test('a terminal is read by keys where its lines are not edited', () => {
   const settings = (local: string): string => `24:80:0:0:0065000005000000bf000000${local}8a00000003`;
-  expect(isReadByKeys(settings('3b'))).toBe(false); // stty sane
-  expect(isReadByKeys(settings('31'))).toBe(true); // stty -icanon
+  expect(isNonCanonical(settings('3b'))).toBe(false); // stty sane
+  expect(isNonCanonical(settings('31'))).toBe(true); // stty -icanon
 });
 
 test('records survive, half-written ones are ignored, removed ones are gone', () => {

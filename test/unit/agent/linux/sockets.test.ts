@@ -1,5 +1,10 @@
 // Sockets of the kernel as people read them.
-import { formatAddress, internetSocket, isScreen, parseUnixSockets } from '../../../../agent/linux/sockets';
+import {
+  formatAddress,
+  parseInternetSocket,
+  isDisplayServer,
+  parseUnixSockets,
+} from '../../../../agent/linux/sockets';
 
 test('addresses of /proc/net are turned round and written as people write them', () => {
   expect(formatAddress('01004D0A:1F90')).toBe('10.77.0.1:8080');
@@ -9,16 +14,20 @@ test('addresses of /proc/net are turned round and written as people write them',
 });
 
 test('a socket is described by what it does', () => {
-  const words = ['tcp', '2', '10.77.0.1:80', '[::1]:5000'];
-  expect(internetSocket(words)).toEqual({
+  const fields = ['tcp', '2', '10.77.0.1:80', '[::1]:5000'];
+  expect(parseInternetSocket(fields)).toEqual({
     local: '10.77.0.1:80',
     remote: '[::1]:5000',
     state: 'connecting',
-    text: 'a TCP connection from 10.77.0.1:80 to [::1]:5000',
+    description: 'a TCP connection from 10.77.0.1:80 to [::1]:5000',
   });
-  expect(internetSocket(['tcp', '11', 'a:1', 'b:2']).state).toBe('closed');
-  expect(internetSocket(['tcp', '10', '0.0.0.0:80', '']).text).toBe('a TCP socket listening on 0.0.0.0:80');
-  expect(internetSocket(['udp', '0', '10.77.0.1:80', '']).text).toBe('a UDP socket on 10.77.0.1:80');
+  expect(parseInternetSocket(['tcp', '11', 'a:1', 'b:2']).state).toBe('closed');
+  expect(parseInternetSocket(['tcp', '10', '0.0.0.0:80', '']).description).toBe(
+    'a TCP socket listening on 0.0.0.0:80',
+  );
+  expect(parseInternetSocket(['udp', '0', '10.77.0.1:80', '']).description).toBe(
+    'a UDP socket on 10.77.0.1:80',
+  );
 });
 
 test('Unix sockets have the names that they were given', () => {
@@ -30,10 +39,10 @@ test('Unix sockets have the names that they were given', () => {
     '5 0 5 1 3 ',
   ];
   expect([...parseUnixSockets(records).values()]).toMatchObject([
-    { inode: 7, peer: 8, packets: undefined, path: '' },
+    { inode: 7, peer: 8, packetType: undefined, path: '' },
     { inode: 8, peer: 7, path: '/run/é\n' },
-    { inode: 9, packets: 'datagram', path: '@/tmp/x', isListening: false },
-    { inode: 5, packets: 'seqpacket', isListening: true, waiting: 3 },
+    { inode: 9, packetType: 'datagram', path: '@/tmp/x', isListening: false },
+    { inode: 5, packetType: 'seqpacket', isListening: true, pendingConnections: 3 },
   ]);
 });
 
@@ -45,6 +54,6 @@ test.each([
   ['10.0.0.1:6010', false],
   ['127.0.0.1:5432', false],
   ['/run/postgresql/.s.PGSQL.5432', false],
-])('what leads to %s shows something on a screen: %s', (peer, shows) => {
-  expect(isScreen(peer)).toBe(shows);
+])('what leads to %s shows something on a screen: %s', (peer, expected) => {
+  expect(isDisplayServer(peer)).toBe(expected);
 });

@@ -1,5 +1,5 @@
 // Whether a number is the same user on two machines.
-import { homeDirectory, otherUserReason } from '../../../../agent/linux/user-names';
+import { homeDirectory, userMismatchReason } from '../../../../agent/linux/user-names';
 import { parsePasswd } from '../../../../text/name-book';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 
@@ -20,8 +20,8 @@ test.each([
   [1000, '-', refusalLike('uid-mismatch', 1000, 'bob', 'unassigned')],
   [1001, 'alice', undefined],
   [1000, '', undefined],
-])('%d, who is "%s" at home', (uid, told, reason) => {
-  expect(otherUserReason(uid, told, names)).toEqual(reason);
+])('%d, who is "%s" at home', (uid, nameAtHome, reason) => {
+  expect(userMismatchReason(uid, nameAtHome, names)).toEqual(reason);
 });
 
 test('the home directory of a user is where this machine says, and of nobody nowhere', async () => {

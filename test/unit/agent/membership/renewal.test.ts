@@ -3,7 +3,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Agent } from '../../../../agent/tasks/agent';
+import type { RootAgentContext } from '../../../../agent/tasks/agent';
 import { Authority } from '../../../../agent/membership/authority';
 import {
   createAuthority,
@@ -14,36 +14,36 @@ import type { Config } from '../../../../agent/config/config';
 import { Identity } from '../../../../agent/cluster/identity';
 import type { PeerListener } from '../../../../agent/cluster/peer-listener';
 import { Peers } from '../../../../agent/cluster/peers';
-import { isRenewalDue, Renewal } from '../../../../agent/membership/renewal';
+import { isRenewalDue, CertificateRenewal } from '../../../../agent/membership/renewal';
 import { Roster } from '../../../../agent/cluster/roster';
 import type { GossipMessage__Output } from '../../../../proto';
-import { freePort, serveNothing } from '../../../helpers/peer-server';
+import { freePort, serveStubAgent } from '../../../helpers/peer-server';
 
 const DAY_MS = 86_400_000;
 const now = new Date();
-const before = (days: number): Date => new Date(now.getTime() - days * DAY_MS);
-let folder: string, ours: KeyedCertificate, port: number;
+const daysAgo = (days: number): Date => new Date(now.getTime() - days * DAY_MS);
+let tempDir: string, clusterCa: KeyedCertificate, port: number;
 
-interface Node {
+interface TestNode {
   readonly config: Config;
   readonly identity: Identity;
   readonly roster: Roster;
-  readonly agent: Agent;
-  readonly said: string[];
+  readonly agent: RootAgentContext;
+  readonly journalLines: string[];
 }
 
-async function issue(id: number, since: Date, authority = ours): Promise<KeyedCertificate> {
+async function issue(id: number, issuedAt: Date, authority = clusterCa): Promise<KeyedCertificate> {
   return issueNodeCertificate(
     authority,
     { nodeId: id, nodeName: `n${id}`, address: '127.0.0.1', port: id === 1 ? port : 7700 },
-    since,
+    issuedAt,
   );
 }
 
 function writePair(directory: string, { certPem, keyPem }: KeyedCertificate): void {
   mkdirSync(directory, { recursive: true });
   for (const [name, text] of [
-    ['ca', ours.certPem],
+    ['ca', clusterCa.certPem],
     ['cert', certPem],
     ['key', keyPem],
   ] as const)
@@ -51,41 +51,45 @@ function writePair(directory: string, { certPem, keyPem }: KeyedCertificate): vo
 }
 
 /** A node whose certificate was issued then, as its agent finds it. */
-async function node(id: number, since: Date): Promise<Node> {
-  const own = join(folder, `n${id}`);
-  writePair(own, await issue(id, since));
+async function node(id: number, issuedAt: Date): Promise<TestNode> {
+  const nodeDir = join(tempDir, `n${id}`);
+  writePair(nodeDir, await issue(id, issuedAt));
   const config = {
     node: { id, name: `n${id}`, address: '127.0.0.1', port: id === 1 ? port : 7700 },
     peers: [],
-    paths: { lib: own },
-    tls: { ca: join(own, 'ca.pem'), cert: join(own, 'cert.pem'), key: join(own, 'key.pem') },
+    paths: { lib: nodeDir },
+    tls: { ca: join(nodeDir, 'ca.pem'), cert: join(nodeDir, 'cert.pem'), key: join(nodeDir, 'key.pem') },
   } as unknown as Config;
-  const [identity, roster, said] = [new Identity(config), new Roster(own, ours.certPem), [] as string[]];
-  roster.meet(identity.cert.toString());
+  const [identity, roster, journalLines] = [
+    new Identity(config),
+    new Roster(nodeDir, clusterCa.certPem),
+    [] as string[],
+  ];
+  roster.addCertificate(identity.cert.toString());
   const peers = new Peers(config, identity, roster);
-  const tell = { add: (_kind: string, text: string) => said.push(text) };
+  const journal = { add: (_kind: string, text: string) => journalLines.push(text) };
   return {
     config,
     identity,
     roster,
-    said,
+    journalLines,
     agent: {
       config,
       identity,
       roster,
       peers,
-      journal: tell,
-      log: { warn: (_facts: object, text: string) => said.push(text) },
-    } as unknown as Agent,
+      journal,
+      log: { warn: (_fields: object, text: string) => journalLines.push(text) },
+    } as unknown as RootAgentContext,
   };
 }
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'krg-renewal-'));
+  tempDir = mkdtempSync(join(tmpdir(), 'krg-renewal-'));
   port = await freePort();
-  ours = await createAuthority('ours', before(400));
+  clusterCa = await createAuthority('ours', daysAgo(400));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test.each([
   [0, false],
@@ -98,56 +102,56 @@ test.each([
 });
 
 test('the latest pair for this node counts, wherever it came from, and the agent finds it again', async () => {
-  const { config, identity } = await node(3, before(300));
+  const { config, identity } = await node(3, daysAgo(300));
   let changes = 0;
   identity.on('changed', () => (changes += 1));
-  const [earlier, later, latest, other, foreign] = [
-    await issue(3, before(310)),
-    await issue(3, before(200)),
-    await issue(3, before(100)),
+  const [earlier, later, latest, otherNode, foreign] = [
+    await issue(3, daysAgo(310)),
+    await issue(3, daysAgo(200)),
+    await issue(3, daysAgo(100)),
     await issue(2, now),
     await issue(3, now, await createAuthority('ours', now)),
   ];
   expect(
-    [earlier, later, other, foreign].map(({ certPem, keyPem }) => identity.take(certPem, keyPem)),
+    [earlier, later, otherNode, foreign].map(({ certPem, keyPem }) => identity.install(certPem, keyPem)),
   ).toEqual([false, true, false, false]);
-  expect(identity.take(latest.certPem, other.keyPem)).toBe(false); // not its key
+  expect(identity.install(latest.certPem, otherNode.keyPem)).toBe(false); // not its key
   expect(readFileSync(identity.files.cert, 'utf8')).toBe(
     later.certPem.trim() + '\n' + later.keyPem.trim() + '\n',
   );
   expect(new Identity(config).certificate.validTo).toBe(identity.certificate.validTo);
-  writePair(join(folder, 'n3'), latest); // by hand
-  expect([identity.look(), identity.look(), changes]).toEqual([true, false, 2]);
+  writePair(join(tempDir, 'n3'), latest); // by hand
+  expect([identity.reload(), identity.reload(), changes]).toEqual([true, false, 2]);
   expect(identity.files.cert).toBe(config.tls.cert);
-  expect(readdirSync(join(folder, 'n3/identity')).length).toBeLessThanOrEqual(2);
+  expect(readdirSync(join(tempDir, 'n3/identity')).length).toBeLessThanOrEqual(2);
 }, 30_000); // each pair is fsynced
 
 describe('two nodes', () => {
-  let first: Node, second: Node, server: PeerListener;
+  let first: TestNode, second: TestNode, server: PeerListener;
   beforeAll(async () => {
-    [first, second] = [await node(1, before(300)), await node(2, before(300))];
-    writeFileSync(join(folder, 'authority.pem'), ours.keyPem);
-    first.roster.meet(second.identity.cert.toString());
-    second.roster.meet(first.identity.cert.toString());
-    const authority = new Authority(first.agent, first.roster, join(folder, 'authority.pem'));
+    [first, second] = [await node(1, daysAgo(300)), await node(2, daysAgo(300))];
+    writeFileSync(join(tempDir, 'authority.pem'), clusterCa.keyPem);
+    first.roster.addCertificate(second.identity.cert.toString());
+    second.roster.addCertificate(first.identity.cert.toString());
+    const authority = new Authority(first.agent, first.roster, join(tempDir, 'authority.pem'));
     const renew = async (id: number, request: string): Promise<object> => {
       const renewed = await authority.renew(id, request, now);
       return renewed.ok ? { certificate: renewed.value } : { refusal: renewed.error };
     };
     const streams = {
       accept: (stream: {
-        on: (event: string, hear: (message: object) => void) => void;
+        on: (event: string, listener: (message: object) => void) => void;
         write: (message: object) => void;
         end: () => void;
       }) => stream.on('data', (message) => stream.write(message)),
     };
-    server = await serveNothing(
+    server = await serveStubAgent(
       port,
       first.identity,
       { membership: { renew }, agent: { ...first.agent, gossip: { streams }, failpoints: {} } },
       () => undefined,
     );
-    await new Renewal(first.agent, authority).look(now.getTime());
+    await new CertificateRenewal(first.agent, authority).renewIfDue(now.getTime());
   });
   afterAll(() => {
     server.close();
@@ -155,40 +159,40 @@ describe('two nodes', () => {
   });
 
   test('the one with the authority renews its own, and shows it to whoever connects from then on', async () => {
-    expect(first.said).toEqual([expect.stringMatching(/^n1 has another certificate, good until /)]);
+    expect(first.journalLines).toEqual([expect.stringMatching(/^n1 has another certificate, good until /)]);
     expect(Date.parse(first.identity.certificate.validTo) - now.getTime()).toBeGreaterThan(364 * DAY_MS);
   });
 
   test('the other asks for it over the connection that is there, and nothing that is open ends', async () => {
-    const old = second.identity.cert.toString();
+    const oldPem = second.identity.cert.toString();
     const echo = second.agent.peers.client(1).gossip();
-    const say = (seq: number): Promise<number> => {
-      const answer = new Promise<number>((resolve, reject) =>
+    const echoSeq = (seq: number): Promise<number> => {
+      const reply = new Promise<number>((resolve, reject) =>
         echo
-          .once('data', (message: GossipMessage__Output) => resolve(message.members[0]?.seq ?? 0))
+          .once('data', (message: GossipMessage__Output) => resolve(message.swim[0]?.seq ?? 0))
           .once('error', reject),
       );
-      echo.write({ members: [{ seq }] });
-      return answer;
+      echo.write({ swim: [{ seq }] });
+      return reply;
     };
-    expect(await say(1)).toBe(1);
-    const renewal = new Renewal(second.agent, undefined);
-    await renewal.look(now.getTime());
-    expect(second.said).toEqual([expect.stringMatching(/^n2 has another certificate, good until /)]);
-    expect(second.identity.cert.toString()).not.toBe(old);
+    expect(await echoSeq(1)).toBe(1);
+    const renewal = new CertificateRenewal(second.agent, undefined);
+    await renewal.renewIfDue(now.getTime());
+    expect(second.journalLines).toEqual([expect.stringMatching(/^n2 has another certificate, good until /)]);
+    expect(second.identity.cert.toString()).not.toBe(oldPem);
     // a copy of the old one is worth nothing when its certificate has expired
     expect(second.identity.key.toString()).not.toBe(readFileSync(second.config.tls.key, 'utf8'));
     expect([first, second].map(({ roster }) => roster.nodes.find(({ id }) => id === 2)?.certPem)).toEqual([
       second.identity.certificate.toString(),
       second.identity.certificate.toString(),
     ]);
-    expect(await say(2)).toBe(2);
-    const anew = second.agent.peers.client(1);
+    expect(await echoSeq(2)).toBe(2);
+    const newClient = second.agent.peers.client(1);
     await new Promise<void>((resolve, reject) =>
-      anew.waitForReady(Date.now() + 5000, (error) => (error === undefined ? resolve() : reject(error))),
+      newClient.waitForReady(Date.now() + 5000, (error) => (error === undefined ? resolve() : reject(error))),
     );
-    await renewal.look(now.getTime());
-    expect(second.said).toHaveLength(1); // once is enough
+    await renewal.renewIfDue(now.getTime());
+    expect(second.journalLines).toHaveLength(1); // once is enough
     echo.cancel();
   });
 });

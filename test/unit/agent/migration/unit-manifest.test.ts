@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { encodeFrame, FRAME } from '../../../../agent/native/frames';
-import { readStreams, readUnitFiles, writeUnitFiles } from '../../../../agent/migration/unit-manifest';
+import { readStreams, readManifest, writeManifest } from '../../../../agent/migration/unit-manifest';
 
 const directory = mkdtempSync(join(tmpdir(), 'krg-unit-'));
 
@@ -14,36 +14,36 @@ afterAll(() => {
 const PLAN = {
   mode: 'postcopy',
   lazy: [{ pid: 65601, ranges: [{ start: 0x7f0000000000, end: 0x7f0000100000 }] }],
-  ahead: 2,
+  precopyRounds: 2,
 } as const;
 const STATE = encodeFrame(FRAME.state, Buffer.from([0, 255, 10]));
 
 test('what goes with the images comes out as if it had been a message: what was not said is there and empty', () => {
-  writeUnitFiles(
+  writeManifest(
     directory,
     {
-      unit: { pid: 65601, incarnation: 3, move: 7 },
+      tree: { pid: 65601, generation: 3, migrationId: 7 },
       channels: [{ id: 1, kind: 'pipe', fd: -1 }],
-      members: [{ pid: 65601, comm: 'awk', args: ['awk', '{}'] }],
-      bornMs: 1_790_000_000_000,
+      processes: [{ pid: 65601, comm: 'awk', args: ['awk', '{}'] }],
+      startTimeMs: 1_790_000_000_000,
     },
     PLAN,
     STATE,
   );
-  const { description, ...plan } = readUnitFiles(directory);
+  const { description, ...plan } = readManifest(directory);
   expect(plan).toEqual(PLAN);
-  expect(description.unit).toEqual({ pid: 65601, incarnation: 3, move: 7 });
+  expect(description.tree).toEqual({ pid: 65601, generation: 3, migrationId: 7 });
   expect(description.channels).toEqual([
     { id: 1, kind: 'pipe', direction: '', fd: -1, pid: 0, key: '', path: '', tty: '', shared: false },
   ]);
-  expect(description.members[0]).toMatchObject({
+  expect(description.processes[0]).toMatchObject({
     pid: 65601,
     ppid: 0,
     comm: 'awk',
     args: ['awk', '{}'],
     capabilities: '',
   });
-  expect([description.bornMs, description.files, description.hugePagesBytes]).toEqual([
+  expect([description.startTimeMs, description.files, description.hugePagesBytes]).toEqual([
     1_790_000_000_000,
     [],
     0,
@@ -54,19 +54,19 @@ test('what goes with the images comes out as if it had been a message: what was 
 test('a unit that was never away has no streams; files that are missing or none of these are said', () => {
   const empty = mkdtempSync(join(directory, 'x'));
   expect(readStreams(empty)).toBeUndefined();
-  expect(() => readUnitFiles(empty)).toThrow(/ENOENT/);
+  expect(() => readManifest(empty)).toThrow(/ENOENT/);
 });
 
 test('who writes them himself has root do nothing by them', () => {
   const write = (comm: string, streams: Buffer): void =>
-    writeUnitFiles(directory, { members: [{ pid: 65601, comm }] }, PLAN, streams);
+    writeManifest(directory, { processes: [{ pid: 65601, comm }] }, PLAN, streams);
   write('awk\0user=0:0:0:', STATE);
-  expect(() => readUnitFiles(directory)).toThrow('makes no sense: members.comm has a zero in it');
+  expect(() => readManifest(directory)).toThrow('makes no sense: members.comm has a zero in it');
   write('awk', Buffer.concat([STATE, encodeFrame(FRAME.plan, Buffer.from('arg=/tmp/x\0'))]));
   expect(() => readStreams(directory)).toThrow('what came of its streams is no state');
   const range = { start: '1000', end: '2000\0cgroup=/' } as never;
-  writeUnitFiles(directory, {}, { ...PLAN, lazy: [{ pid: 1, ranges: [range] }] }, undefined);
-  expect(readUnitFiles(directory).lazy).toEqual([{ pid: 1, ranges: [{ start: 1000, end: NaN }] }]);
+  writeManifest(directory, {}, { ...PLAN, lazy: [{ pid: 1, ranges: [range] }] }, undefined);
+  expect(readManifest(directory).lazy).toEqual([{ pid: 1, ranges: [{ start: 1000, end: NaN }] }]);
 });
 
 test.each([
@@ -74,7 +74,7 @@ test.each([
   ['krg-memory', 97],
 ])('%s is not read when it is large enough to fill the memory of the agent', (name, mebibytes) => {
   const sent = mkdtempSync(join(directory, 'large'));
-  writeUnitFiles(sent, {}, PLAN, STATE);
+  writeManifest(sent, {}, PLAN, STATE);
   truncateSync(join(sent, name), mebibytes << 20);
-  expect(() => readUnitFiles(sent)).toThrow(`${name} is larger than it can be`);
+  expect(() => readManifest(sent)).toThrow(`${name} is larger than it can be`);
 });

@@ -5,7 +5,7 @@ import {
   FRAME,
   FrameReader,
   isEndToEnd,
-  isOfDeputy,
+  isAllowedFromDeputy,
   readExit,
   routeOf,
   type ReceivedFrame,
@@ -20,8 +20,8 @@ test('frames come out whole however the bytes are cut', () => {
   for (let step = 1; step <= bytes.length; step++) {
     const reader = new FrameReader();
     const frames = [];
-    for (let at = 0; at < bytes.length; at += step)
-      frames.push(...reader.push(bytes.subarray(at, at + step)));
+    for (let offset = 0; offset < bytes.length; offset += step)
+      frames.push(...reader.push(bytes.subarray(offset, offset + step)));
     expect(frames.map((frame) => [frame.type, frame.payload.length])).toEqual([
       [FRAME.data, 3],
       [FRAME.link, 0],
@@ -33,12 +33,12 @@ test('frames come out whole however the bytes are cut', () => {
 test('a frame goes on as it came, and its front says whom it is for, wherever it was cut', () => {
   const payload = Buffer.from([7, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 9, 9]);
   const bytes = encodeFrame(FRAME.data, payload);
-  for (let cut = 1; cut < bytes.length; cut++) {
+  for (let splitAt = 1; splitAt < bytes.length; splitAt++) {
     const reader = new FrameReader();
-    const [frame] = [...reader.push(bytes.subarray(0, cut)), ...reader.push(bytes.subarray(cut))];
+    const [frame] = [...reader.push(bytes.subarray(0, splitAt)), ...reader.push(bytes.subarray(splitAt))];
     expect(Buffer.concat(frame?.pieces ?? [])).toEqual(bytes);
     expect(frame?.payload).toEqual(payload);
-    expect(routeOf(frame?.front ?? { type: 0, payload: bytes })).toEqual({ channel: 7 });
+    expect(routeOf(frame?.routingPrefix ?? { type: 0, payload: bytes })).toEqual({ channel: 7 });
   }
 });
 
@@ -71,9 +71,9 @@ test('wait statuses read as people say them', () => {
 });
 
 test('a deputy speaks of its own process and its own channels, whatever its user has it say', () => {
-  const isOwn = (type: number, ...payload: number[]): boolean => {
+  const isAccepted = (type: number, ...payload: number[]): boolean => {
     const [frame] = new FrameReader().push(encodeFrame(type, Buffer.from(payload)));
-    return isOfDeputy(frame as ReceivedFrame, 0x10042, (channel) => channel === 7);
+    return isAllowedFromDeputy(frame as ReceivedFrame, 0x10042, (channel) => channel === 7);
   };
   const hello = (...channels: number[]): number[] => [
     ...[1, 0, 0, channels.length, 0],
@@ -81,23 +81,23 @@ test('a deputy speaks of its own process and its own channels, whatever its user
     1,
   ];
   for (const type of [FRAME.data, FRAME.ack, FRAME.eof, FRAME.hup, FRAME.tty]) {
-    expect([isOwn(type, 7, 0, 1), isOwn(type, 8, 0, 1), isOwn(type, 7, 1, 1), isOwn(type, 7)]).toEqual([
-      true,
-      false,
-      false,
-      false,
-    ]);
+    expect([
+      isAccepted(type, 7, 0, 1),
+      isAccepted(type, 8, 0, 1),
+      isAccepted(type, 7, 1, 1),
+      isAccepted(type, 7),
+    ]).toEqual([true, false, false, false]);
   }
   for (const type of [FRAME.signal, FRAME.groupSignal]) {
-    expect(isOwn(type, 1, 0, 0, 0, 0x42, 0, 1, 0, 9, 0, 0, 0)).toBe(true);
-    expect(isOwn(type, 1, 0, 0, 0, 0x43, 0, 1, 0, 9, 0, 0, 0)).toBe(false);
+    expect(isAccepted(type, 1, 0, 0, 0, 0x42, 0, 1, 0, 9, 0, 0, 0)).toBe(true);
+    expect(isAccepted(type, 1, 0, 0, 0, 0x43, 0, 1, 0, 9, 0, 0, 0)).toBe(false);
   }
   expect(
-    [hello(), hello(7), hello(7, 8), hello(7).slice(0, 9), [1, 1, 0, 0, 0]].map((one) =>
-      isOwn(FRAME.hello, ...one),
+    [hello(), hello(7), hello(7, 8), hello(7).slice(0, 9), [1, 1, 0, 0, 0]].map((payloadBytes) =>
+      isAccepted(FRAME.hello, ...payloadBytes),
     ),
   ).toEqual([true, true, false, false, false]);
   // what the home's agent says of a deputy that is stopped, and what only a shim does
   for (const type of [FRAME.stop, FRAME.deputies, FRAME.exit, FRAME.stopped, FRAME.offset, FRAME.demand])
-    expect(isOwn(type, 0x42, 0, 1, 0, 0, 0, 0, 0)).toBe(false);
+    expect(isAccepted(type, 0x42, 0, 1, 0, 0, 0, 0, 0)).toBe(false);
 });

@@ -1,7 +1,7 @@
 // Whom the kernel would let signal a process: who does not know says no.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { whyMayNotSignal } from '../../../../agent/native/may-signal';
+import { checkSignalPermission } from '../../../../agent/native/may-signal';
 import { scratchDirectory } from '../../../helpers/migration';
 
 const scratch = scratchDirectory();
@@ -12,14 +12,18 @@ test.each([
   ['1', '0\n1\n', /^\(11\): Operation not permitted$/],
   ['nothing', '', /^nobody could say whether user 1234 may do this: /],
   ['too little', '0\n', /^nobody could say whether user 1234 may do this: /],
-])('krg-act says %s', async (_what, said, expected) => {
+])('krg-act says %s', async (_label, output, expected) => {
   const program = join(scratch.path, 'krg-act');
-  writeFileSync(program, `#!/bin/sh\nprintf '${said.replaceAll('\n', '\\n')}'\n`);
+  writeFileSync(program, `#!/bin/sh\nprintf '${output.replaceAll('\n', '\\n')}'\n`);
   chmodSync(program, 0o755);
-  const refusal = await whyMayNotSignal({ nativeDirectory: scratch.path }, { uid: 1234, gid: 1234, pid: 0 }, [
-    { pid: 10, hostPid: 10 },
-    { pid: 11, hostPid: 11 },
-  ]);
+  const refusal = await checkSignalPermission(
+    { nativeDirectory: scratch.path },
+    { uid: 1234, gid: 1234, pid: 0 },
+    [
+      { pid: 10, outerPid: 10 },
+      { pid: 11, outerPid: 11 },
+    ],
+  );
   if (expected === undefined) expect(refusal).toBeUndefined();
-  else expect(refusal?.sentence).toMatch(expected);
+  else expect(refusal?.message).toMatch(expected);
 });

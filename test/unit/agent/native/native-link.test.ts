@@ -37,9 +37,9 @@ test('a link whose other side has gone never asks to wait for a drain that will 
 
 test('a slow other side makes send say so, and drain follows once it reads', async () => {
   const link = await openLink();
-  let open = true;
-  for (let count = 0; open && count < 200; count++) open = link.send(FRAME.data, Buffer.alloc(65536));
-  expect(open).toBe(false);
+  let canSend = true;
+  for (let count = 0; canSend && count < 200; count++) canSend = link.send(FRAME.data, Buffer.alloc(65536));
+  expect(canSend).toBe(false);
   accepted[0]?.resume();
   await once(link as never, 'drain');
   link.close();
@@ -47,17 +47,17 @@ test('a slow other side makes send say so, and drain follows once it reads', asy
 
 test('until shows every frame in order and rejects when the link closes first', async () => {
   const link = await openLink();
-  const seen: number[] = [];
+  const frameTypes: number[] = [];
   const waiting = link.until((frame) => {
-    seen.push(frame.type);
+    frameTypes.push(frame.type);
     return frame.type === FRAME.running;
   }, 4000);
   accepted[0]?.write(
-    Buffer.concat([encodeFrame(FRAME.held), encodeFrame(FRAME.state), encodeFrame(FRAME.running)]),
+    Buffer.concat([encodeFrame(FRAME.paused), encodeFrame(FRAME.state), encodeFrame(FRAME.running)]),
   );
   await waiting;
-  expect(seen).toEqual([FRAME.held, FRAME.state, FRAME.running]);
-  const closed = expect(link.expect([FRAME.go], 4000)).rejects.toThrow('the connection closed');
+  expect(frameTypes).toEqual([FRAME.paused, FRAME.state, FRAME.running]);
+  const closed = expect(link.expect([FRAME.release], 4000)).rejects.toThrow('the connection closed');
   accepted[0]?.destroy();
   await closed;
 });

@@ -1,22 +1,29 @@
 // How many connections a user may have, and which users a namespace knows.
-import { Callers, MOST_OF_A_USER, MOST_OF_ROOT } from '../../../../agent/native/peer-credentials';
-import { idMap } from '../../../../agent/procfs/user-namespace';
+import {
+  ConnectionCounter,
+  MAX_CONNECTIONS_PER_USER,
+  MAX_ROOT_CONNECTIONS,
+} from '../../../../agent/native/peer-credentials';
+import { buildIdMap } from '../../../../agent/procfs/user-namespace';
 
 test('a user has so many connections, some more are told so, the rest are closed; each that leaves makes room', () => {
-  const callers = new Callers();
-  const welcomes = Array.from({ length: MOST_OF_A_USER + 17 }, () => callers.enter({ uid: 7 }));
-  expect(welcomes.slice(0, MOST_OF_A_USER).every((welcome) => welcome === 'accept')).toBe(true);
-  expect(welcomes.slice(MOST_OF_A_USER)).toEqual([...Array.from({ length: 16 }, () => 'reject'), 'drop']);
-  expect(callers.enter({ uid: 8 })).toBe('accept');
-  for (let left = 18; left > 0; left--) callers.leave({ uid: 7 });
-  expect(callers.enter({ uid: 7 })).toBe('accept');
-  expect(MOST_OF_ROOT).toBeGreaterThan(MOST_OF_A_USER);
-  expect(Callers.sentence({ uid: 7 })).toMatch(/^user 7 has 64 connections/);
+  const callers = new ConnectionCounter();
+  const decisions = Array.from({ length: MAX_CONNECTIONS_PER_USER + 17 }, () => callers.acquire({ uid: 7 }));
+  expect(decisions.slice(0, MAX_CONNECTIONS_PER_USER).every((decision) => decision === 'accept')).toBe(true);
+  expect(decisions.slice(MAX_CONNECTIONS_PER_USER)).toEqual([
+    ...Array.from({ length: 16 }, () => 'reject'),
+    'drop',
+  ]);
+  expect(callers.acquire({ uid: 8 })).toBe('accept');
+  for (let remaining = 18; remaining > 0; remaining--) callers.release({ uid: 7 });
+  expect(callers.acquire({ uid: 7 })).toBe('accept');
+  expect(MAX_ROOT_CONNECTIONS).toBeGreaterThan(MAX_CONNECTIONS_PER_USER);
+  expect(ConnectionCounter.limitMessage({ uid: 7 })).toMatch(/^user 7 has 64 connections/);
 });
 
 describe('the users of a namespace', () => {
   const ranges = (id: number): number[][] =>
-    (idMap(id) ?? '')
+    (buildIdMap(id) ?? '')
       .trim()
       .split('\n')
       .map((line) => line.split(' ').map(Number));
@@ -37,7 +44,7 @@ describe('the users of a namespace', () => {
   );
 
   test('a number among those of nobody has none', () => {
-    expect(idMap(2 ** 31 - 1)).toBeUndefined();
-    expect(idMap(4_000_000_000)).toBeUndefined();
+    expect(buildIdMap(2 ** 31 - 1)).toBeUndefined();
+    expect(buildIdMap(4_000_000_000)).toBeUndefined();
   });
 });

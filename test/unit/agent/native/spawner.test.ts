@@ -9,12 +9,12 @@ import { Spawner } from '../../../../agent/native/spawner';
 const spawner = new Spawner(join(__dirname, '../../../../native/build'));
 afterAll(() => spawner.close());
 
-const WAYS: readonly (readonly [string, StartProgram])[] = [
+const SPAWN_METHODS: readonly (readonly [string, StartProgram])[] = [
   ['krg-spawn', spawner.start],
   ['a fork', startByFork],
 ];
 
-describe.each(WAYS)('by %s', (_name, start) => {
+describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
   test('a program has its words, its variables and the streams that were wanted', async () => {
     const script = 'read -r line; echo "$line $1 $ADDED $PATH"; echo wrong >&2; readlink /proc/self/fd/2 >&2';
     const { stdin, stdout, stderr, ended } = await start('sh', ['-c', script, 'sh', 'ä b'], {
@@ -51,22 +51,22 @@ describe.each(WAYS)('by %s', (_name, start) => {
       streams: ['stdout'],
       ownSession: true,
     });
-    const said = await text(stdout);
-    const [pid, , , , , session] = said.split(' ');
+    const output = await text(stdout);
+    const [pid, , , , , session] = output.split(' ');
     expect(session).toBe(pid);
-    expect(said).toMatch(/SigBlk:\t0+\nSigIgn:\t0+\n/);
+    expect(output).toMatch(/SigBlk:\t0+\nSigIgn:\t0+\n/);
   });
 });
 
 test('many at once are told apart, and nothing of them is left in krg-spawn', async () => {
   const numbers = Array.from({ length: 100 }, (_, index) => String(index));
-  const said = await Promise.all(
+  const output = await Promise.all(
     numbers.map(async (number) => {
       const { stdout } = await spawner.start('echo', [number], { streams: ['stdout'] });
       return text(stdout);
     }),
   );
-  expect(said).toEqual(numbers.map((number) => `${number}\n`));
+  expect(output).toEqual(numbers.map((number) => `${number}\n`));
   const { stdout } = await spawner.start('sh', ['-c', 'ls /proc/$PPID/fd | wc -l'], { streams: ['stdout'] });
   // Its own, and for a moment both ends of this one's pipe: a leak would be one more for each of the hundred.
   expect(Number(await text(stdout))).toBeLessThan(20);
@@ -75,26 +75,26 @@ test('many at once are told apart, and nothing of them is left in krg-spawn', as
 test.each([
   ['long', Array.from({ length: 12 }, () => 'x'.repeat(100_000))],
   ['many', Array.from({ length: 70_000 }, () => 'x')],
-])('a command line that is too %s for krg-spawn disturbs nobody', async (_how, words) => {
+])('a command line that is too %s for krg-spawn disturbs nobody', async (_label, args) => {
   const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; exit 3'], {
     streams: ['stdout'],
   });
-  const [server] = (await once(stdout, 'data')) as [Buffer];
-  const large = await spawner.start('sh', ['-c', 'echo $#', 'sh', ...words], { streams: ['stdout'] });
-  expect(await text(large.stdout)).toBe(`${words.length}\n`);
+  const [spawnerPid] = (await once(stdout, 'data')) as [Buffer];
+  const large = await spawner.start('sh', ['-c', 'echo $#', 'sh', ...args], { streams: ['stdout'] });
+  expect(await text(large.stdout)).toBe(`${args.length}\n`);
   expect(await ended).toEqual({ code: 3, signal: null });
-  expect(readFileSync(`/proc/${Number(server)}/comm`, 'latin1')).toBe('krg-spawn\n');
+  expect(readFileSync(`/proc/${Number(spawnerPid)}/comm`, 'latin1')).toBe('krg-spawn\n');
 });
 
 test('one that cannot begin keeps no other from it', async () => {
-  const patient = new Spawner(join(__dirname, '../../../../native/build'), 300);
-  const { stdout } = await patient.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
-  const server = Number(await text(stdout));
-  process.kill(server, 'SIGSTOP'); // as while a program comes from a disk that does not answer
-  await expect(patient.start('true', [], {})).rejects.toMatchObject({ code: 'ETIMEDOUT' });
-  const next = await patient.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
-  expect(Number(await text(next.stdout))).not.toBe(server);
-  patient.close();
+  const timedSpawner = new Spawner(join(__dirname, '../../../../native/build'), 300);
+  const { stdout } = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
+  const spawnerPid = Number(await text(stdout));
+  process.kill(spawnerPid, 'SIGSTOP'); // as while a program comes from a disk that does not answer
+  await expect(timedSpawner.start('true', [], {})).rejects.toMatchObject({ code: 'ETIMEDOUT' });
+  const next = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
+  expect(Number(await text(next.stdout))).not.toBe(spawnerPid);
+  timedSpawner.close();
 });
 
 test('a word with a NUL in it is no two words', async () => {

@@ -16,51 +16,51 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { UserFiles } from '../../../../agent/native/user-files';
 
-const SOMEBODY = { uid: 4711, gid: 4711, groups: [4712] };
+const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
 const files = new UserFiles(join(__dirname, '../../../../native/build'));
-let folder: string;
+let directory: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'krg-test-'));
-  chmodSync(folder, 0o755);
+  directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
+  chmodSync(directory, 0o755);
 });
-afterEach(() => rmSync(folder, { recursive: true }));
+afterEach(() => rmSync(directory, { recursive: true }));
 afterAll(() => files.close());
 
 test('words of other nodes bring no question of their own', async () => {
-  const said = '0.11=1\0\0kernel\0';
-  await expect(files.run(['options', `${process.pid}:0`, said])).rejects.toThrow('with a NUL');
+  const injected = '0.11=1\0\0kernel\0';
+  await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('with a NUL');
 });
 
 test('a name is looked up with the rights of its user, below the directory that stands for /', async () => {
-  mkdirSync(join(folder, 'private'), { mode: 0o700 });
-  writeFileSync(join(folder, 'private/file'), 'x');
-  writeFileSync(join(folder, 'tool'), '#!/bin/sh\n', { mode: 0o755 });
-  symlinkSync('/tool', join(folder, 'link'));
-  symlinkSync('/proc/self/root/etc/passwd', join(folder, 'out'));
+  mkdirSync(join(directory, 'private'), { mode: 0o700 });
+  writeFileSync(join(directory, 'private/file'), 'x');
+  writeFileSync(join(directory, 'tool'), '#!/bin/sh\n', { mode: 0o755 });
+  symlinkSync('/tool', join(directory, 'link'));
+  symlinkSync('/proc/self/root/etc/passwd', join(directory, 'out'));
   const names = ['/private/file', '/link', '/../tool', '/out'];
-  const found = await files.find(SOMEBODY, folder, names, true);
-  const tool = { path: join(folder, 'tool'), isExecutable: true, beginning: Buffer.from('#!/bin/sh\n') };
+  const found = await files.find(OTHER_USER, directory, names, true);
+  const tool = { path: join(directory, 'tool'), isExecutable: true, head: Buffer.from('#!/bin/sh\n') };
   expect(found).toMatchObject([undefined, tool, tool, undefined]);
-  expect((await files.find(null, folder, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
+  expect((await files.find(null, directory, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
 });
 
 test('nobody waits for the writer of a FIFO', async () => {
-  execFileSync('mkfifo', [join(folder, 'fifo')]);
-  const [fifo] = await files.find(null, '/', [join(folder, 'fifo')], true);
-  expect(fifo?.beginning).toHaveLength(0);
+  execFileSync('mkfifo', [join(directory, 'fifo')]);
+  const [fifo] = await files.find(null, '/', [join(directory, 'fifo')], true);
+  expect(fifo?.head).toHaveLength(0);
 });
 
 test('which descriptors are one open file, of thousands at once', async () => {
-  const path = join(folder, 'file');
+  const path = join(directory, 'file');
   writeFileSync(path, '');
   const opened = Array.from({ length: 2000 }, () => openSync(path, 'r'));
-  const again = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r'); // another open file of the same name
-  const held = [...opened, again, opened[7], opened[1999]].map((fd) => `${process.pid} ${fd ?? 0}`);
-  const [first = []] = await files.compare([held.join(' ')]);
+  const reopened = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r'); // another open file of the same name
+  const descriptors = [...opened, reopened, opened[7], opened[1999]].map((fd) => `${process.pid} ${fd ?? 0}`);
+  const [first = []] = await files.compare([descriptors.join(' ')]);
   expect(first.slice(-3)).toEqual([2000, 7, 1999]);
   expect(first.slice(0, 2000)).toEqual(opened.map((_, index) => index));
-  for (const fd of [...opened, again]) closeSync(fd);
+  for (const fd of [...opened, reopened]) closeSync(fd);
 });
 
 test('what is no terminal has no settings, and a time is read where it stands', async () => {
@@ -71,15 +71,15 @@ sleep = (ctypes.c_int64 * 2)(3, 5_000_000)
 print(ctypes.addressof(sleep), slave, os.open('/dev/null', os.O_PATH), flush=True)
 time.sleep(60)`;
   const child = spawn('python3', ['-c', script], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const [told] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
-  const [address = '', slave, device] = told.split(' ');
-  const hostPid = child.pid ?? 0;
-  expect(await files.terminal(hostPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
-  await expect(files.terminal(hostPid, Number(device))).rejects.toThrow('is no terminal any more');
+  const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
+  const [address = '', slave, device] = output.split(' ');
+  const outerPid = child.pid ?? 0;
+  expect(await files.terminal(outerPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
+  await expect(files.terminal(outerPid, Number(device))).rejects.toThrow('is no terminal any more');
   expect(
-    await files.times([
-      { hostPid, address: BigInt(address) },
-      { hostPid, address: 1n },
+    await files.readTimespecs([
+      { outerPid, address: BigInt(address) },
+      { outerPid, address: 1n },
     ]),
   ).toEqual([3005, undefined]);
   child.kill();
@@ -98,8 +98,8 @@ time.sleep(60)`;
   const child = spawn('unshare', ['--net', 'python3', '-c', script], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  const [told] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
-  const [inode = 0, peer = 0] = told.split(' ').map(Number);
+  const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
+  const [inode = 0, peer = 0] = output.split(' ').map(Number);
   const sockets = await files.unixSockets(child.pid ?? 0);
   child.kill();
   expect(sockets.size).toBe(3);
@@ -107,8 +107,8 @@ time.sleep(60)`;
     inode,
     peer,
     isListening: false,
-    waiting: 0,
-    packets: undefined,
+    pendingConnections: 0,
+    packetType: undefined,
     path: '',
   });
 });

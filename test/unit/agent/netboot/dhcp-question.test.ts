@@ -2,13 +2,13 @@
 import { randomBytes } from 'node:crypto';
 import { discoverMessage, readOffer } from '../../../../agent/netboot/dhcp-question';
 
-const NUMBER = 0xfedc0123;
-const isAsked = (number: number): boolean => number === NUMBER;
+const TRANSACTION_ID = 0xfedc0123;
+const isOurTransaction = (number: number): boolean => number === TRANSACTION_ID;
 
 function offer({ address = '0.0.0.0', file = '', options = [] as number[] }): Buffer {
   const message = Buffer.alloc(240);
   message[0] = 2;
-  message.writeUInt32BE(NUMBER, 4);
+  message.writeUInt32BE(TRANSACTION_ID, 4);
   message.set(address.split('.').map(Number), 16);
   message.write(file, 108);
   message.writeUInt32BE(0x63825363, 236);
@@ -17,22 +17,27 @@ function offer({ address = '0.0.0.0', file = '', options = [] as number[] }): Bu
 
 test('it tells who gives addresses from who says what to boot', () => {
   const server = '10.0.0.1';
-  expect(readOffer(offer({ address: '10.0.0.50' }), '10.0.0.3', isAsked)).toEqual({
+  expect(readOffer(offer({ address: '10.0.0.50' }), '10.0.0.3', isOurTransaction)).toEqual({
     server,
     givesAddress: true,
-    saysWhatToBoot: false,
+    offersBootFile: false,
   });
-  const boots = { server, givesAddress: false, saysWhatToBoot: true };
-  expect(readOffer(offer({ file: 'pxelinux.0' }), '', isAsked)).toEqual(boots);
-  expect(readOffer(offer({ options: [60, 9, ...Buffer.from('PXEClient')] }), '', isAsked)).toEqual(boots);
-  expect(readOffer(offer({ options: [67, 1, 65] }), '', isAsked)).toEqual(boots);
+  const bootOffer = { server, givesAddress: false, offersBootFile: true };
+  expect(readOffer(offer({ file: 'pxelinux.0' }), '', isOurTransaction)).toEqual(bootOffer);
+  expect(readOffer(offer({ options: [60, 9, ...Buffer.from('PXEClient')] }), '', isOurTransaction)).toEqual(
+    bootOffer,
+  );
+  expect(readOffer(offer({ options: [67, 1, 65] }), '', isOurTransaction)).toEqual(bootOffer);
 });
 
 test('questions, answers to others, and rubbish are no answers', () => {
-  expect(readOffer(discoverMessage(NUMBER, '02:00:00:00:00:01', 7), '', isAsked)).toBeUndefined();
+  expect(
+    readOffer(discoverMessage(TRANSACTION_ID, '02:00:00:00:00:01', 7), '', isOurTransaction),
+  ).toBeUndefined();
   expect(readOffer(offer({}), '', () => false)).toBeUndefined();
-  const whole = offer({ options: [60, 200, 1] }); // says that it is longer than it is
-  for (let size = 0; size <= whole.length; size++) readOffer(whole.subarray(0, size), '', isAsked);
-  for (let each = 0; each < 1000; each++)
-    readOffer(Buffer.concat([whole.subarray(0, 240), randomBytes(60)]), '', isAsked);
+  const fullMessage = offer({ options: [60, 200, 1] }); // says that it is longer than it is
+  for (let size = 0; size <= fullMessage.length; size++)
+    readOffer(fullMessage.subarray(0, size), '', isOurTransaction);
+  for (let iteration = 0; iteration < 1000; iteration++)
+    readOffer(Buffer.concat([fullMessage.subarray(0, 240), randomBytes(60)]), '', isOurTransaction);
 });

@@ -5,13 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readFdLinks, readStat } from '../../../../agent/linux/proc/proc';
 import type { NodeProcess } from '../../../../agent/linux/process-table';
-import type { HeldFd } from '../../../../agent/native/channel';
+import type { ProcessFd } from '../../../../agent/native/channel';
 import { UserFiles } from '../../../../agent/native/user-files';
-import { listenersOf, ownListeners } from '../../../../agent/preflight/own-sockets';
+import { findListeners, findPrivateListeners } from '../../../../agent/preflight/own-sockets';
 
 const directory = mkdtempSync(join(tmpdir(), 'own-sockets-'));
 const path = join(directory, 's');
-const root = { hostPid: process.pid, stat: readStat(process.pid) } as NodeProcess;
+const root = { outerPid: process.pid, stat: readStat(process.pid) } as NodeProcess;
 const files = new UserFiles(join(__dirname, '../../../../native/build'));
 let server: Server;
 
@@ -22,21 +22,23 @@ afterAll(() => {
   rmSync(directory, { recursive: true });
 });
 
-const held = (): HeldFd[] =>
+const openFds = (): ProcessFd[] =>
   readFdLinks(process.pid).map(({ link }) => {
     const inode = Number(/^socket:\[(\d+)\]$/.exec(link)?.[1] ?? 0);
-    return { pid: process.pid, fd: { link, inode } } as HeldFd;
+    return { pid: process.pid, fd: { link, inode } } as ProcessFd;
   });
 
 /** Without those of tests that ran in this process before. */
-const ours = (paths: ReadonlyMap<number, string>): string[] =>
-  [...paths.values()].filter((one) => one.startsWith(directory));
+const pathsInTestDir = (paths: ReadonlyMap<number, string>): string[] =>
+  [...paths.values()].filter((socketPath) => socketPath.startsWith(directory));
 
 test('those in a private directory that is younger than the unit', async () => {
-  expect(ours(listenersOf(held(), await files.unixSockets(process.pid)))).toEqual([path]);
+  expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(process.pid)))).toEqual([path]);
   const found = async (sinceMs: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
-    return ours(await ownListeners(since, root, held(), await files.unixSockets(process.pid)));
+    return pathsInTestDir(
+      await findPrivateListeners(since, root, openFds(), await files.unixSockets(process.pid)),
+    );
   };
   expect(await found(Date.now())).toEqual([path]);
   expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);

@@ -1,6 +1,6 @@
 // Which descriptors of a unit become channels, which CRIU carries, and which hinder a move.
-import { planDescriptors, type Outside } from '../../../../agent/preflight/plan-descriptors';
-import { type HeldFd } from '../../../../agent/native/channel';
+import { planDescriptors, type OutsideFacts } from '../../../../agent/preflight/plan-descriptors';
+import { type ProcessFd } from '../../../../agent/native/channel';
 import type { ProcFd } from '../../../../agent/linux/proc/proc';
 import type { Refusal } from '../../../../proto/errors';
 import { refusalLike } from '../../../helpers/refusal-matchers';
@@ -10,12 +10,12 @@ const SOCKET = 0o140777;
 const CHARACTER = 0o020620;
 const REGULAR = 0o100644;
 
-function fd(number: number, link: string, extra: Partial<ProcFd> = {}): HeldFd {
+function fd(number: number, link: string, overrides: Partial<ProcFd> = {}): ProcessFd {
   return {
     pid: 65602,
     fd: {
       fd: number,
-      at: '',
+      procPath: '',
       link,
       inode: 10,
       rdev: 0,
@@ -27,49 +27,50 @@ function fd(number: number, link: string, extra: Partial<ProcFd> = {}): HeldFd {
       mountId: 31,
       ttyIndex: -1,
       allocatedBytes: 0,
-      names: 1,
+      linkCount: 1,
       locks: [],
-      ...extra,
+      ...overrides,
     },
   };
 }
 
-function outside(extra: Partial<Outside> = {}): Outside {
+function outsideFacts(overrides: Partial<OutsideFacts> = {}): OutsideFacts {
   return {
-    allSeen: false,
+    isComplete: false,
     links: new Set(),
-    ends: new Set(),
+    pipeEnds: new Set(),
     unixPeers: new Map(),
     fixedSockets: new Map(),
     homeSockets: new Set(),
     packetSockets: new Map(),
     logSockets: new Set(),
-    ownListeners: new Map(),
-    closedFiles: new Set(),
+    privateListeners: new Map(),
+    restrictedFiles: new Set(),
     outputFiles: new Set(),
     mounts: new Set([31]),
     sharedFiles: new Map(),
     keptLocks: new Set(),
     appended: new Set(),
-    ...extra,
+    ...overrides,
   };
 }
 
 test("a socket to the system's log is left to whoever writes there", () => {
   const socket = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
-  const world = { unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) };
+  const facts = { unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) };
   const plan = (links: string[]): Refusal | undefined =>
-    planDescriptors([socket], outside({ ...world, logSockets: new Set([5]), links: new Set(links) })).reason;
+    planDescriptors([socket], outsideFacts({ ...facts, logSockets: new Set([5]), links: new Set(links) }))
+      .reason;
   expect(plan([])).toBeUndefined();
   expect(plan(['socket:[5]'])).toEqual(refusalLike('external-packet-socket'));
 });
 
 test('a pipe shared with the outside is a channel in the direction it is open', () => {
-  const held = [
+  const openFds = [
     fd(0, 'pipe:[1]', { mode: FIFO, inode: 1 }),
     fd(1, 'pipe:[2]', { mode: FIFO, inode: 2, flags: 1 }),
   ];
-  const plan = planDescriptors(held, outside({ links: new Set(['pipe:[1]', 'pipe:[2]']) }));
+  const plan = planDescriptors(openFds, outsideFacts({ links: new Set(['pipe:[1]', 'pipe:[2]']) }));
   expect(plan.reason).toBeUndefined();
   expect(plan.channels).toMatchObject([
     { id: 0, kind: 'pipe', direction: 'in', fd: 0, key: 'pipe:[1]' },
@@ -80,53 +81,53 @@ test('a pipe shared with the outside is a channel in the direction it is open', 
 test('a pipe is shared when somebody outside holds the same end, not the other one', () => {
   const reader = fd(0, 'pipe:[1]', { mode: FIFO });
   const shared = (ends: string[]): boolean | undefined =>
-    planDescriptors([reader], outside({ links: new Set(['pipe:[1]']), ends: new Set(ends) })).channels[0]
-      ?.shared;
+    planDescriptors([reader], outsideFacts({ links: new Set(['pipe:[1]']), pipeEnds: new Set(ends) }))
+      .channels[0]?.shared;
   expect(shared(['pipe:[1] out'])).toBe(false);
   expect(shared(['pipe:[1] out', 'pipe:[1] in'])).toBe(true);
 });
 
 test('a terminal is always shared, a socket when somebody outside holds it too', () => {
   const terminal = fd(0, '/dev/pts/3', { mode: CHARACTER, rdev: 0x8803 });
-  expect(planDescriptors([terminal], outside()).channels).toMatchObject([{ shared: true }]);
+  expect(planDescriptors([terminal], outsideFacts()).channels).toMatchObject([{ shared: true }]);
   const socket = fd(1, 'socket:[5]', { mode: SOCKET, inode: 5 });
-  const world = {
+  const facts = {
     unixPeers: new Map([
       [5, 6],
       [6, 5],
     ]),
   };
-  expect(planDescriptors([socket], outside(world)).channels).toMatchObject([{ shared: false }]);
+  expect(planDescriptors([socket], outsideFacts(facts)).channels).toMatchObject([{ shared: false }]);
   expect(
-    planDescriptors([socket], outside({ ...world, links: new Set(['socket:[5]']) })).channels,
+    planDescriptors([socket], outsideFacts({ ...facts, links: new Set(['socket:[5]']) })).channels,
   ).toMatchObject([{ shared: true }]);
 });
 
 test('a pipe with both ends inside the unit is left to CRIU', () => {
-  const held = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
-  expect(planDescriptors(held, outside())).toEqual({ channels: [], reason: undefined });
+  const openFds = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
+  expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
 test('a pipe with one end inside leads outside although nobody is seen there, unless everybody can be seen', () => {
-  const held = [fd(1, 'pipe:[9]', { mode: FIFO, flags: 1 })];
-  expect(planDescriptors(held, outside()).channels).toMatchObject([
+  const openFds = [fd(1, 'pipe:[9]', { mode: FIFO, flags: 1 })];
+  expect(planDescriptors(openFds, outsideFacts()).channels).toMatchObject([
     { kind: 'pipe', direction: 'out', key: 'pipe:[9]' },
   ]);
-  expect(planDescriptors(held, outside({ allSeen: true })).channels).toEqual([]);
+  expect(planDescriptors(openFds, outsideFacts({ isComplete: true })).channels).toEqual([]);
 });
 
 test('a terminal held as 0, 1 and 2 is one channel', () => {
   const terminal = { mode: CHARACTER, rdev: 0x8803, dev: 0x1a, inode: 6, flags: 2 };
   const plan = planDescriptors(
     [fd(0, '/dev/pts/3', terminal), fd(1, '/dev/pts/3', terminal), fd(2, '/dev/pts/3', terminal)],
-    outside(),
+    outsideFacts(),
   );
   expect(plan.channels).toMatchObject([{ id: 0, kind: 'tty', direction: 'io', fd: 0, key: 'tty[8803:1a]' }]);
 });
 
 test('a pipe held at both ends by the unit and by others is two channels, inherited under two names', () => {
-  const held = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
-  const plan = planDescriptors(held, outside({ links: new Set(['pipe:[7]']) }));
+  const openFds = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
+  const plan = planDescriptors(openFds, outsideFacts({ links: new Set(['pipe:[7]']) }));
   expect(plan.channels).toMatchObject([
     { id: 0, direction: 'in', key: 'pipe:[7]', restoreKey: 'pipe:[7]' },
     { id: 1, direction: 'out', key: 'pipe:[7]', restoreKey: `pipe:[${0xffff0001}]` },
@@ -134,12 +135,12 @@ test('a pipe held at both ends by the unit and by others is two channels, inheri
 });
 
 test('a named pipe is a channel even if all its ends are inside: what is in it stays at home', () => {
-  const held = [
+  const openFds = [
     fd(3, '/tmp/fifo', { mode: FIFO }),
     fd(4, '/tmp/fifo', { mode: FIFO, flags: 1 }),
     fd(5, '/tmp/fifo', { mode: FIFO, flags: 1 }),
   ];
-  const plan = planDescriptors(held, outside());
+  const plan = planDescriptors(openFds, outsideFacts());
   expect(plan.channels).toMatchObject([
     { kind: 'pipe', direction: 'in', key: 'file[1f:a]', restoreKey: 'file[1f:a]' },
     { direction: 'out', fd: 4, key: 'file[1f:a]', restoreKey: 'file[1f:a] out' },
@@ -147,44 +148,49 @@ test('a named pipe is a channel even if all its ends are inside: what is in it s
 });
 
 test('two terminals are one too many', () => {
-  const held = [
+  const openFds = [
     fd(0, '/dev/pts/3', { mode: CHARACTER, rdev: 0x8803 }),
     fd(1, '/dev/pts/4', { mode: CHARACTER, rdev: 0x8804 }),
   ];
-  expect(planDescriptors(held, outside()).reason).toEqual(
+  expect(planDescriptors(openFds, outsideFacts()).reason).toEqual(
     refusalLike('multiple-terminals', '/dev/pts/3', '/dev/pts/4'),
   );
 });
 
 test('a terminal whose master is inside the unit is left to CRIU', () => {
-  const held = [
+  const openFds = [
     fd(5, '/dev/pts/ptmx', { mode: CHARACTER, ttyIndex: 4 }),
     fd(0, '/dev/pts/4', { mode: CHARACTER }),
   ];
-  expect(planDescriptors(held, outside())).toEqual({ channels: [], reason: undefined });
+  expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
 test('a pipe without a name open both ways is the unit’s own, whatever else it has of it', () => {
   const both = fd(4, 'pipe:[4]', { mode: FIFO, flags: 2 });
-  expect(planDescriptors([both], outside())).toEqual({ channels: [], reason: undefined });
+  expect(planDescriptors([both], outsideFacts())).toEqual({ channels: [], reason: undefined });
   const reader = fd(3, 'pipe:[4]', { mode: FIFO });
-  expect(planDescriptors([reader, both], outside())).toEqual({ channels: [], reason: undefined });
+  expect(planDescriptors([reader, both], outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
 test('a named pipe open both ways is one stream both ways, for whoever has it open', () => {
-  const held = [fd(4, '/tmp/fifo', { mode: FIFO, flags: 2 }), fd(5, '/tmp/fifo', { mode: FIFO, flags: 1 })];
-  expect(planDescriptors(held, outside()).channels).toMatchObject([
+  const openFds = [
+    fd(4, '/tmp/fifo', { mode: FIFO, flags: 2 }),
+    fd(5, '/tmp/fifo', { mode: FIFO, flags: 1 }),
+  ];
+  expect(planDescriptors(openFds, outsideFacts()).channels).toMatchObject([
     { kind: 'sock', direction: 'io', fd: 4, shared: false },
   ]);
-  const beside = outside({ ends: new Set(['/tmp/fifo in']) }); // nothing may be taken from him
-  expect(planDescriptors(held, beside).channels).toMatchObject([{ kind: 'sock', shared: true }]);
+  const withOutsideReader = outsideFacts({ pipeEnds: new Set(['/tmp/fifo in']) }); // nothing may be taken from him
+  expect(planDescriptors(openFds, withOutsideReader).channels).toMatchObject([
+    { kind: 'sock', shared: true },
+  ]);
 });
 
 test.each([
   [
     'a TCP connection',
     fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 }),
-    outside({ fixedSockets: new Map([[5, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6']]) }),
+    outsideFacts({ fixedSockets: new Map([[5, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6']]) }),
     refusalLike(
       'socket-not-migratable',
       65602,
@@ -195,54 +201,59 @@ test.each([
   [
     'io_uring',
     fd(9, 'anon_inode:[io_uring]', { mode: 0o600 }),
-    outside(),
+    outsideFacts(),
     refusalLike('uses-io-uring', 65602, 'descriptor 9'),
   ],
   [
     'a terminal that nobody is at',
     fd(4, '/dev/pts/3 (deleted)', { mode: CHARACTER }),
-    outside(),
+    outsideFacts(),
     refusalLike('terminal-hung-up', '/dev/pts/3 '),
   ],
-  ['a device', fd(4, '/dev/kvm', { mode: CHARACTER }), outside(), refusalLike('device-open', '/dev/kvm')],
+  [
+    'a device',
+    fd(4, '/dev/kvm', { mode: CHARACTER }),
+    outsideFacts(),
+    refusalLike('device-open', '/dev/kvm'),
+  ],
   [
     'a pipe without a name open both ways, here and elsewhere',
     fd(4, 'pipe:[4]', { mode: FIFO, flags: 2 }),
-    outside({ links: new Set(['pipe:[4]']) }),
+    outsideFacts({ links: new Set(['pipe:[4]']) }),
     refusalLike('shared-read-write-pipe', 'pipe:[4]'),
   ],
   [
     'a file of another mount namespace',
     fd(1, '/tmp/out', { mountId: 99 }),
-    outside(),
+    outsideFacts(),
     refusalLike('file-from-other-mount-namespace', '/tmp/out'),
   ],
   [
     'a namespace',
     fd(3, 'net:[4026]', { mountId: 99 }),
-    outside(),
+    outsideFacts(),
     refusalLike('namespace-open', 'net:[4026]'),
   ],
   [
     'a datagram socket to the outside',
     fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 }),
-    outside({ unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) }),
+    outsideFacts({ unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) }),
     refusalLike('external-packet-socket', 'a Unix datagram socket'),
   ],
   [
     'a perf event',
     fd(4, 'anon_inode:[perf_event]', { mode: 0o600 }),
-    outside(),
+    outsideFacts(),
     refusalLike('uses-perf-event'),
   ],
   [
     'an unknown anonymous file',
     fd(4, 'anon_inode:[new]', { mode: 0o600 }),
-    outside(),
+    outsideFacts(),
     refusalLike('unsupported-kernel-object', 'anon_inode:[new]'),
   ],
-])('%s is a reason not to move', (_name, held, world, sentence) => {
-  expect(planDescriptors([held], world).reason).toEqual(sentence);
+])('%s is a reason not to move', (_name, openFds, facts, expectedMessage) => {
+  expect(planDescriptors([openFds], facts).reason).toEqual(expectedMessage);
 });
 
 test('a Unix socket to a process outside is a channel, one to a member is not', () => {
@@ -252,10 +263,10 @@ test('a Unix socket to a process outside is a channel, one to a member is not', 
     [5, 6],
     [6, 5],
   ]);
-  expect(planDescriptors([socket], outside({ unixPeers: peers })).channels).toMatchObject([
+  expect(planDescriptors([socket], outsideFacts({ unixPeers: peers })).channels).toMatchObject([
     { kind: 'sock', direction: 'io', key: 'unix[5]' },
   ]);
-  expect(planDescriptors([socket, peer], outside({ unixPeers: peers })).channels).toEqual([]);
+  expect(planDescriptors([socket, peer], outsideFacts({ unixPeers: peers })).channels).toEqual([]);
 });
 
 const SHARED = {
@@ -266,9 +277,11 @@ const SHARED = {
 };
 
 test('an open file shared with others is one channel: writers go on at its end, readers at the place', () => {
-  const file = (extra: Partial<ProcFd>, world: Partial<Outside> = {}): unknown =>
-    planDescriptors([fd(1, '/tmp/out', extra), fd(5, '/tmp/out', extra)], outside({ ...SHARED, ...world }))
-      .channels;
+  const file = (overrides: Partial<ProcFd>, facts: Partial<OutsideFacts> = {}): unknown =>
+    planDescriptors(
+      [fd(1, '/tmp/out', overrides), fd(5, '/tmp/out', overrides)],
+      outsideFacts({ ...SHARED, ...facts }),
+    ).channels;
   expect(file({ flags: 1, pos: 9, size: 9 })).toMatchObject([
     { kind: 'file', direction: 'out', path: '/tmp/out', key: 'file[1f:a]', shared: true },
   ]);
@@ -283,7 +296,7 @@ test('an open file shared with others is one channel: writers go on at its end, 
 });
 
 test('a file that only the unit has open in this way is left to CRIU', () => {
-  expect(planDescriptors([fd(2, '/tmp/out', { flags: 1 })], outside(SHARED))).toEqual({
+  expect(planDescriptors([fd(2, '/tmp/out', { flags: 1 })], outsideFacts(SHARED))).toEqual({
     channels: [],
     reason: undefined,
   });
@@ -297,89 +310,101 @@ test.each([
     {},
     refusalLike('shared-file-offset', '/tmp/out'),
   ],
-])('%s is a reason not to move', (_name, link, extra, world, sentence) => {
-  expect(planDescriptors([fd(1, link, extra)], outside({ ...SHARED, ...world })).reason).toEqual(sentence);
+])('%s is a reason not to move', (_name, link, overrides, facts, expectedMessage) => {
+  expect(planDescriptors([fd(1, link, overrides)], outsideFacts({ ...SHARED, ...facts })).reason).toEqual(
+    expectedMessage,
+  );
 });
 
 test('a lock stays at home with those who have the same open file, unless it is of another kind', () => {
   const reason = (locks: string[], keptLocks: string[]): unknown =>
-    planDescriptors([fd(1, '/tmp/lock', { locks })], outside({ keptLocks: new Set(keptLocks) })).reason;
-  const refused = (kind: string): object =>
+    planDescriptors([fd(1, '/tmp/lock', { locks })], outsideFacts({ keptLocks: new Set(keptLocks) })).reason;
+  const refusalFor = (kind: string): object =>
     refusalLike('holds-file-lock', 65602, kind, '/tmp/lock', 'descriptor 1');
   expect(reason(['FLOCK', 'OFDLCK'], ['65602:1'])).toBeUndefined();
-  expect(reason(['FLOCK'], ['65602:2'])).toEqual(refused('FLOCK'));
-  expect(reason(['FLOCK', 'POSIX'], ['65602:1'])).toEqual(refused('POSIX'));
-  expect(reason(['LEASE'], ['65602:1'])).toEqual(refused('LEASE'));
+  expect(reason(['FLOCK'], ['65602:2'])).toEqual(refusalFor('FLOCK'));
+  expect(reason(['FLOCK', 'POSIX'], ['65602:1'])).toEqual(refusalFor('POSIX'));
+  expect(reason(['LEASE'], ['65602:1'])).toEqual(refusalFor('LEASE'));
 });
 
 test('/dev/null and eventfd are left to CRIU', () => {
-  const held = [
+  const openFds = [
     fd(0, '/dev/null', { mode: 0o020666 }),
     fd(3, 'anon_inode:[eventfd]', { mode: 0o600 }),
     fd(4, 'anon_inode:inotify', { mode: 0o600 }),
   ];
-  expect(planDescriptors(held, outside())).toEqual({ channels: [], reason: undefined });
+  expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
 test('a connection that its home keeps goes along, unless somebody who stays has it as well', () => {
   const socket = fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 });
-  const kept = {
+  const homeSocketFacts = {
     fixedSockets: new Map([[5, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6']]),
     homeSockets: new Set([5]),
   };
-  expect(planDescriptors([socket], outside(kept))).toEqual({ channels: [], reason: undefined });
-  expect(planDescriptors([socket], outside({ ...kept, links: new Set(['socket:[5]']) })).reason).toEqual(
+  expect(planDescriptors([socket], outsideFacts(homeSocketFacts))).toEqual({
+    channels: [],
+    reason: undefined,
+  });
+  expect(
+    planDescriptors([socket], outsideFacts({ ...homeSocketFacts, links: new Set(['socket:[5]']) })).reason,
+  ).toEqual(
     refusalLike('shared-socket', 65602, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6', 'descriptor 3'),
   );
 });
 
 test('a socket that is nothing yet goes along', () => {
   const socket = { mode: SOCKET, inode: 5 };
-  expect(planDescriptors([fd(3, 'socket:[5]', { ...socket, size: 1 })], outside()).reason).toBeUndefined();
-  expect(planDescriptors([fd(3, 'socket:[5]', socket)], outside()).reason).toEqual(
+  expect(
+    planDescriptors([fd(3, 'socket:[5]', { ...socket, size: 1 })], outsideFacts()).reason,
+  ).toBeUndefined();
+  expect(planDescriptors([fd(3, 'socket:[5]', socket)], outsideFacts()).reason).toEqual(
     refusalLike('unknown-socket'),
   );
 });
 
 describe('a Unix socket on which the unit listens', () => {
   const listener = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
-  const sentence = refusalLike('socket-not-migratable', 'a Unix socket listening on /tmp/own/s');
-  const world = {
+  const expectedMessage = refusalLike('socket-not-migratable', 'a Unix socket listening on /tmp/own/s');
+  const facts = {
     fixedSockets: new Map([[5, 'a Unix socket listening on /tmp/own/s']]),
     unixPeers: new Map([[5, 0]]),
   };
-  const own = { ...world, ownListeners: new Map([[5, '/tmp/own/s']]) };
+  const privateFacts = { ...facts, privateListeners: new Map([[5, '/tmp/own/s']]) };
 
   test('goes along if it is for its members', () => {
-    expect(planDescriptors([listener], outside(own))).toMatchObject({ reason: undefined, channels: [] });
-    expect(planDescriptors([listener], outside(world)).reason).toEqual(sentence);
+    expect(planDescriptors([listener], outsideFacts(privateFacts))).toMatchObject({
+      reason: undefined,
+      channels: [],
+    });
+    expect(planDescriptors([listener], outsideFacts(facts)).reason).toEqual(expectedMessage);
   });
 
   test('stays when somebody outside has it, or talks with a member otherwise', () => {
-    const both = outside({ ...own, links: new Set(['socket:[5]']) });
-    expect(planDescriptors([listener], both).reason).toEqual(sentence);
-    const pipe = (number: number): HeldFd => fd(number, 'pipe:[1]', { mode: FIFO });
-    const told = outside({ ...own, links: new Set(['pipe:[1]']) });
-    expect(planDescriptors([listener, pipe(0)], told).reason).toBeUndefined();
-    expect(planDescriptors([listener, pipe(3)], told).reason).toEqual(
+    const both = outsideFacts({ ...privateFacts, links: new Set(['socket:[5]']) });
+    expect(planDescriptors([listener], both).reason).toEqual(expectedMessage);
+    const pipe = (number: number): ProcessFd => fd(number, 'pipe:[1]', { mode: FIFO });
+    const withSharedPipe = outsideFacts({ ...privateFacts, links: new Set(['pipe:[1]']) });
+    expect(planDescriptors([listener, pipe(0)], withSharedPipe).reason).toBeUndefined();
+    expect(planDescriptors([listener, pipe(3)], withSharedPipe).reason).toEqual(
       refusalLike('listener-used-by-peer', '/tmp/own/s'),
     );
   });
 });
 
 test('a file that its user may not open is a stream, unless it is read and written', () => {
-  const log = (number: number, flags: number): HeldFd => fd(number, '/root/log', { inode: 7, flags });
-  const closed = outside({ closedFiles: new Set(['65602:0', '65602:1', '65602:3']) });
+  const log = (number: number, flags: number): ProcessFd => fd(number, '/root/log', { inode: 7, flags });
+  const restricted = outsideFacts({ restrictedFiles: new Set(['65602:0', '65602:1', '65602:3']) });
   for (const written of [log(1, 1), log(1, 2), log(3, 1)])
-    expect(planDescriptors([written], closed).channels).toMatchObject([
+    expect(planDescriptors([written], restricted).channels).toMatchObject([
       { kind: 'pipe', direction: 'out', key: 'file[1f:7]', shared: false },
     ]);
   for (const both of [log(0, 2), log(3, 2)])
-    expect(planDescriptors([both], closed).reason).toEqual(refusalLike('restricted-read-write-file'));
+    expect(planDescriptors([both], restricted).reason).toEqual(refusalLike('restricted-read-write-file'));
 });
 
 test('output into a file without a name is a stream, whatever else it is open for', () => {
-  const output = fd(1, '/tmp/x (deleted)', { inode: 7, flags: 2, names: 0 });
-  const plan = planDescriptors([output], outside({ outputFiles: new Set(['65602:1']) }));
+  const output = fd(1, '/tmp/x (deleted)', { inode: 7, flags: 2, linkCount: 0 });
+  const plan = planDescriptors([output], outsideFacts({ outputFiles: new Set(['65602:1']) }));
   expect(plan.channels).toMatchObject([{ kind: 'pipe', direction: 'out', key: 'file[1f:7]', shared: true }]);
 });

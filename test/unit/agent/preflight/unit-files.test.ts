@@ -1,11 +1,17 @@
 // The files that a unit needs on the node it moves to.
 import type { ProcMap } from '../../../../agent/linux/proc/proc';
-import { unitFiles } from '../../../../agent/preflight/unit-files';
+import { listTreeFiles } from '../../../../agent/preflight/unit-files';
 
 test("every file once, with the use that asks most; what has no name or is the kernel's is left out", () => {
-  const map = (path: string, perms = 'r--p'): ProcMap => ({ at: '', perms, dev: '0:1', inode: 1, path });
+  const map = (path: string, perms = 'r--p'): ProcMap => ({
+    procPath: '',
+    perms,
+    dev: '0:1',
+    inode: 1,
+    path,
+  });
   expect(
-    unitFiles(
+    listTreeFiles(
       [],
       [
         map('/a'),
@@ -15,7 +21,7 @@ test("every file once, with the use that asks most; what has no name or is the k
         map('/memfd:x'),
         map('[heap]'),
       ],
-      ['/a', '/proc/1', '/c'].map((path) => ({ path, at: '' })),
+      ['/a', '/proc/1', '/c'].map((path) => ({ path, procPath: '' })),
     ).map(({ path, use }) => ({ path, use })),
   ).toEqual([
     { path: '/a', use: 'mapped' },

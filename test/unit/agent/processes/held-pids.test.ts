@@ -3,43 +3,43 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { awakeMs } from '../../../../agent/daemon/awake-clock';
-import { HeldPids } from '../../../../agent/processes/held-pids';
-import type { Machine } from '../../../../agent/units/machine';
+import { ReservedPids } from '../../../../agent/processes/held-pids';
+import type { AgentContext } from '../../../../agent/units/machine';
 
 /** What nodes have told of their guests; 4 has not been heard. */
-const GUESTS = new Map([
+const GUEST_COUNTS = new Map([
   [2, 0],
   [3, 1],
 ]);
 
-let disk: string;
-beforeEach(() => void (disk = mkdtempSync(join(tmpdir(), 'krg-held-'))));
-afterEach(() => rmSync(disk, { recursive: true }));
+let libDir: string;
+beforeEach(() => void (libDir = mkdtempSync(join(tmpdir(), 'krg-held-'))));
+afterEach(() => rmSync(libDir, { recursive: true }));
 
 /** Who is asked, and does not answer, before the agent serves and when it has heard of the others. */
-async function start(lib: string): Promise<{ first: number[]; later: number[] }> {
-  const asked: number[] = [];
-  const ask = (id: number): Promise<unknown> => {
-    asked.push(id);
+async function startAgent(lib: string): Promise<{ first: number[]; later: number[] }> {
+  const queriedNodes: number[] = [];
+  const call = (id: number): Promise<unknown> => {
+    queriedNodes.push(id);
     return Promise.resolve({ ok: false });
   };
-  const peers = { self: { id: 1 }, others: [{ id: 2 }, { id: 3 }, { id: 4 }], ask };
-  const agent = { peers, config: { limits: { home_lost_s: 60 }, paths: { lib } } } as unknown as Machine;
-  const held = await HeldPids.begin(agent);
-  const first = asked.splice(0);
-  await held.check(awakeMs(), (id) => GUESTS.get(id));
-  return { first, later: asked };
+  const peers = { self: { id: 1 }, otherNodes: [{ id: 2 }, { id: 3 }, { id: 4 }], call };
+  const agent = { peers, config: { limits: { home_lost_s: 60 }, paths: { lib } } } as unknown as AgentContext;
+  const reservedPids = await ReservedPids.start(agent);
+  const first = queriedNodes.splice(0);
+  await reservedPids.poll(awakeMs(), (id) => GUEST_COUNTS.get(id));
+  return { first, later: queriedNodes };
 }
 
 test('the first agent of a disk asks only who tells of guests', async () => {
-  expect(await start(disk)).toEqual({ first: [], later: [3] });
+  expect(await startAgent(libDir)).toEqual({ first: [], later: [3] });
 });
 
 test('the next asks all, but not again who has told that no program of others runs there', async () => {
-  await start(disk);
-  expect(await start(disk)).toEqual({ first: [2, 3, 4], later: [3, 4] });
+  await startAgent(libDir);
+  expect(await startAgent(libDir)).toEqual({ first: [2, 3, 4], later: [3, 4] });
 });
 
 test('one that cannot note its start asks all', async () => {
-  expect((await start(join(disk, 'missing'))).first).toEqual([2, 3, 4]);
+  expect((await startAgent(join(libDir, 'missing'))).first).toEqual([2, 3, 4]);
 });

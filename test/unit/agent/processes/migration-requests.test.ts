@@ -3,45 +3,48 @@ import { MigrationRequests } from '../../../../agent/processes/migration-request
 import { SYSTEM_ACTOR } from '../../../../agent/native/may-signal';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 
-const AWAY = 65_600; // of n1, with a child, on n2
-const CHILD = 65_601;
-const BORN_IN_BODY = 100_000; // on n1, in a body that has left since
-const OF_OTHER = 131_100; // of n2
+const REMOTE_PID = 65_600; // of n1, with a child, on n2
+const CHILD_PID = 65_601;
+const BORN_IN_GUEST_PID = 100_000; // on n1, in a body that has left since
+const OTHER_HOME_PID = 131_100; // of n2
 
 /** What a `migrate` on n1 of a cluster of three nodes does: the refusal, and whom it asked. */
 async function migrate(
   pid: number,
   actor = SYSTEM_ACTOR,
   reasons: string[] = [],
-): Promise<{ readonly refusal?: object; readonly asked: string[] }> {
-  const asked: string[] = [];
+): Promise<{ readonly refusal?: object; readonly callees: string[] }> {
+  const callees: string[] = [];
   const nodes = [1, 2, 3].map((id) => ({ id, name: `n${id}` }));
   const agent = {
     peers: {
       self: nodes[0],
       nodes,
       members: nodes,
-      ask: (id: number, name: string) => (
-        asked.push(`${name} n${id}`),
+      call: (id: number, name: string) => (
+        callees.push(`${name} n${id}`),
         Promise.resolve({ ok: true, value: { node: 3 } })
       ),
     },
-    awayUnits: {
+    remoteTrees: {
       get: () => undefined,
-      all: () => [{ record: { pid: AWAY, members: [AWAY, CHILD] } }],
+      all: () => [{ record: { pid: REMOTE_PID, pids: [REMOTE_PID, CHILD_PID] } }],
     },
-    table: { refreshRan: () => undefined, byPid: () => undefined },
-    tasks: { hostPid: () => undefined },
+    table: { refreshChanged: () => undefined, byPid: () => undefined },
+    tasks: { outerPid: () => undefined },
   };
   const coordinator = {
     migrate: ({ reason }: { reason: string }) => (
-      asked.push('coordinator'),
+      callees.push('coordinator'),
       reasons.push(reason),
       Promise.resolve({ ok: true, value: { node: 3 } })
     ),
   };
   const processes = {
-    clusterProcesses: () => (asked.push('everybody'), Promise.resolve({ processes: [{ unitRoot: AWAY }] })),
+    clusterProcesses: () => (
+      callees.push('everybody'),
+      Promise.resolve({ processes: [{ treeRoot: REMOTE_PID }] })
+    ),
   };
   const requests = new MigrationRequests(agent as never, coordinator as never, processes as never);
   const { refusal } = await requests.migrate({
@@ -51,42 +54,42 @@ async function migrate(
     automatic: false,
     nodeFiles: false,
     nodeNetwork: false,
-    waitsForFiles: false,
+    ioBound: false,
     limitRunnable: 0,
     mode: '',
-    waitMemory: false,
+    awaitMemory: false,
     actor,
   });
   return {
-    asked,
+    callees,
     ...(refusal === undefined || refusal === null ? {} : { refusal }),
   };
 }
 
 test('a unit that is away is moved on without a question to the other nodes', async () => {
-  expect(await migrate(AWAY)).toEqual({ asked: ['coordinator'] });
+  expect(await migrate(REMOTE_PID)).toEqual({ callees: ['coordinator'] });
 });
 
 test('what a user gives for a reason is short, and said to be his', async () => {
   const reasons: string[] = [];
-  await migrate(AWAY, { uid: 1000, gid: 1000, pid: 0 }, reasons);
+  await migrate(REMOTE_PID, { uid: 1000, gid: 1000, pid: 0 }, reasons);
   expect(reasons).toEqual([`user 1000 says: ${'by root'.padEnd(100)}`]);
 });
 
 test('a process of another home is left to that', async () => {
-  expect(await migrate(OF_OTHER)).toEqual({ asked: ['Migrate n2'] });
+  expect(await migrate(OTHER_HOME_PID)).toEqual({ callees: ['Migrate n2'] });
 });
 
 test('a child that is away with its parent is refused by what its home knows', async () => {
-  expect(await migrate(CHILD)).toEqual({
-    asked: [],
-    refusal: refusalLike('part-of-tree', CHILD, AWAY),
+  expect(await migrate(CHILD_PID)).toEqual({
+    callees: [],
+    refusal: refusalLike('part-of-tree', CHILD_PID, REMOTE_PID),
   });
 });
 
 test('what was born in a body here and left with it is looked for everywhere', async () => {
-  expect(await migrate(BORN_IN_BODY)).toEqual({
-    asked: ['everybody'],
-    refusal: refusalLike('part-of-tree', BORN_IN_BODY, AWAY),
+  expect(await migrate(BORN_IN_GUEST_PID)).toEqual({
+    callees: ['everybody'],
+    refusal: refusalLike('part-of-tree', BORN_IN_GUEST_PID, REMOTE_PID),
   });
 });

@@ -1,10 +1,10 @@
 // What a node remembers of the others' processes, for whoever looks again.
-import { ViewCluster } from '../../../../agent/procfs/cluster-view';
+import { ClusterView } from '../../../../agent/procfs/cluster-view';
 
 test('rows are kept for the newest wishes alone, whatever anybody asks for', async () => {
-  const asked: number[] = [];
-  const ask = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
-    asked.push(generation);
+  const requestedGenerations: number[] = [];
+  const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
+    requestedGenerations.push(generation);
     const value = {
       series: 1,
       generation: 7,
@@ -16,13 +16,16 @@ test('rows are kept for the newest wishes alone, whatever anybody asks for', asy
     return Promise.resolve({ ok: true, value });
   };
   const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}` }));
-  const own = { all: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
-  const cluster = new ViewCluster({ peers: { self, nodes: [self, other], ask } } as never, own as never);
-  const look = (kind: string): Promise<unknown> => cluster.view([kind], { uid: 1000, gid: 1000 });
-  await look('stat');
-  await look('stat');
-  expect(asked).toEqual([0, 7]);
-  for (let count = 0; count < 8; count++) await look(`invented${count}`);
-  await look('stat');
-  expect(asked.at(-1)).toBe(0);
+  const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
+  const cluster = new ClusterView(
+    { peers: { self, nodes: [self, other], call } } as never,
+    localView as never,
+  );
+  const requestView = (kind: string): Promise<unknown> => cluster.snapshot([kind], { uid: 1000, gid: 1000 });
+  await requestView('stat');
+  await requestView('stat');
+  expect(requestedGenerations).toEqual([0, 7]);
+  for (let count = 0; count < 8; count++) await requestView(`invented${count}`);
+  await requestView('stat');
+  expect(requestedGenerations.at(-1)).toBe(0);
 });

@@ -1,5 +1,5 @@
 // The rows of a node told to others as changes.
-import { HeardRows, RowSeries } from '../../../../agent/procfs/row-changes';
+import { RowDeltaDecoder, RowDeltaEncoder } from '../../../../agent/procfs/row-changes';
 import { encodeRow, splitRows, type ViewRow } from '../../../../agent/procfs/row-format';
 
 const row = (pid: number, status = 'S', tgid = pid): ViewRow => ({
@@ -19,30 +19,30 @@ const row = (pid: number, status = 'S', tgid = pid): ViewRow => ({
 const encoded = (...rows: ViewRow[]): Buffer[] => rows.map(encodeRow);
 
 test('only what has changed is told, and who listens knows all', () => {
-  const series = new RowSeries(7);
-  const heard = new HeardRows();
+  const series = new RowDeltaEncoder(7);
+  const receiver = new RowDeltaDecoder();
   const first = encoded(row(1), row(2), row(3), row(9, 'S', 3));
-  const told = series.next(first, heard);
-  expect(told.rows).toHaveLength(4);
-  heard.hear(told);
+  const initial = series.encode(first, receiver);
+  expect(initial.rows).toHaveLength(4);
+  receiver.apply(initial);
   const second = encoded(row(1), row(2, 'R'), row(4), row(9, 'S', 3));
-  const changes = series.next(second, heard);
+  const changes = series.encode(second, receiver);
   expect(changes.rows).toEqual(encoded(row(2, 'R'), row(4)));
-  heard.hear(changes);
-  expect(Buffer.concat(heard.all())).toEqual(Buffer.concat(second));
+  receiver.apply(changes);
+  expect(Buffer.concat(receiver.currentRows())).toEqual(Buffer.concat(second));
 });
 
 test('who has heard of another series is told everything; an answer that comes late changes nothing', () => {
-  const series = new RowSeries(7);
-  const heard = new HeardRows();
-  heard.hear(new RowSeries(6).next(encoded(row(8)), heard));
-  const old = series.next(encoded(row(1)), heard);
-  const late = series.next(encoded(row(1), row(2)), heard);
-  const last = series.next(encoded(row(1, 'R')), heard);
+  const series = new RowDeltaEncoder(7);
+  const receiver = new RowDeltaDecoder();
+  receiver.apply(new RowDeltaEncoder(6).encode(encoded(row(8)), receiver));
+  const old = series.encode(encoded(row(1)), receiver);
+  const late = series.encode(encoded(row(1), row(2)), receiver);
+  const last = series.encode(encoded(row(1, 'R')), receiver);
   expect(old.rows).toHaveLength(1);
-  heard.hear(last);
-  heard.hear(late);
-  expect(heard.all()).toEqual(encoded(row(1, 'R')));
+  receiver.apply(last);
+  receiver.apply(late);
+  expect(receiver.currentRows()).toEqual(encoded(row(1, 'R')));
 });
 
 test('rows that stand one after the other are found again', () => {

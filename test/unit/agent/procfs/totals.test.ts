@@ -7,13 +7,13 @@ import {
   sumLoad,
   sumStat,
   sumUptime,
-  type NodeMachine,
+  type NodeSystemFiles,
 } from '../../../../agent/procfs/totals';
 import { ViewClocks } from '../../../../agent/procfs/clocks';
 
 const STAT =
   'cpu  10 20 30\ncpu0 4 8 12\ncpu1 6 12 18\nintr 100 1 2 3\nctxt 7\nbtime 1000\nprocesses 5\nprocs_running 2\nprocs_blocked 1\nsoftirq 9 1 2\n';
-const node = (name: string, texts: Readonly<Record<string, string>>): NodeMachine => ({
+const node = (name: string, texts: Readonly<Record<string, string>>): NodeSystemFiles => ({
   name,
   texts: new Map(Object.entries(texts)),
 });
@@ -58,19 +58,19 @@ describe('the clocks of the nodes', () => {
   test('start times are put on the clock of the node that has been up longest', () => {
     const clocks = new ViewClocks();
     expect([clocks.aheadMs, clocks.shiftMs(2)]).toEqual([0, 0]);
-    clocks.heard(2, 9_005, 1_000, 1_010); // up 8 s longer
-    clocks.heard(3, 505, 1_000, 1_010); // half a second shorter
+    clocks.recordSample(2, 9_005, 1_000, 1_010); // up 8 s longer
+    clocks.recordSample(3, 505, 1_000, 1_010); // half a second shorter
     expect(clocks.aheadMs).toBe(8_000);
     expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, 8_500]);
   });
 
   test('of several answers the fastest is believed, until the node has been booted', () => {
     const clocks = new ViewClocks();
-    clocks.heard(2, 5_005, 1_000, 1_010);
-    clocks.heard(2, 6_300, 2_000, 2_400); // 200 ms off, which a slow answer can be
+    clocks.recordSample(2, 5_005, 1_000, 1_010);
+    clocks.recordSample(2, 6_300, 2_000, 2_400); // 200 ms off, which a slow answer can be
     expect(clocks.shiftMs(2)).toBe(0);
     expect(clocks.aheadMs).toBe(4_000);
-    clocks.heard(2, 30, 9_000, 9_400);
+    clocks.recordSample(2, 30, 9_000, 9_400);
     expect(clocks.aheadMs).toBe(0);
     expect(clocks.shiftMs(2)).toBe(9_170);
   });

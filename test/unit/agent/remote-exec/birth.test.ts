@@ -2,21 +2,25 @@
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { birthDescriptors, fileStreams, mayBeOne } from '../../../../agent/remote-exec/program-descriptors';
-import { readProgram, withDescriptors } from '../../../../agent/remote-exec/program';
+import {
+  encodeDescriptors,
+  planFileStreams,
+  groupPossibleDuplicates,
+} from '../../../../agent/remote-exec/program-descriptors';
+import { parseProgram, withDescriptors } from '../../../../agent/remote-exec/program';
 import type { ChannelPlan } from '../../../../agent/native/channel';
-import { executableFiles } from '../../../../agent/remote-exec/executable';
-import { readFileRights, type ProcFd } from '../../../../agent/linux/proc/proc';
+import { resolveExecutables } from '../../../../agent/remote-exec/executable';
+import { readFileCredentials, type ProcFd } from '../../../../agent/linux/proc/proc';
 import { UserFiles } from '../../../../agent/native/user-files';
 
 const PIPE = 0o010600;
 const DEVICE = 0o020666;
 const REGULAR = 0o100644;
 
-function fd(number: number, link: string, extra: Partial<ProcFd> = {}): ProcFd {
+function fd(number: number, link: string, overrides: Partial<ProcFd> = {}): ProcFd {
   return {
     fd: number,
-    at: '',
+    procPath: '',
     link,
     inode: 10,
     rdev: 0,
@@ -28,13 +32,13 @@ function fd(number: number, link: string, extra: Partial<ProcFd> = {}): ProcFd {
     mountId: 31,
     ttyIndex: -1,
     allocatedBytes: 0,
-    names: 1,
+    linkCount: 1,
     locks: [],
-    ...extra,
+    ...overrides,
   };
 }
 
-function channel(extra: Partial<ChannelPlan>): ChannelPlan {
+function channel(overrides: Partial<ChannelPlan>): ChannelPlan {
   return {
     id: 0,
     kind: 'pipe',
@@ -45,7 +49,7 @@ function channel(extra: Partial<ChannelPlan>): ChannelPlan {
     restoreKey: 'pipe:[1]',
     path: '',
     shared: false,
-    ...extra,
+    ...overrides,
   };
 }
 
@@ -56,27 +60,27 @@ test('ends of channels, each descriptor by its direction; both ends of one pipe 
     channel({ id: 2, kind: 'tty', direction: 'io', key: 'tty[1:2]', path: '/dev/pts/3' }),
     channel({ id: 3, kind: 'sock', direction: 'io', key: 'unix[7]' }),
   ];
-  const held = [
+  const openFds = [
     fd(0, 'pipe:[1]', { mode: PIPE }),
     fd(1, 'pipe:[1]', { mode: PIPE, flags: 0o4001 }),
     fd(2, '/dev/pts/3', { mode: DEVICE, flags: 2 }),
     fd(7, 'socket:[7]', { mode: 0o140777, inode: 7, flags: 2 }),
   ];
-  expect(birthDescriptors(held, channels, new Map())).toEqual({
+  expect(encodeDescriptors(openFds, channels, new Map())).toEqual({
     ok: true,
     value: ['as=0:0:0', 'as=1:1:4001', 'as=2:2:2', 'as=7:3:2'],
   });
 });
 
 test('of home, for a program that sees other files: streams, one for each open file', () => {
-  const held = [
+  const openFds = [
     fd(0, '/home/list', { pos: 7 }),
     fd(1, '/home/log', { flags: 0o2001 }),
     fd(2, '/home/log', { flags: 0o2001 }),
   ];
-  const named = held.map((open) => ({ pid: 65602, fd: open }));
+  const named = openFds.map((open) => ({ pid: 65602, fd: open }));
   const sameAs = new Map([[2, 1]]);
-  const streams = fileStreams(named, [channel({ id: 0, fd: 9 })], sameAs, new Map([['65602:0', 'one']]));
+  const streams = planFileStreams(named, [channel({ id: 0, fd: 9 })], sameAs, new Map([['65602:0', 'one']]));
   expect(streams).toMatchObject({
     ok: true,
     value: [
@@ -84,27 +88,32 @@ test('of home, for a program that sees other files: streams, one for each open f
       { id: 2, kind: 'pipe', direction: 'out', fd: 1, shared: false },
     ],
   });
-  expect(birthDescriptors(held, streams.ok ? streams.value : [], sameAs)).toEqual({
+  expect(encodeDescriptors(openFds, streams.ok ? streams.value : [], sameAs)).toEqual({
     ok: true,
     value: ['as=0:1:0', 'as=1:2:2001', 'as=2:2:2001'],
   });
-  const both = fileStreams([{ pid: 65602, fd: fd(3, '/home/base', { flags: 2 }) }], [], new Map(), new Map());
+  const both = planFileStreams(
+    [{ pid: 65602, fd: fd(3, '/home/base', { flags: 2 }) }],
+    [],
+    new Map(),
+    new Map(),
+  );
   expect(both).toMatchObject({
     ok: false,
-    error: { sentence: 'it has /home/base open for reading and writing, which is at its home' },
+    error: { message: 'it has /home/base open for reading and writing, which is at its home' },
   });
 });
 
 test('files by name and offset, also those shared with others; one open file is opened once', () => {
-  const held = [
+  const openFds = [
     fd(0, '/dev/null', { mode: DEVICE }),
     fd(1, '/tmp/a log', { flags: 0o2001, pos: 12 }),
     fd(2, '/tmp/a log', { flags: 0o2001, pos: 12 }),
     fd(9, '/tmp', { mode: 0o041777, flags: 0o200000 }),
   ];
-  expect(mayBeOne(held)).toEqual([[held[1], held[2]]]);
+  expect(groupPossibleDuplicates(openFds)).toEqual([[openFds[1], openFds[2]]]);
   const shared = [channel({ kind: 'file', key: 'file[1f:a]', path: '/tmp/a log', fd: 1 })];
-  expect(birthDescriptors(held, shared, new Map([[2, 1]]))).toEqual({
+  expect(encodeDescriptors(openFds, shared, new Map([[2, 1]]))).toEqual({
     ok: true,
     value: ['open=0:0:0:/dev/null', 'open=1:2001:12:/tmp/a log', 'dup=2:1', 'open=9:200000:0:/tmp'],
   });
@@ -116,12 +125,12 @@ test.each([
   ['anon_inode:[eventfd]', { mode: 0o600 }],
   ['pipe:[5]', { mode: PIPE }],
   ['/dev/ptmx', { mode: DEVICE }],
-])('%s cannot be opened by name', (link, extra) => {
-  expect(birthDescriptors([fd(4, link, extra)], [], new Map())).toMatchObject({
+])('%s cannot be opened by name', (link, overrides) => {
+  expect(encodeDescriptors([fd(4, link, overrides)], [], new Map())).toMatchObject({
     ok: false,
     error: {
       kind: 'cannot-move',
-      sentence: `it has ${link} open, which cannot be opened by name (descriptor 4)`,
+      message: `it has ${link} open, which cannot be opened by name (descriptor 4)`,
     },
   });
 });
@@ -130,7 +139,7 @@ test('a program is read as far as the home must know it, and carried whole', () 
   const text = Buffer.from(
     'arg=/opt/bin/a-rather-long-name\0arg=PATH=/x\0env=A=\nB\0env=PATH=/one:/two\0cwd=/work\0nice=3\0',
   );
-  const program = readProgram(text);
+  const program = parseProgram(text);
   expect(program).toMatchObject({
     args: ['/opt/bin/a-rather-long-name', 'PATH=/x'],
     comm: 'a-rather-long-n',
@@ -141,14 +150,14 @@ test('a program is read as far as the home must know it, and carried whole', () 
   expect(withDescriptors(program!, [], true).toString()).toBe(
     `${text.toString()}env=SYSTEMCTL_FORCE_BUS=1\0`,
   );
-  expect(readProgram(Buffer.from('arg=funny\0exec=./bin/real\0'))).toMatchObject({
+  expect(parseProgram(Buffer.from('arg=funny\0exec=./bin/real\0'))).toMatchObject({
     args: ['funny'],
     file: './bin/real',
     comm: 'real',
   });
   expect(program?.file).toBeUndefined();
-  expect(readProgram(Buffer.from('env=PATH=/one\0'))).toBeUndefined();
-  expect(readProgram(Buffer.alloc(0))).toBeUndefined();
+  expect(parseProgram(Buffer.from('env=PATH=/one\0'))).toBeUndefined();
+  expect(parseProgram(Buffer.alloc(0))).toBeUndefined();
 });
 
 describe('the files that a command begins with', () => {
@@ -163,10 +172,10 @@ describe('the files that a command begins with', () => {
     files.close();
     rmSync(directory, { recursive: true });
   });
-  const of = (command: string, path = directory): Promise<string[]> =>
-    executableFiles(files, readFileRights(process.pid), { args: [command], path, cwd: directory });
+  const filesOfCommand = (command: string, path = directory): Promise<string[]> =>
+    resolveExecutables(files, readFileCredentials(process.pid), { args: [command], path, cwd: directory });
   const named = (name: string): Promise<string[]> =>
-    executableFiles(files, readFileRights(process.pid), {
+    resolveExecutables(files, readFileCredentials(process.pid), {
       args: ['funny'],
       file: name,
       path: '/nowhere',
@@ -179,19 +188,20 @@ describe('the files that a command begins with', () => {
     const env = file('env', '\x7fELF');
     const second = file('second', `#!${env} script\n`);
     symlinkSync(script, join(directory, 'link'));
-    expect(await of('shell')).toEqual([shell]);
-    expect(await of('./link')).toEqual([script, shell]);
+    expect(await filesOfCommand('shell')).toEqual([shell]);
+    expect(await filesOfCommand('./link')).toEqual([script, shell]);
     // by the file, not by what it is called
     expect(await Promise.all(['shell', './link', 'none'].map(named))).toEqual([[shell], [script, shell], []]);
-    expect(await of('second')).toEqual([second, env, script, shell]);
+    expect(await filesOfCommand('second')).toEqual([second, env, script, shell]);
   });
 
   test('none of what cannot be executed, and no end of interpreters that interpret each other', async () => {
     file('plain', 'text', 0o644);
     mkdirSync(join(directory, 'folder'));
     const loop = file('loop', `#!${directory}/loop\n`);
-    for (const command of ['plain', 'folder', 'missing', '']) expect(await of(command)).toEqual([]);
-    expect(await of('script', '/nonexistent')).toEqual([]);
-    expect(new Set(await of('loop'))).toEqual(new Set([loop]));
+    for (const command of ['plain', 'folder', 'missing', ''])
+      expect(await filesOfCommand(command)).toEqual([]);
+    expect(await filesOfCommand('script', '/nonexistent')).toEqual([]);
+    expect(new Set(await filesOfCommand('loop'))).toEqual(new Set([loop]));
   });
 });

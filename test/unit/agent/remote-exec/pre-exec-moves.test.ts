@@ -4,29 +4,29 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readStat } from '../../../../agent/linux/proc/proc';
-import { PreExecMoves } from '../../../../agent/remote-exec/pre-exec-moves';
+import { PreExecMigrations } from '../../../../agent/remote-exec/pre-exec-moves';
 
 test('another program in the place of a krgrun is moved in the name of its user, and gets no signal', async () => {
   const state = mkdtempSync(join(tmpdir(), 'krg-moves-'));
   const program = spawn('sleep', ['100']);
   const { pid = 0 } = program;
-  const migrateAs = jest.fn(() => Promise.resolve({ kind: 'not-permitted', sentence: 'not his' } as const));
-  const moves = new PreExecMoves(
+  const migrateAs = jest.fn(() => Promise.resolve({ kind: 'not-permitted', message: 'not his' } as const));
+  const migrations = new PreExecMigrations(
     { config: { paths: { state } } } as never,
     { migrateAs },
     {} as never,
     () => false,
   );
   let hangUp = (): void => undefined;
-  const client = { onceGone: (act: () => void) => void (hangUp = act), end: () => undefined };
-  const asked = {
+  const client = { onceClosed: (callback: () => void) => void (hangUp = callback), end: () => undefined };
+  const request = {
     pid: 65_700,
     locked: false,
     nodeFiles: true,
     nodeNetwork: true,
     caller: { uid: 1000, gid: 100, pid },
   };
-  moves.begin(client as never, asked, { hostPid: pid, stat: readStat(pid) } as never, 'n2');
+  migrations.start(client as never, request, { outerPid: pid, stat: readStat(pid) } as never, 'n2');
   hangUp();
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(migrateAs).toHaveBeenCalledWith({ uid: 1000, gid: 100, pid: 0 }, 65_700, 'n2', 'krgrun', {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { RunClient } from '../../../../agent/remote-exec/run-client';
 
-const LIMIT_MS = 3000;
+const TIMEOUT_MS = 3000;
 let listener: Server, krgrun: Socket, client: RunClient;
 
 beforeEach(async () => {
@@ -22,18 +22,18 @@ test('lines and bytes come out whole however they were cut', async () => {
   const program = Buffer.alloc(100_000, 'a\n');
   krgrun.write('run a');
   setImmediate(() => krgrun.write('=1\n'));
-  expect(await client.line(LIMIT_MS)).toBe('run a=1');
+  expect(await client.readLine(TIMEOUT_MS)).toBe('run a=1');
   krgrun.write(Buffer.concat([Buffer.from(`program ${program.length}\n`), program, Buffer.from('ready\n')]));
-  expect(await client.line(LIMIT_MS, true)).toBe(`program ${program.length}`);
-  expect((await client.bytes(program.length, LIMIT_MS))?.equals(program)).toBe(true);
-  expect(await client.line(LIMIT_MS)).toBe('ready');
+  expect(await client.readLine(TIMEOUT_MS, true)).toBe(`program ${program.length}`);
+  expect((await client.readBytes(program.length, TIMEOUT_MS))?.equals(program)).toBe(true);
+  expect(await client.readLine(TIMEOUT_MS)).toBe('ready');
 });
 
 test.each([false, true])(
   'who says much without a line is cut off (bytes may follow it: %s)',
-  async (isBefore) => {
+  async (bytesMayFollow) => {
     krgrun.write(Buffer.alloc(1 << 20, 97));
-    expect(await client.line(LIMIT_MS, isBefore)).toBeUndefined();
-    expect(client.isThere).toBe(false);
+    expect(await client.readLine(TIMEOUT_MS, bytesMayFollow)).toBeUndefined();
+    expect(client.isConnected).toBe(false);
   },
 );

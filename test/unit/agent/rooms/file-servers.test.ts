@@ -7,21 +7,21 @@ import { scratchDirectory } from '../../../helpers/scratch';
 
 // A server that says which mark was the highest.
 const mockLink = {
-  last: 0n,
-  undoMs: 0,
+  highestSavepoint: 0n,
+  rollbackMs: 0,
   on: () => undefined,
   send: (type: number, payload: Buffer) => {
-    const mark = type === FRAME.mark ? payload.readBigUInt64LE() : 0n;
-    if (mark > mockLink.last) mockLink.last = mark;
+    const mark = type === FRAME.savepoint ? payload.readBigUInt64LE() : 0n;
+    if (mark > mockLink.highestSavepoint) mockLink.highestSavepoint = mark;
   },
   until: async (isLast: (frame: object) => boolean) => {
     await Promise.resolve(); // it is sent first
     const payload = Buffer.alloc(8);
-    payload.writeBigUInt64LE(mockLink.last);
-    return isLast({ type: FRAME.mark, payload }) ? undefined : Promise.reject(new Error('no answer'));
+    payload.writeBigUInt64LE(mockLink.highestSavepoint);
+    return isLast({ type: FRAME.savepoint, payload }) ? undefined : Promise.reject(new Error('no answer'));
   },
-  expect: async (_: readonly number[], limitMs: number) =>
-    limitMs > mockLink.undoMs ? { payload: Buffer.alloc(4) } : Promise.reject(new Error('no answer')),
+  expect: async (_: readonly number[], timeoutMs: number) =>
+    timeoutMs > mockLink.rollbackMs ? { payload: Buffer.alloc(4) } : Promise.reject(new Error('no answer')),
 };
 jest.mock('../../../../agent/rooms/room-end', () => ({
   findRoomEnd: async () => mockLink,
@@ -30,7 +30,7 @@ jest.mock('../../../../agent/rooms/room-end', () => ({
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
-async function afterRestart(): Promise<FileServers> {
+async function adoptServers(): Promise<FileServers> {
   const state = join(scratch.path, 'file-servers');
   mkdirSync(state, { recursive: true });
   const record = {
@@ -50,15 +50,15 @@ async function afterRestart(): Promise<FileServers> {
 }
 
 test('a mark is later than all that the server has had, whatever the clock says', async () => {
-  const ahead = BigInt(Date.now()) + 1_000_000n;
-  mockLink.last = ahead;
-  const [since] = await (await afterRestart()).mark(1, 7);
-  expect(since).toEqual({ server: 1, mark: Number(ahead) + 1 });
-  expect(mockLink.last).toBe(ahead + 1n);
+  const futureSavepoint = BigInt(Date.now()) + 1_000_000n;
+  mockLink.highestSavepoint = futureSavepoint;
+  const [savepoint] = await (await adoptServers()).setSavepoint(1, 7);
+  expect(savepoint).toEqual({ server: 1, savepoint: Number(futureSavepoint) + 1 });
+  expect(mockLink.highestSavepoint).toBe(futureSavepoint + 1n);
 });
 
 test('a server may take long to put back what was in large files', async () => {
-  const servers = await afterRestart();
-  mockLink.undoMs = 30_000;
-  await expect(servers.undo(1, { mark: 1, pid: 7 })).resolves.toBe(0);
+  const servers = await adoptServers();
+  mockLink.rollbackMs = 30_000;
+  await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);
 });

@@ -1,5 +1,5 @@
 // What a host is lent, by name: the same as test/host/lent-files.test.ts tries by number.
-import { isLent } from '../../../../agent/rooms/lent-paths';
+import { isExported } from '../../../../agent/rooms/lent-paths';
 
 test.each<[string, readonly string[], boolean]>([
   ['/srv/job/log', ['/srv/job'], true],
@@ -8,6 +8,6 @@ test.each<[string, readonly string[], boolean]>([
   ['/home/anna/.bashrc', ['/home/anna'], false],
   ['/home/anna/.bashrc', ['/home/anna', '/home/anna/.bashrc'], true],
   ['/home/anna/thesis', ['/home', '/'], false],
-])('whether a host can write to %s that was lent %p: %p', (path, lent, expected) => {
-  expect(isLent(path, lent, '/home/anna')).toBe(expected);
+])('whether a host can write to %s that was lent %p: %p', (path, exportedPaths, expected) => {
+  expect(isExported(path, exportedPaths, '/home/anna')).toBe(expected);
 });

@@ -11,19 +11,19 @@ import type { LocalHandlers, ProcessList } from '../../../../proto';
 import { sampleNode } from '../../cli/samples';
 import { methodsOf } from '../../../helpers/peer-server';
 
-const folder = mkdtempSync(join(tmpdir(), 'krg-command-'));
-const path = join(folder, 'command.sock');
+const directory = mkdtempSync(join(tmpdir(), 'krg-command-'));
+const path = join(directory, 'command.sock');
 let uid = 1000;
-let asked: string[] = [];
+let calls: string[] = [];
 let processes: ProcessList['processes'] = [];
 let server: Server;
 
 const handlers = {
   Nodes: unary(() => ({ nodes: [sampleNode({ id: 1, name: 'alpha' })] })),
   ListProcesses: unary(() => ({ processes })),
-  Scheduler: unary(() => void asked.push('Scheduler')),
-  Act: unary(() => {
-    asked.push('Act');
+  Scheduler: unary(() => void calls.push('Scheduler')),
+  Control: unary(() => {
+    calls.push('Control');
     return { results: [{ errno: 1 }] };
   }),
 } as unknown as LocalHandlers;
@@ -31,7 +31,10 @@ const handlers = {
 beforeAll(async () => {
   const commands = new CommandServer(
     ({ uid }) => [
-      { service: methodsOf('Local') as unknown as ServiceDefinition, handlers: guardRootOnly(handlers, uid) },
+      {
+        service: methodsOf('Local') as unknown as ServiceDefinition,
+        createPeerHandlers: guardRootOnly(handlers, uid),
+      },
     ],
     path,
   );
@@ -41,47 +44,47 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => {
-  asked = [];
+  calls = [];
 });
 afterAll(() => {
   server.close();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 /** What the agent says to these words: a line for each message but those that only say that it is alive. */
-async function type(...words: readonly string[]): Promise<readonly string[]> {
+async function runCommand(...args: readonly string[]): Promise<readonly string[]> {
   const socket = connect(path);
-  const text = ['80', '24', '1', ...words].map((word) => `${word}\0`).join('');
+  const text = ['80', '24', '1', ...args].map((arg) => `${arg}\0`).join('');
   const length = Buffer.alloc(4);
   length.writeUInt32LE(Buffer.byteLength(text));
   socket.write(Buffer.concat([length, Buffer.from(text)]));
-  const said: string[] = [];
-  let heard = Buffer.concat(await socket.toArray());
-  for (; heard.length > 0; heard = heard.subarray(4 + heard.readUInt32LE()))
-    said.push(heard.toString('utf8', 4, 4 + heard.readUInt32LE()));
-  return said.filter((message) => message !== 'a');
+  const messages: string[] = [];
+  let received = Buffer.concat(await socket.toArray());
+  for (; received.length > 0; received = received.subarray(4 + received.readUInt32LE()))
+    messages.push(received.toString('utf8', 4, 4 + received.readUInt32LE()));
+  return messages.filter((message) => message !== 'a');
 }
 
 test('it prints what the command prints, and ends with its status', async () => {
-  expect(await type('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
-  expect(await type('krgkill', 'abc')).toEqual([
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+  expect(await runCommand('krgkill', 'abc')).toEqual([
     'ekrgkill: "abc" is not a PID; write a number such as 65601\n',
     's2',
   ]);
-  expect(await type('krgkill', '7')).toEqual(['ekrgkill: (7): Operation not permitted\n', 's1']);
+  expect(await runCommand('krgkill', '7')).toEqual(['ekrgkill: (7): Operation not permitted\n', 's1']);
 });
 
 test('a short list is printed as ps does', async () => {
   processes = [{ pid: 1 }, { pid: 2 }];
-  expect(await type('krgps', '-o', 'pid')).toEqual(['oPID\n  1\n  2\n', 's0']);
+  expect(await runCommand('krgps', '-o', 'pid')).toEqual(['oPID\n  1\n  2\n', 's0']);
 });
 
 test('a user is refused what is about nodes', async () => {
-  expect(await type('krgadm', 'scheduler', 'set', 'policy=none')).toEqual([
+  expect(await runCommand('krgadm', 'scheduler', 'set', 'policy=none')).toEqual([
     'ekrgadm: only root may change how the nodes decide\n',
     's1',
   ]);
-  expect(asked).toEqual([]);
+  expect(calls).toEqual([]);
 });
 
 test.each([
@@ -93,9 +96,9 @@ test.each([
   ['users by name', ['krgrenice', '5', '-u', 'root']],
   ['more words than an agent reads', ['krgkill', ...Array<string>(200).fill('65601')]],
   ['the own process group, before anybody is signalled', ['krgkill', '7', '0']],
-])('left to a process of its own: %s', async (_what, words) => {
-  expect(await type(...words)).toEqual(['x']);
-  expect(asked).toEqual([]);
+])('left to a process of its own: %s', async (_label, args) => {
+  expect(await runCommand(...args)).toEqual(['x']);
+  expect(calls).toEqual([]);
 });
 
 test('a list that would keep the agent busy is for a process of his own', async () => {
@@ -104,7 +107,7 @@ test('a list that would keep the agent busy is for a process of his own', async 
     pid: pid + 1,
     args: ['a long command line'.repeat(3)],
   }));
-  expect(await type('krgps', '-o', 'pid')).toEqual(['x']);
+  expect(await runCommand('krgps', '-o', 'pid')).toEqual(['x']);
 });
 
 test('so is everything else for a while of a user who asks for lists all the time', async () => {
@@ -113,11 +116,11 @@ test('so is everything else for a while of a user who asks for lists all the tim
     pid: pid + 1,
     args: ['a long command line'.repeat(3)],
   }));
-  const answers: string[] = [];
-  for (let count = 0; count < 12; count += 1) answers.push(...(await type('krgps', '-o', 'pid')));
-  expect(answers.at(0)).toMatch(/^o +PID\n/);
-  expect(answers.at(-1)).toBe('x');
-  expect(await type('krgadm', 'nodes')).toEqual(['x']);
+  const outputs: string[] = [];
+  for (let count = 0; count < 12; count += 1) outputs.push(...(await runCommand('krgps', '-o', 'pid')));
+  expect(outputs.at(0)).toMatch(/^o +PID\n/);
+  expect(outputs.at(-1)).toBe('x');
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['x']);
   uid = 1000;
-  expect(await type('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
 });

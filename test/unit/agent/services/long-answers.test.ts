@@ -1,36 +1,43 @@
 // What one user has worked out at the same time.
-import type { Offer } from '../../../../agent/cluster/handlers';
-import { limitLongAnswers } from '../../../../agent/services/long-answers';
+import type { ServiceBinding } from '../../../../agent/cluster/handlers';
+import { limitExpensiveCalls } from '../../../../agent/services/long-answers';
 
-type Handler = (call: object, answer: (error: object | null, reply?: object) => void) => void;
+type Handler = (call: object, callback: (error: object | null, reply?: object) => void) => void;
 
-const pause = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
+const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** A service whose lists take a moment. */
-function slowLists(): {
-  offer: Offer;
-  counts: { running: number; most: number; all: number; written: number };
+function createSlowService(): {
+  offer: ServiceBinding;
+  counts: { running: number; maxRunning: number; started: number; serialized: number };
 } {
-  const counts = { running: 0, most: 0, all: 0, written: 0 };
-  const handle: Handler = (_call, answer) => {
-    counts.all += 1;
-    counts.most = Math.max(counts.most, (counts.running += 1));
+  const counts = { running: 0, maxRunning: 0, started: 0, serialized: 0 };
+  const handle: Handler = (_call, callback) => {
+    counts.started += 1;
+    counts.maxRunning = Math.max(counts.maxRunning, (counts.running += 1));
     setTimeout(() => {
       counts.running -= 1;
-      answer(null, {});
+      callback(null, {});
     }, 5);
   };
   const responseSerialize = (): Buffer => {
-    counts.written += 1;
+    counts.serialized += 1;
     return Buffer.alloc(1);
   };
-  const offer = { service: { Past: { responseSerialize } }, handlers: { Past: handle } } as unknown as Offer;
+  const offer = {
+    service: { History: { responseSerialize } },
+    createPeerHandlers: { History: handle },
+  } as unknown as ServiceBinding;
   return { offer, counts };
 }
 
 /** Asks all of this at once; resolves with the answers. */
-function ask({ handlers }: Offer, requests: readonly object[], cancelled = false): Promise<object[]> {
-  const handle = handlers['Past'] as unknown as Handler;
+function callConcurrently(
+  { createPeerHandlers }: ServiceBinding,
+  requests: readonly object[],
+  cancelled = false,
+): Promise<object[]> {
+  const handle = createPeerHandlers['History'] as unknown as Handler;
   return Promise.all(
     requests.map(
       (request) =>
@@ -42,41 +49,44 @@ function ask({ handlers }: Offer, requests: readonly object[], cancelled = false
 }
 
 test('different questions of a user are worked out a few at a time, and another one does not wait for them', async () => {
-  const { offer, counts } = slowLists();
-  const many = ask(
-    limitLongAnswers(offer, 1),
+  const { offer, counts } = createSlowService();
+  const pending = callConcurrently(
+    limitExpensiveCalls(offer, 1),
     Array.from({ length: 40 }, (_, pid) => ({ pid })),
   );
-  await ask(limitLongAnswers(offer, 2), [{ pid: 1 }]);
-  expect(counts.all).toBeLessThan(30);
-  expect(await many).toHaveLength(40);
-  expect(counts).toMatchObject({ most: 9, all: 41 });
+  await callConcurrently(limitExpensiveCalls(offer, 2), [{ pid: 1 }]);
+  expect(counts.started).toBeLessThan(30);
+  expect(await pending).toHaveLength(40);
+  expect(counts).toMatchObject({ maxRunning: 9, started: 41 });
 });
 
 test('the same question is worked out and written for all who ask it at once', async () => {
-  const { offer, counts } = slowLists();
-  const limited = limitLongAnswers(offer, 1);
-  const replies = await ask(limited, Array(100).fill({ pid: 1 }));
-  expect(counts.all).toBeLessThan(20);
-  for (const reply of replies) limited.service['Past']?.responseSerialize(reply);
-  expect(counts.written).toBe(counts.all);
+  const { offer, counts } = createSlowService();
+  const limited = limitExpensiveCalls(offer, 1);
+  const replies = await callConcurrently(limited, Array(100).fill({ pid: 1 }));
+  expect(counts.started).toBeLessThan(20);
+  for (const reply of replies) limited.service['History']?.responseSerialize(reply);
+  expect(counts.serialized).toBe(counts.started);
 });
 
 test('what nobody waits for any more is not worked out', async () => {
-  const { offer, counts } = slowLists();
-  void ask(limitLongAnswers(offer, 1), [{ pid: 1 }], true);
-  await pause(20);
-  expect(counts.all).toBe(0);
+  const { offer, counts } = createSlowService();
+  void callConcurrently(limitExpensiveCalls(offer, 1), [{ pid: 1 }], true);
+  await sleep(20);
+  expect(counts.started).toBe(0);
 });
 
 test('a handler that throws fails its own question, and the next ones are answered', async () => {
   const handle: Handler = () => {
     throw new Error('it is broken');
   };
-  const service = { Past: { responseSerialize: () => Buffer.alloc(0) } };
-  const limited = limitLongAnswers({ service, handlers: { Past: handle } } as unknown as Offer, 1);
+  const service = { History: { responseSerialize: () => Buffer.alloc(0) } };
+  const limited = limitExpensiveCalls(
+    { service, createPeerHandlers: { History: handle } } as unknown as ServiceBinding,
+    1,
+  );
   expect(
-    await ask(
+    await callConcurrently(
       limited,
       Array.from({ length: 20 }, (_, pid) => ({ pid })),
     ),

@@ -2,18 +2,18 @@
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FORMAT } from '../../../../agent/checkpoint/store';
+import { MANIFEST_FORMAT } from '../../../../agent/checkpoint/store';
 import { JobStore, type JobRecord } from '../../../../agent/survival/job-store';
-import { makeRoom } from '../../../../agent/survival/ration';
+import { ensureQuota } from '../../../../agent/survival/ration';
 
 const USER = 51_000;
-const SAVED_BYTES = 1 << 17;
+const CHECKPOINT_BYTES = 1 << 17;
 let lib: string;
 beforeEach(() => (lib = mkdtempSync(join(tmpdir(), 'krg-ration-'))));
 afterEach(() => rmSync(lib, { recursive: true }));
 
 /** A save of a job that he has started, twice as large as his part of the disk. */
-function save(user: { readonly uid: number } | null): JobStore {
+function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
   const record: JobRecord = {
     ...{ id: 'boot.1.70000', pid: 70_000, comm: 'program', uid: USER, bootId: 'boot', startTicks: 1 },
     ...{ costMs: 1, appended: {} },
@@ -21,8 +21,11 @@ function save(user: { readonly uid: number } | null): JobStore {
   const directory = join(lib, 'jobs', record.id, '70000', 'v1');
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(lib, 'jobs', record.id, 'job.json'), JSON.stringify(record));
-  writeFileSync(join(directory, 'checkpoint.json'), JSON.stringify({ format: FORMAT, version: 1, user }));
-  writeFileSync(join(directory, 'pages-1.img'), Buffer.alloc(SAVED_BYTES, 1));
+  writeFileSync(
+    join(directory, 'checkpoint.json'),
+    JSON.stringify({ format: MANIFEST_FORMAT, version: 1, user }),
+  );
+  writeFileSync(join(directory, 'pages-1.img'), Buffer.alloc(CHECKPOINT_BYTES, 1));
   return new JobStore(join(lib, 'jobs'));
 }
 
@@ -30,16 +33,16 @@ test.each([{ uid: USER }, null])(
   'a save counts as that of who started it, with the rights of %p',
   async (user) => {
     const { blocks, bsize } = statfsSync(lib);
-    const limits = { saved_percent: (100 * SAVED_BYTES) / 2 / (blocks * bsize) };
-    const agent = { config: { paths: { lib }, limits } } as Parameters<typeof makeRoom>[0];
-    const store = save(user);
-    expect(await makeRoom(agent, store, { uid: USER }, 1)).toMatchObject({
+    const limits = { saved_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
+    const agent = { config: { paths: { lib }, limits } } as Parameters<typeof ensureQuota>[0];
+    const store = writeCheckpoint(user);
+    expect(await ensureQuota(agent, store, { uid: USER }, 1)).toMatchObject({
       ok: false,
       error: { kind: 'no-room' },
     });
-    expect(await makeRoom(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
+    expect(await ensureQuota(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
       ok: true,
-      value: { room: { mostBytes: expect.any(Number) as number } }, // which is as much as it may take
+      value: { capacity: { maxBytes: expect.any(Number) as number } }, // which is as much as it may take
     });
   },
 );

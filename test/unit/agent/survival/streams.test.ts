@@ -15,7 +15,7 @@ test.each([
   ['the end of a pipe', [channel(0, 'pipe', 'in')], 'pipe,none,none'],
   ['pipes at other numbers', [channel(5, 'pipe', 'in'), channel(6, 'pipe', 'out')], 'pipe,pipe,none'],
   ['a terminal at another number', [channel(3, 'tty', 'io')], 'none,none,tty'],
-])('%s', (_what, channels, kinds) => {
+])('%s', (_label, channels, kinds) => {
   expect(streamKinds(channels).join()).toBe(kinds);
 });
 

@@ -1,6 +1,6 @@
 // Which variables of a job say where its temporary files are, also by the word of a host.
-import { temporaryVariables } from '../../../../agent/checkpoint/temporary-files';
-import { isLent } from '../../../../agent/rooms/lent-paths';
+import { selectTemporaryVariables } from '../../../../agent/checkpoint/temporary-files';
+import { isExported } from '../../../../agent/rooms/lent-paths';
 
 test('$TMPDIR, and those that name something in such a directory', () => {
   const environment = [
@@ -10,7 +10,11 @@ test('$TMPDIR, and those that name something in such a directory', () => {
     'OUT=/scratch/out',
     'KEY=secret',
   ];
-  expect(temporaryVariables(environment)).toEqual(['TMPDIR=/scratch', 'OLDPWD=/tmp/a', 'OUT=/scratch/out']);
+  expect(selectTemporaryVariables(environment)).toEqual([
+    'TMPDIR=/scratch',
+    'OLDPWD=/tmp/a',
+    'OUT=/scratch/out',
+  ]);
 });
 
 test.each([
@@ -22,9 +26,9 @@ test.each([
   'TMPDIR=/lent/home',
 ])('a host has nothing copied that it was not lent: %j', (text) =>
   expect(
-    temporaryVariables(
+    selectTemporaryVariables(
       [text],
-      (path) => isLent(path, ['/lent/home'], '/lent/home') || path.startsWith('/lent/.'),
+      (path) => isExported(path, ['/lent/home'], '/lent/home') || path.startsWith('/lent/.'),
     ),
   ).toEqual([]),
 );

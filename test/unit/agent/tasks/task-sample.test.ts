@@ -1,6 +1,6 @@
 // Tasks as the scheduler and the tools see them.
-import type { HostedFacts } from '../../../../agent/tasks/hosted-task';
-import { guestTask, taskSample } from '../../../../agent/tasks/task-sample';
+import type { RunningTask } from '../../../../agent/tasks/hosted-task';
+import { guestTaskRow, taskSample } from '../../../../agent/tasks/task-sample';
 import type { TaskStart__Output } from '../../../../proto';
 
 const start: Partial<TaskStart__Output> = {
@@ -8,17 +8,17 @@ const start: Partial<TaskStart__Output> = {
   file: 'count.ts',
   args: ['5'],
   uid: 1000,
-  moves: 2,
-  bornMs: 50_000,
+  migrations: 2,
+  startTimeMs: 50_000,
   cpuMs: 30_000,
 };
-const task: HostedFacts = {
+const task: RunningTask = {
   start: start as TaskStart__Output,
-  hostPid: 131_500,
-  sinceMs: 900,
+  outerPid: 131_500,
+  runningSinceMs: 900,
   stateBytes: 5000,
-  lateSinceMs: undefined,
-  used: { cpuMs: 2000, rssBytes: 80_000_000, cpus: 0.9, atMs: 0 },
+  overdueSinceMs: undefined,
+  usage: { cpuMs: 2000, rssBytes: 80_000_000, cpus: 0.9, atMs: 0 },
 };
 const clocks = { costMs: 40, nowMs: 3900, unixMs: 90_000 };
 
@@ -29,30 +29,32 @@ test('its age and what it has used are those of its whole life', () => {
     name: 'count.ts',
     load: 0.9,
     runnable: 1.4,
-    movable: true,
-    moves: 2,
-    moveCostMs: 40,
+    migratable: true,
+    migrationCount: 2,
+    migrationCostMs: 40,
     cpuMs: 32_000,
     arrivedAtMs: 900,
-    lastMovedAtMs: 900,
+    lastMigratedAtMs: 900,
   });
-  expect(clocks.nowMs - sample.bornAtMs).toBe(40_000);
+  expect(clocks.nowMs - sample.startedAtMs).toBe(40_000);
   expect(
-    taskSample({ ...task, start: { ...task.start, moves: 0 } }, { cpus: 0, runnable: 0 }, clocks)
-      .lastMovedAtMs,
+    taskSample({ ...task, start: { ...task.start, migrations: 0 } }, { cpus: 0, runnable: 0 }, clocks)
+      .lastMigratedAtMs,
   ).toBeUndefined();
 });
 
 test('one that does not come to a checkpoint is left alone, and it is said why', () => {
-  expect(taskSample({ ...task, lateSinceMs: 3000 }, { cpus: 1, runnable: 1 }, clocks).movable).toBe(true);
-  expect(taskSample({ ...task, lateSinceMs: 900 }, { cpus: 1, runnable: 1 }, clocks)).toMatchObject({
-    movable: false,
-    cantMove: 'has not reached a checkpoint for 3 s',
+  expect(taskSample({ ...task, overdueSinceMs: 3000 }, { cpus: 1, runnable: 1 }, clocks).migratable).toBe(
+    true,
+  );
+  expect(taskSample({ ...task, overdueSinceMs: 900 }, { cpus: 1, runnable: 1 }, clocks)).toMatchObject({
+    migratable: false,
+    blockedReason: 'has not reached a checkpoint for 3 s',
   });
 });
 
 test('its host shows it as krgrun does at home', () => {
-  expect(guestTask(task, 2)).toMatchObject({
+  expect(guestTaskRow(task, 2)).toMatchObject({
     pid: 65_700,
     node: 2,
     home: 1,

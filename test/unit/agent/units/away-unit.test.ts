@@ -11,7 +11,7 @@ import { awakeMs } from '../../../../agent/daemon/awake-clock';
 import type { HomeRecord } from '../../../../agent/daemon/record-store';
 import { NativeLink } from '../../../../agent/native/native-link';
 import type { NativeSockets } from '../../../../agent/native/native-sockets';
-import { AwayUnit } from '../../../../agent/units/away-unit';
+import { RemoteTree } from '../../../../agent/units/away-unit';
 
 test('a deputy that does not listen yet, or whose link breaks, is waited for as long as its process is there', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
@@ -20,13 +20,13 @@ test('a deputy that does not listen yet, or whose link breaks, is waited for as 
   const deputy = spawn(program, ['60']);
   await new Promise((resolve) => deputy.once('spawn', resolve));
   const pid = deputy.pid ?? 0;
-  let listening: Socket | undefined;
+  let deputySocket: Socket | undefined;
   const open = (): Promise<NativeLink> =>
-    listening === undefined
+    deputySocket === undefined
       ? Promise.reject(new Error('it does not listen'))
-      : Promise.resolve(new NativeLink(listening));
-  const record = { pid, members: [pid], channels: [] } as unknown as HomeRecord;
-  const unit = new AwayUnit(
+      : Promise.resolve(new NativeLink(deputySocket));
+  const record = { pid, pids: [pid], channels: [] } as unknown as HomeRecord;
+  const tree = new RemoteTree(
     record,
     { open } as unknown as NativeSockets,
     { has: () => false },
@@ -34,25 +34,25 @@ test('a deputy that does not listen yet, or whose link breaks, is waited for as 
     { host_lost_s: 60 },
     pino({ level: 'silent' }),
   );
-  const ended: number[] = [];
-  unit.on('ended', (member) => ended.push(member));
+  const exitedPids: number[] = [];
+  tree.on('ended', (member) => exitedPids.push(member));
   try {
-    await unit.connectDeputies(() => false);
-    await unit.connectDeputies(() => false);
-    expect(ended).toEqual([]);
-    listening = new Socket();
-    await unit.connectDeputies(() => false);
-    listening.destroy();
-    await new Promise((resolve) => listening?.once('close', resolve));
-    expect(ended).toEqual([]);
-    listening = undefined;
+    await tree.connectDeputies(() => false);
+    await tree.connectDeputies(() => false);
+    expect(exitedPids).toEqual([]);
+    deputySocket = new Socket();
+    await tree.connectDeputies(() => false);
+    deputySocket.destroy();
+    await new Promise((resolve) => deputySocket?.once('close', resolve));
+    expect(exitedPids).toEqual([]);
+    deputySocket = undefined;
     deputy.kill('SIGKILL');
     await new Promise((resolve) => deputy.once('exit', resolve));
-    await unit.connectDeputies(() => false);
-    expect(ended).toEqual([pid]);
+    await tree.connectDeputies(() => false);
+    expect(exitedPids).toEqual([pid]);
   } finally {
     deputy.kill('SIGKILL');
-    unit.close();
+    tree.close();
     rmSync(directory, { recursive: true });
   }
 });
@@ -61,14 +61,14 @@ test.each([
   ['is lost with its host after host_lost_s', {}, 61_000],
   [
     'is not begun again before a host without a lease has it stand still',
-    { saved: { survives: true } },
+    { checkpoint: { survives: true } },
     121_000,
   ],
-  ['is begun again when its lease is over', { saved: { survives: true }, leased: 2 }, 27_000],
-])('one that does not answer %s', (_what, facts, atMs) => {
-  const record = { pid: 7, incarnation: 2, members: [], channels: [], ...facts } as unknown as HomeRecord;
-  const relay = Object.assign(new EventEmitter(), { isReached: false, close: () => undefined });
-  const unit = new AwayUnit(
+  ['is begun again when its lease is over', { checkpoint: { survives: true }, leasedGeneration: 2 }, 27_000],
+])('one that does not answer %s', (_label, recordFields, atMs) => {
+  const record = { pid: 7, generation: 2, pids: [], channels: [], ...recordFields } as unknown as HomeRecord;
+  const relay = Object.assign(new EventEmitter(), { isMachineReachable: false, close: () => undefined });
+  const tree = new RemoteTree(
     record,
     {} as NativeSockets,
     { has: () => false },
@@ -76,13 +76,13 @@ test.each([
     { host_lost_s: 60 },
     pino({ level: 'silent' }),
   );
-  let isGone = false;
-  unit.on('gone', () => (isGone = true));
+  let isLost = false;
+  tree.on('gone', () => (isLost = true));
   const sinceMs = awakeMs();
-  unit.resume();
-  unit.giveUpLost(sinceMs + atMs - 2_000);
-  expect(isGone).toBe(false);
-  unit.giveUpLost(sinceMs + atMs);
-  expect(isGone).toBe(true);
-  unit.close();
+  tree.resume();
+  tree.checkNodeFailure(sinceMs + atMs - 2_000);
+  expect(isLost).toBe(false);
+  tree.checkNodeFailure(sinceMs + atMs);
+  expect(isLost).toBe(true);
+  tree.close();
 });

@@ -2,38 +2,41 @@
 // here a real process stands for that one.
 import { spawn } from 'node:child_process';
 import { setPriority } from 'node:os';
-import type { Agent } from '../../../../agent/tasks/agent';
-import { AwayUnit } from '../../../../agent/units/away-unit';
-import { Priorities } from '../../../../agent/units/priorities';
+import type { RootAgentContext } from '../../../../agent/tasks/agent';
+import { RemoteTree } from '../../../../agent/units/away-unit';
+import { PrioritySync } from '../../../../agent/units/priorities';
 import type { HomeRecord } from '../../../../agent/daemon/record-store';
 
-const HOST = 2;
+const REMOTE_NODE = 2;
 
 test('a priority given before the first look is told, once', async () => {
   const deputy = spawn('sleep', ['60']);
   const pid = deputy.pid ?? 0;
   try {
-    const told: unknown[] = [];
+    const sent: unknown[] = [];
     const peers = {
       self: { id: 1 },
-      ask: (_node: number, _name: 'Renice', { member, priority }: { member: number; priority: number }) => {
-        told.push([member, priority]);
+      call: (_node: number, _name: 'Renice', { member, priority }: { member: number; priority: number }) => {
+        sent.push([member, priority]);
         return Promise.resolve({ ok: true, value: { refusal: null } });
       },
     };
-    const unit = new AwayUnit(
-      { pid, members: [pid], node: HOST, incarnation: 1 } as unknown as HomeRecord,
+    const tree = new RemoteTree(
+      { pid, pids: [pid], node: REMOTE_NODE, generation: 1 } as unknown as HomeRecord,
       {} as never,
       {} as never,
       peers as never,
       { host_lost_s: 60 },
       {} as never,
     );
-    const priorities = new Priorities({ awayUnits: { all: () => [unit] }, peers } as unknown as Agent);
+    const priorities = new PrioritySync({
+      remoteTrees: { all: () => [tree] },
+      peers,
+    } as unknown as RootAgentContext);
     setPriority(pid, 7);
-    await priorities.look();
-    await priorities.look();
-    expect(told).toEqual([[pid, 7]]);
+    await priorities.poll();
+    await priorities.poll();
+    expect(sent).toEqual([[pid, 7]]);
   } finally {
     deputy.kill();
   }

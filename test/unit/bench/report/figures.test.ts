@@ -1,5 +1,5 @@
 // The arithmetic and the drawing of the benches.
-import { short, shown, spreadOf, table } from '../../../../bench/report/figures';
+import { formatNumber, formatSpread, spreadOf, formatTable } from '../../../../bench/report/figures';
 import { logPlot } from '../../../../bench/report/log-plot';
 
 test.each([
@@ -19,17 +19,19 @@ test.each([
   [0, '0'],
   [NaN, '-'],
 ])('%d is written %s', (value, text) => {
-  expect(short(value)).toBe(text);
+  expect(formatNumber(value)).toBe(text);
 });
 
 test('a spread is written with its ends, and as a dash when there is none', () => {
-  expect(shown(spreadOf([10, 20, 30]), true)).toBe('20.0 (10.0-30.0) n=3');
-  expect(shown(spreadOf([10]), true)).toBe('10.0 n=1');
-  expect(shown(spreadOf([]))).toBe('-');
+  expect(formatSpread(spreadOf([10, 20, 30]), true)).toBe('20.0 (10.0-30.0) n=3');
+  expect(formatSpread(spreadOf([10]), true)).toBe('10.0 n=1');
+  expect(formatSpread(spreadOf([]))).toBe('-');
 });
 
 test('a table can be read as it is', () => {
-  expect(table(['what', 'ms'], [['a', '1234']])).toBe('| what | ms   |\n| ---- | ---- |\n| a    | 1234 |\n');
+  expect(formatTable(['what', 'ms'], [['a', '1234']])).toBe(
+    '| what | ms   |\n| ---- | ---- |\n| a    | 1234 |\n',
+  );
 });
 
 test('a plot puts powers of ten at equal distances', () => {

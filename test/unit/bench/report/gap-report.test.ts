@@ -1,37 +1,37 @@
 // What is said of the gaps that were measured, and of those that were not.
-import { gapAims, gapReport, type GapCase } from '../../../../bench/report/gap-report';
-import type { Holes } from '../../../../bench/report/holes';
+import { downtimeTargetRows, downtimeReport, type DowntimeCase } from '../../../../bench/report/gap-report';
+import type { PauseSummary } from '../../../../bench/report/holes';
 import { verdict } from '../../../../bench/report/rows';
 import { readTrace } from '../../../../bench/report/trace';
 
-const holes = (longestMs: number): Holes => ({
+const pauses = (longestMs: number): PauseSummary => ({
   longestMs,
-  secondMs: 3,
+  secondLongestMs: 3,
   monotonicMs: longestMs / 2,
   stallMs: 0,
 });
-const move = (longestMs: number, mode = 'copy'): GapCase['krg'][number] => ({
-  ...holes(longestMs),
+const migration = (longestMs: number, mode = 'copy'): DowntimeCase['krg'][number] => ({
+  ...pauses(longestMs),
   trace: readTrace(
     `freeze n1 ${longestMs}.0 50.0%\ngo n2 ${longestMs}.0 50.0%\ntotal - ${2 * longestMs}.0 100.0%\n${mode}: because\n`,
   ),
 });
 
-const small: GapCase = {
+const small: DowntimeCase = {
   sizeMib: 16,
-  krg: [30, 60, 40, 70, 45, 80, 35].map((ms) => move(ms)),
-  plain: [holes(55)],
+  krg: [30, 60, 40, 70, 45, 80, 35].map((ms) => migration(ms)),
+  plain: [pauses(55)],
   podman: { ms: 900, versions: 'podman 9, runc 9' },
 };
-const large: GapCase = {
+const large: DowntimeCase = {
   sizeMib: 1024,
-  krg: [move(90, 'postcopy')],
-  plain: [holes(1200)],
+  krg: [migration(90, 'postcopy')],
+  plain: [pauses(1200)],
   podman: { why: 'no podman here' },
 };
 
 test('each size has a row, also one that was left out', () => {
-  const { rows } = gapReport([small, large], new Map([[4096, 'left out: no memory']]));
+  const { rows } = downtimeReport([small, large], new Map([[4096, 'left out: no memory']]));
   expect(rows.map((row) => [row.what, verdict(row), row.why])).toEqual([
     ['gap, 16 MiB', 'yes', ''],
     ['gap, 1 GiB', 'no (n=1)', ''],
@@ -45,7 +45,7 @@ test('each size has a row, also one that was left out', () => {
 });
 
 test('the aims are the same rows without figures', () => {
-  expect(gapAims.map(({ what, target }) => [what, target?.value])).toEqual([
+  expect(downtimeTargetRows.map(({ what, target }) => [what, target?.value])).toEqual([
     ['gap, 16 MiB', 50],
     ['gap, 256 MiB', 60],
     ['gap, 1 GiB', 80],
@@ -54,7 +54,7 @@ test('the aims are the same rows without figures', () => {
 });
 
 test('the text has the trace of the median move, both directions, and the way', () => {
-  const { body } = gapReport([small, large], new Map());
+  const { body } = downtimeReport([small, large], new Map());
   expect(body).toMatch(/\| 16 MiB \| copy +\| 45\.0 \(30\.0-80\.0\) n=7 \| 37\.5 \/ 70\.0/);
   expect(body).toMatch(/\| 1 GiB +\| postcopy \|/);
   expect(body).toContain('16 MiB:\n\n```\nfreeze n1 45.0');
@@ -62,14 +62,14 @@ test('the text has the trace of the median move, both directions, and the way', 
 });
 
 test('the plot has a line for each who was measured, and one for the targets', () => {
-  const { plot, steps } = gapReport([small, large], new Map());
+  const { plot, steps } = downtimeReport([small, large], new Map());
   for (const name of ['krg', 'plain CRIU, one host', 'podman, one host', 'wanted'])
     expect(plot).toContain(`>${name}</text>`);
   expect(steps).toContain('16 MiB');
 });
 
 test('nothing measured is no picture of nothing', () => {
-  const { rows, plot } = gapReport([], new Map([[16, 'left out']]));
+  const { rows, plot } = downtimeReport([], new Map([[16, 'left out']]));
   expect(rows).toHaveLength(1);
   expect(plot).toContain('nothing was measured');
 });

@@ -2,7 +2,7 @@
 import { spreadOf } from '../../../../bench/report/figures';
 import { report, withSection, type Section } from '../../../../bench/report/results';
 import {
-  failure,
+  formatFailure,
   hasFailed,
   ratios,
   rowTable,
@@ -12,8 +12,13 @@ import {
   type Target,
 } from '../../../../bench/report/rows';
 
-const seven = (value: number): Row['value'] => spreadOf(Array.from({ length: 7 }, () => value));
-const row = (value: number, target: Target): Row => ({ what: 'it', unit: 'ms', value: seven(value), target });
+const sevenSamples = (value: number): Row['value'] => spreadOf(Array.from({ length: 7 }, () => value));
+const row = (value: number, target: Target): Row => ({
+  what: 'it',
+  unit: 'ms',
+  value: sevenSamples(value),
+  target,
+});
 
 test.each<[number, Target, string]>([
   [80, { kind: 'at most', value: 80 }, 'yes'],
@@ -25,13 +30,13 @@ test.each<[number, Target, string]>([
   [0.995, { kind: 'within', value: 1, off: 0.01 }, 'yes'],
   [1.02, { kind: 'within', value: 1, off: 0.01 }, 'no'],
   [NaN, { kind: 'at most', value: 80 }, 'not measured'],
-])('%d against %j: %s', (value, target, word) => {
-  expect(verdict(row(value, target))).toBe(word);
+])('%d against %j: %s', (value, target, expectedVerdict) => {
+  expect(verdict(row(value, target))).toBe(expectedVerdict);
 });
 
 test('few rounds are said with the verdict, and without a target there is none', () => {
   expect(verdict({ ...row(1, { kind: 'at most', value: 2 }), value: spreadOf([1, 1, 1]) })).toBe('yes (n=3)');
-  expect(verdict({ what: 'it', unit: 'ms', value: seven(1) })).toBe('-');
+  expect(verdict({ what: 'it', unit: 'ms', value: sevenSamples(1) })).toBe('-');
 });
 
 test('a row that could not be measured says why, its peers stay', () => {
@@ -43,7 +48,7 @@ test('a row that could not be measured says why, its peers stay', () => {
       target: { kind: 'at most', value: 50 },
       peers: [
         { name: 'podman', why: 'not installed' },
-        { name: 'plain', value: seven(3) },
+        { name: 'plain', value: sevenSamples(3) },
       ],
     },
   ]);
@@ -58,7 +63,7 @@ test('the summary counts only what has a target, and names what misses it', () =
     { ...row(3, { kind: 'at most', value: 2 }), what: 'slow' },
     { ...row(3, { kind: 'at most', value: 2 }), what: 'slow once', value: spreadOf([3]) },
     { what: 'unknown', unit: 'ms', target: { kind: 'at most', value: 2 } },
-    { what: 'aimless', unit: 'ms', value: seven(1) },
+    { what: 'aimless', unit: 'ms', value: sevenSamples(1) },
     { what: 'broken', unit: '', why: 'failed' },
   ];
   expect(summary(rows)).toBe(
@@ -67,7 +72,7 @@ test('the summary counts only what has a target, and names what misses it', () =
 });
 
 test('a failure is its last line, and is told from what was left out', () => {
-  const why = failure(new Error('Command failed: krglab exec\nmigrate: 65600 cannot move\n'));
+  const why = formatFailure(new Error('Command failed: krglab exec\nmigrate: 65600 cannot move\n'));
   expect(why).toBe('failed: migrate: 65600 cannot move');
   expect([
     hasFailed({ what: 'it', unit: '', why }),

@@ -4,10 +4,10 @@ import { medianOf, readTrace } from '../../../../bench/report/trace';
 import { stepTable } from '../../../../text/step-table';
 
 const steps = [
-  { name: 'freeze', node: 1, ms: 2, besideMs: 0 },
-  { name: 'ask again', node: 2, ms: 1, besideMs: 0 },
-  { name: 'go', node: 2, ms: 5, besideMs: 0 },
-  { name: 'discard', node: 1, ms: 7, besideMs: 5 },
+  { name: 'freeze', node: 1, ms: 2, overlapMs: 0 },
+  { name: 'ask again', node: 2, ms: 1, overlapMs: 0 },
+  { name: 'go', node: 2, ms: 5, overlapMs: 0 },
+  { name: 'discard', node: 1, ms: 7, overlapMs: 5 },
 ];
 const printed = `${stepTable(steps, 20, (id) => `n${id}`).join('\n')}\npostcopy: 1.0 GiB would be frozen for 2 s\n65600 runs on n2, frozen for 10.0 ms of 20.0 ms\n`;
 
@@ -42,6 +42,6 @@ test.each([
   [[3, 1, 2], 2],
   [[4, 1, 3, 2], 2],
   [[], undefined],
-])('of %j the middle one is %s', (all, middle) => {
-  expect(medianOf(all, (one) => one)).toBe(middle);
+])('of %j the middle one is %s', (values, middle) => {
+  expect(medianOf(values, (item) => item)).toBe(middle);
 });

@@ -1,10 +1,10 @@
 // Which results of other code are the same as those of this one.
-import { found } from '../../../../bench/scheduler/same';
+import { fingerprint } from '../../../../bench/scheduler/same';
 
 const result = { figures: { mean: 1.02, wall: 60 }, samples: { ages: [0.1, Infinity] } };
 
 test('how long the machine took is no difference, nor is the order of the figures or what storing rounds off', () => {
-  expect(found({ ...result, figures: { wall: 90, mean: 1.0200000001 } })).toBe(found(result));
+  expect(fingerprint({ ...result, figures: { wall: 90, mean: 1.0200000001 } })).toBe(fingerprint(result));
 });
 
 test.each([
@@ -12,5 +12,5 @@ test.each([
   ['a sample', { ...result, samples: { ages: [0.1, 3] } }],
   ['a run that fails now', { figures: {}, failed: 'two copies run' }],
 ])('%s is', (_, other) => {
-  expect(found(other)).not.toBe(found(result));
+  expect(fingerprint(other)).not.toBe(fingerprint(result));
 });

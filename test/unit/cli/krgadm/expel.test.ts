@@ -1,23 +1,23 @@
 // krgadm nodes expel: what it prints and how it ends, against an agent with canned events.
-import type { ExpelEvent, ExpelRequest__Output } from '../../../../proto';
+import type { DrainEvent, DrainRequest__Output } from '../../../../proto';
 import { krgadm } from '../../../../cli/krgadm/krgadm';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 
 let agent: FakeAgent;
-let events: ExpelEvent[] = [];
-let asked: ExpelRequest__Output | undefined;
-let whenTold: () => void = () => undefined;
+let events: DrainEvent[] = [];
+let lastRequest: DrainRequest__Output | undefined;
+let afterEvents: () => void = () => undefined;
 let waitsForStop = false;
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     expel: (request, stream) => {
-      asked = request;
+      lastRequest = request;
       for (const event of events) stream.write(event);
       if (waitsForStop) stream.on('end', () => stream.end());
       else stream.end();
-      whenTold();
+      afterEvents();
     },
   });
 });
@@ -25,41 +25,41 @@ afterAll(() => agent.stop());
 beforeEach(() => {
   events = [];
   waitsForStop = false;
-  whenTold = () => undefined;
+  afterEvents = () => undefined;
 });
 
-const LEFT = { pid: 65602, comm: 'awk', target: 'beta' };
+const MIGRATED = { pid: 65602, comm: 'awk', target: 'beta' };
 
 test('says what went where and that the node is empty', async () => {
-  events = [{ nodeName: 'alpha' }, { units: 1 }, LEFT];
+  events = [{ nodeName: 'alpha' }, { treeCount: 1 }, MIGRATED];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 0,
     out: '1/1 65602 (awk) runs on beta\nalpha is empty: 1 process left\n',
     err: '',
   });
-  expect(asked).toMatchObject({ node: '', all: false });
+  expect(lastRequest).toMatchObject({ node: '', all: false });
 });
 
 test('what cannot move stays with its reason, which is no failure', async () => {
   events = [
     { nodeName: 'alpha' },
-    { units: 1 },
-    { pid: 65603, comm: 'ssh', reason: 'it has a TCP connection', movable: false },
+    { treeCount: 1 },
+    { pid: 65603, comm: 'ssh', reason: 'it has a TCP connection', migratable: false },
   ];
   expect(await runTool(krgadm, ['nodes', 'expel', 'alpha', '--all'])).toEqual({
     status: 0,
     out: '65603 (ssh) stays: it has a TCP connection\nalpha: 0 processes left, 1 that cannot move stays\n',
     err: '',
   });
-  expect(asked).toMatchObject({ node: 'alpha', all: true });
+  expect(lastRequest).toMatchObject({ node: 'alpha', all: true });
 });
 
 test('what could move and stays makes it fail', async () => {
   events = [
     { nodeName: 'alpha' },
-    { units: 2 },
-    LEFT,
-    { pid: 65603, comm: 'awk', reason: 'no other node takes processes now', movable: true },
+    { treeCount: 2 },
+    MIGRATED,
+    { pid: 65603, comm: 'awk', reason: 'no other node takes processes now', migratable: true },
   ];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toMatchObject({
     status: 1,
@@ -68,12 +68,12 @@ test('what could move and stays makes it fail', async () => {
 });
 
 test('what a program or another node calls itself draws nothing on the terminal', async () => {
-  const drawn = '\u001b[2J';
+  const escapeSequence = '\u001b[2J';
   events = [
-    { nodeName: `alpha${drawn}` },
-    { units: 2 },
-    { pid: 65602, comm: drawn, target: drawn },
-    { pid: 65603, comm: drawn, reason: drawn },
+    { nodeName: `alpha${escapeSequence}` },
+    { treeCount: 2 },
+    { pid: 65602, comm: escapeSequence, target: escapeSequence },
+    { pid: 65603, comm: escapeSequence, reason: escapeSequence },
   ];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 0,
@@ -83,7 +83,7 @@ test('what a program or another node calls itself draws nothing on the terminal'
 });
 
 test('a refusal is said as it stands', async () => {
-  events = [{ refusal: { kind: 'busy', sentence: 'alpha is being emptied already' } }];
+  events = [{ refusal: { kind: 'busy', message: 'alpha is being emptied already' } }];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 1,
     out: '',
@@ -92,9 +92,9 @@ test('a refusal is said as it stands', async () => {
 });
 
 test('an interrupt is passed on, and the end of what is under way awaited', async () => {
-  events = [{ nodeName: 'alpha' }, { units: 2 }, LEFT];
+  events = [{ nodeName: 'alpha' }, { treeCount: 2 }, MIGRATED];
   waitsForStop = true;
-  whenTold = () => process.emit('SIGINT');
+  afterEvents = () => process.emit('SIGINT');
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 1,
     out: 'no further moves begin; waiting for those under way\n1/2 65602 (awk) runs on beta\nalpha: interrupted, 1 process left\n',

@@ -1,7 +1,11 @@
 // The words that change who belongs to the cluster, against an agent with canned answers: Kerrighed's
 // grammar, texts and exit statuses.
 import { krgadm } from '../../../../cli/krgadm/krgadm';
-import { chooseAwaited, choiceObstacle, chooseRemoved } from '../../../../cli/krgadm/node-choice';
+import {
+  selectAwaitedNodes,
+  validateSelection,
+  selectNodesToRemove,
+} from '../../../../cli/krgadm/node-choice';
 import type { NodeStatus, Refusal__Output } from '../../../../proto';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
@@ -11,10 +15,10 @@ const node = (id: number, state = 'online'): { id: number; name: string; state: 
   name: `n${id}`,
   state,
 });
-const FOUR = [node(1), node(2), node(3), node(4, 'dead')];
-const NOT_HERE: Refusal__Output = {
+const FOUR_NODES = [node(1), node(2), node(3), node(4, 'dead')];
+const NO_AUTHORITY: Refusal__Output = {
   kind: 'failed',
-  sentence: "the cluster's authority is on n1: say it there",
+  message: "the cluster's authority is on n1: say it there",
   runnable: 0,
   code: '',
   detail: '',
@@ -23,26 +27,26 @@ const NOT_HERE: Refusal__Output = {
 let agent: FakeAgent;
 let nodes: NodeStatus[];
 let removed: number[];
-let asked: { node: string; leave: boolean }[];
-let stays: boolean;
-let elsewhere: boolean;
+let drainRequests: { node: string; leave: boolean }[];
+let hasStuckProcess: boolean;
+let isAuthorityRemote: boolean;
 beforeAll(async () => {
   agent = await startFakeAgent({
     nodes: () => ({ nodes }),
     listTokens: () =>
-      elsewhere
-        ? { refusal: NOT_HERE }
-        : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, used: 0 }] },
+      isAuthorityRemote
+        ? { refusal: NO_AUTHORITY }
+        : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0 }] },
     createToken: ({ hours, once }) => ({ token: `krg1.${hours}.${once}`, address: 'n1:7701' }),
     revokeToken: ({ id }) =>
-      id === 'abcdefgh' ? {} : { refusal: { ...NOT_HERE, sentence: `there is no token ${id}` } },
+      id === 'abcdefgh' ? {} : { refusal: { ...NO_AUTHORITY, message: `there is no token ${id}` } },
     remove: ({ node: id }) => (removed.push(id), { unreachable: ['n9'] }),
     expel: (request, stream) => {
-      asked.push({ node: request.node, leave: request.leave });
-      stream.write({ nodeName: request.node, units: 1 });
+      drainRequests.push({ node: request.node, leave: request.leavingCluster });
+      stream.write({ nodeName: request.node, treeCount: 1 });
       stream.write(
-        stays
-          ? { pid: 7, comm: 'vi', reason: 'it uses a device', movable: true }
+        hasStuckProcess
+          ? { pid: 7, comm: 'vi', reason: 'it uses a device', migratable: true }
           : { pid: 7, comm: 'vi', target: 'n1' },
       );
       stream.write({ done: true });
@@ -51,7 +55,13 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => {
-  [nodes, removed, asked, stays, elsewhere] = [FOUR.map((one) => ({ ...one })), [], [], false, false];
+  [nodes, removed, drainRequests, hasStuckProcess, isAuthorityRemote] = [
+    FOUR_NODES.map((member) => ({ ...member })),
+    [],
+    [],
+    false,
+    false,
+  ];
 });
 afterAll(() => agent.stop());
 
@@ -61,8 +71,8 @@ test.each([
   [{ total: '1' }, [3, 2]],
   [{ total: '3' }, []],
   [{ all: true }, [3, 2]],
-])('%j chooses %j to be removed by node 1', (choice, ids) => {
-  const chosen = chooseRemoved(choice, FOUR, 1, false);
+])('%j chooses %j to be removed by node 1', (selection, ids) => {
+  const chosen = selectNodesToRemove(selection, FOUR_NODES, 1, false);
   expect(chosen.ok && chosen.value.map(({ id }) => id)).toEqual(ids);
 });
 
@@ -71,33 +81,39 @@ test.each([
   [{ nodes: '1-2' }, 'Unable to suppress current node.'],
   [{ count: '3' }, 'Not enough nodes to remove. Aborting.'],
   [{ total: '9' }, 'Not enough nodes to remove. Aborting.'],
-])('%j chooses nobody', (choice, sentence) => {
-  expect(chooseRemoved(choice, FOUR, 1, false)).toMatchObject({ ok: false, error: { sentence } });
+])('%j chooses nobody', (selection, message) => {
+  expect(selectNodesToRemove(selection, FOUR_NODES, 1, false)).toMatchObject({
+    ok: false,
+    error: { message },
+  });
 });
 
 test('with force a node that is down can be removed; alone there is nobody', () => {
-  expect(chooseRemoved({ nodes: '4' }, FOUR, 1, true)).toMatchObject({ ok: true });
-  expect(chooseRemoved({ all: true }, [node(1)], 1, false)).toMatchObject({
+  expect(selectNodesToRemove({ nodes: '4' }, FOUR_NODES, 1, true)).toMatchObject({ ok: true });
+  expect(selectNodesToRemove({ all: true }, [node(1)], 1, false)).toMatchObject({
     ok: false,
-    error: { sentence: 'No online node to remove.' },
+    error: { message: 'No online node to remove.' },
   });
 });
 
 test('one option, and only one', () => {
-  expect(choiceObstacle({ nodes: '1', all: true })).toBe(
+  expect(validateSelection({ nodes: '1', all: true })).toBe(
     'Only one of --all, --count, --total or --nodes option is supported. Aborting.',
   );
-  expect(choiceObstacle({})).toMatch(/^One and only one/);
-  expect(choiceObstacle({ count: 'x' })).toBe('"x" is not a number of nodes.');
-  expect(choiceObstacle({ count: '2' })).toBeUndefined();
+  expect(validateSelection({})).toMatch(/^One and only one/);
+  expect(validateSelection({ count: 'x' })).toBe('"x" is not a number of nodes.');
+  expect(validateSelection({ count: '2' })).toBeUndefined();
 });
 
 test('who is waited for may be unknown yet', () => {
-  expect(chooseAwaited({ nodes: '7,2-3' }, FOUR)).toEqual({ ok: true, value: { ids: [2, 3, 7] } });
-  expect(chooseAwaited({ count: '2' }, FOUR)).toEqual({ ok: true, value: { online: 5 } });
-  expect(chooseAwaited({ total: '2' }, FOUR)).toEqual({ ok: true, value: { online: 2 } });
+  expect(selectAwaitedNodes({ nodes: '7,2-3' }, FOUR_NODES)).toEqual({ ok: true, value: { ids: [2, 3, 7] } });
+  expect(selectAwaitedNodes({ count: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 5 } });
+  expect(selectAwaitedNodes({ total: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 2 } });
   for (const list of ['', '3-2', '0', '256', 'n2', ','.repeat(5000)])
-    expect(chooseAwaited({ nodes: list }, FOUR)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
+    expect(selectAwaitedNodes({ nodes: list }, FOUR_NODES)).toMatchObject({
+      ok: false,
+      error: { kind: 'bad-input' },
+    });
 });
 
 test('del empties a node, has it removed, and says so in the old words', async () => {
@@ -106,13 +122,13 @@ test('del empties a node, has it removed, and says so in the old words', async (
     out: '7 (vi) runs on n1\nRemoving nodes [3]... done\n',
     err: 'krgadm: node n9 did not answer; it hears of this when it is back\n',
   });
-  expect([asked, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);
+  expect([drainRequests, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);
 });
 
 test('a node that something cannot leave stays, unless it is forced', async () => {
-  stays = true;
-  const kept = await runTool(krgadm, ['nodes', 'del', '-n', '3']);
-  expect(kept).toMatchObject({
+  hasStuckProcess = true;
+  const result = await runTool(krgadm, ['nodes', 'del', '-n', '3']);
+  expect(result).toMatchObject({
     status: 1,
     out: '7 (vi) stays: it uses a device\n',
     err: 'krgadm: n3 stays in the cluster, and takes processes again: 1 process could not be moved\n',
@@ -123,13 +139,13 @@ test('a node that something cannot leave stays, unless it is forced', async () =
 });
 
 test('where the authority is not, nothing is emptied', async () => {
-  elsewhere = true;
+  isAuthorityRemote = true;
   expect(await runTool(krgadm, ['nodes', 'del', '-a'])).toMatchObject({
     status: 1,
     out: '',
     err: "krgadm: the cluster's authority is on n1: say it there\n",
   });
-  expect(asked).toEqual([]);
+  expect(drainRequests).toEqual([]);
 });
 
 test('add says what it has waited for', async () => {
@@ -163,7 +179,7 @@ test('tokens are made, listed and revoked, by id or as they were printed', async
     out: '',
   });
   expect(await runTool(krgadm, ['token', 'revoke', 'other'])).toMatchObject({ status: 1 });
-  for (const wrong of [
+  for (const invalidArgs of [
     ['token', 'revoke'],
     ['token', 'create', '--hours', 'x'],
     ['join', 'n1'],
@@ -171,6 +187,6 @@ test('tokens are made, listed and revoked, by id or as they were printed', async
     ['init', '--port', 'x'],
     ['init', '--most-nodes', '100'],
   ]) {
-    expect(await runTool(krgadm, wrong)).toMatchObject({ status: 2, out: '' });
+    expect(await runTool(krgadm, invalidArgs)).toMatchObject({ status: 2, out: '' });
   }
 });

@@ -7,13 +7,13 @@ import { sampleEntry, sampleNode } from '../samples';
 
 const NODES = [
   sampleNode({ id: 10, name: 'gamma', state: 'unreachable', load: 9 }),
-  sampleNode({ id: 1, name: 'alpha', load: 2.5, cpus: 4, guests: 1, away: 3 }),
+  sampleNode({ id: 1, name: 'alpha', load: 2.5, cpus: 4, guests: 1, remoteCount: 3 }),
   sampleNode({ id: 2, name: 'beta', speed: 1.25, memTotalBytes: 2 ** 30, memFreeBytes: 2 ** 20 }),
 ];
 
 let agent: FakeAgent;
 let nodes: NodeList | { code: number; details: string };
-let switched: boolean[] = [];
+let balanceRequests: boolean[] = [];
 let unreachable: string[] = [];
 
 beforeAll(async () => {
@@ -48,7 +48,7 @@ beforeAll(async () => {
       unreachable: ['beta'],
     }),
     balance: ({ on }) => {
-      switched.push(on);
+      balanceRequests.push(on);
       return { unreachable };
     },
     log: ({ last }) => ({
@@ -63,7 +63,7 @@ beforeAll(async () => {
 afterAll(() => agent.stop());
 beforeEach(() => {
   nodes = { nodes: NODES };
-  switched = [];
+  balanceRequests = [];
   unreachable = [];
 });
 
@@ -153,7 +153,7 @@ test('switches balancing on and off; processes stay where they are', async () =>
     out: 'Stopping cluster... done\n',
     err: '',
   });
-  expect(switched).toEqual([true, false]);
+  expect(balanceRequests).toEqual([true, false]);
 });
 
 test('names the nodes that could not be told and exits 1', async () => {
@@ -200,10 +200,10 @@ test.each([
     /^krgadm: --nodes is for nodes status, add, del, wake, not for expel;/,
   ],
   [['token', 'revoke', '--once'], /^krgadm: --once is for token create, not for revoke;/],
-])('refuses %j with one sentence', async (argv, sentence) => {
+])('refuses %j with one sentence', async (argv, message) => {
   const { status, out, err } = await runTool(krgadm, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
-  expect(err).toMatch(sentence);
+  expect(err).toMatch(message);
 });
 
 test('prints its help without arguments and succeeds', async () => {

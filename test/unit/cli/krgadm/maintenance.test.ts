@@ -1,6 +1,6 @@
 // krgadm nodes reboot and cluster upgrade against an agent with canned answers: what an interrupt and another
 // administrator change.
-import type { ExpelEvent } from '../../../../proto';
+import type { DrainEvent } from '../../../../proto';
 import { withAgent } from '../../../../cli/connection';
 import { krgadm } from '../../../../cli/krgadm/krgadm';
 import { updateAll } from '../../../../cli/krgadm/image-update';
@@ -11,14 +11,14 @@ import { startFakeAgent, type FakeAgent } from '../fake-agent';
 const GUEST = { pid: 65602, comm: 'awk', target: 'n1' };
 
 let agent: FakeAgent;
-let did: string[];
-let event: ExpelEvent;
-let interrupted: 'boot' | 'return' | undefined;
+let actions: string[];
+let event: DrainEvent;
+let interruptAt: 'boot' | 'return' | undefined;
 beforeAll(async () => {
-  const isRebooted = (): boolean => did.includes('reboot');
+  const isRebooted = (): boolean => actions.includes('reboot');
   agent = await startFakeAgent({
     nodes: () => {
-      const isDown = isRebooted() && interrupted === 'boot';
+      const isDown = isRebooted() && interruptAt === 'boot';
       if (isDown) process.emit('SIGINT');
       return {
         nodes: [
@@ -29,10 +29,10 @@ beforeAll(async () => {
     },
     config: () => ({ values: [{ key: 'node.id', value: '1' }] }),
     listProcesses: () => ({ processes: [] }),
-    power: ({ ending }) => (did.push(ending), {}),
+    power: ({ action }) => (actions.push(action), {}),
     migrate: () => {
-      if (interrupted === 'return') process.emit('SIGINT');
-      return { refusal: { kind: 'busy', sentence: 'it is on its way' } };
+      if (interruptAt === 'return') process.emit('SIGINT');
+      return { refusal: { kind: 'busy', message: 'it is on its way' } };
     },
     expel: (_request, stream) => {
       stream.on('end', () => stream.end());
@@ -43,22 +43,22 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => {
-  [did, event, interrupted] = [[], GUEST, undefined];
+  [actions, event, interruptAt] = [[], GUEST, undefined];
 });
 afterAll(() => agent.stop());
 
 test('a machine that somebody else looks after is not rebooted, --force or not', async () => {
-  event = { refusal: { kind: 'busy', sentence: 'n2 is being emptied already' } };
+  event = { refusal: { kind: 'busy', message: 'n2 is being emptied already' } };
   expect(await runTool(krgadm, ['nodes', 'reboot', '--force', 'n2'])).toEqual({
     status: 1,
     out: '',
     err: 'krgadm: n2 is being emptied already\n',
   });
-  expect(did).toEqual([]);
+  expect(actions).toEqual([]);
 });
 
 test('an interrupt while a machine boots says what becomes of its guests', async () => {
-  interrupted = 'boot';
+  interruptAt = 'boot';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
     out: '65602 (awk) runs on n1\nn2 reboots\n',
@@ -67,7 +67,7 @@ test('an interrupt while a machine boots says what becomes of its guests', async
 });
 
 test('an interrupt while guests come back names those that do not', async () => {
-  interrupted = 'return';
+  interruptAt = 'return';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
     out: expect.stringMatching(/\nn2 is back .*\n65602 \(awk\) stays where it is: interrupted\n$/) as string,
@@ -79,17 +79,17 @@ test.each<[string, string[], string[], string]>([
   ['one that refuses', ['2'], [], 'done: n3, n4; failed: n2'],
   ['one that does not come back', [], ['3'], 'done: n2, n4; failed: n3'],
   ['an image that does not boot', [], ['2', '3', '4'], 'done: none; failed: n2, n3; not begun: n4'],
-])('an update of all machines and %s', async (_what, refusing, lost, end) => {
+])('an update of all machines and %s', async (_label, refusingNodes, lostNodes, summary) => {
   const booted = new Set<string>();
   const node = (id: number): object => {
-    const isLost = booted.has(String(id)) && lost.includes(String(id));
+    const isLost = booted.has(String(id)) && lostNodes.includes(String(id));
     return { id, name: `n${id}`, state: isLost ? 'dead' : 'online', bootId: String(booted.has(String(id))) };
   };
-  const others = await startFakeAgent({
+  const fakeAgent = await startFakeAgent({
     nodes: () => ({ nodes: [2, 3, 4].map(node) }),
     listProcesses: () => ({ processes: [] }),
     power: ({ node: id }) => {
-      if (refusing.includes(id)) return { refusal: { kind: 'busy', sentence: 'no' } };
+      if (refusingNodes.includes(id)) return { refusal: { kind: 'busy', message: 'no' } };
       booted.add(id);
       return {};
     },
@@ -99,19 +99,19 @@ test.each<[string, string[], string[], string]>([
     },
   });
   const update = (_argv: readonly string[], terminal: Terminal): Promise<number> =>
-    withAgent(async (to) => {
-      const nodes = await to.nodes();
+    withAgent(async (client) => {
+      const nodes = await client.nodes();
       return updateAll(
-        to,
+        client,
         nodes.ok ? nodes.value.nodes : [],
         1,
         { image: 'new', reboots: 'always', force: false, waitS: 0 },
-        { ...terminal, isLost: () => false },
+        { ...terminal, isDisconnected: () => false },
       );
     });
   expect(await runTool(update, [])).toMatchObject({
     status: 1,
-    err: expect.stringContaining(`update: ${end}\n`) as string,
+    err: expect.stringContaining(`update: ${summary}\n`) as string,
   });
-  others.stop();
+  fakeAgent.stop();
 });

@@ -1,15 +1,15 @@
 // mosctl and krgadm node: what they ask of the agent and what they make of its answers.
 import { krgadm } from '../../../../cli/krgadm/krgadm';
 import { mosctl } from '../../../../cli/krgadm/node';
-import type { ExpelRequest__Output, SchedulerRequest__Output } from '../../../../proto';
+import type { DrainRequest__Output, SchedulerRequest__Output } from '../../../../proto';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleNode } from '../samples';
 
 let agent: FakeAgent;
-let asked: (SchedulerRequest__Output | ExpelRequest__Output)[] = [];
+let requests: (SchedulerRequest__Output | DrainRequest__Output)[] = [];
 const GIB = 2 ** 30;
-const knob = (name: string, value: string): object => ({
+const makeTunable = (name: string, value: string): object => ({
   name,
   value,
   defaultValue: 'off',
@@ -33,13 +33,17 @@ beforeAll(async () => {
       ],
     }),
     scheduler: (request) => {
-      asked.push(request);
-      return { nodes: [{ knobs: [knob('stay', 'on'), knob('block', 'off'), knob('pull', 'on')] }] };
+      requests.push(request);
+      return {
+        nodes: [
+          { knobs: [makeTunable('stay', 'on'), makeTunable('block', 'off'), makeTunable('pull', 'on')] },
+        ],
+      };
     },
     expel: (request, stream) => {
-      asked.push(request);
+      requests.push(request);
       stream.write({ nodeName: 'node1' });
-      stream.write({ units: 2, pid: 7, comm: 'vi', reason: 'it uses a device', movable: true });
+      stream.write({ treeCount: 2, pid: 7, comm: 'vi', reason: 'it uses a device', migratable: true });
       stream.write({ pid: 8, comm: 'awk', target: 'node2' });
       stream.end();
     },
@@ -47,7 +51,7 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 beforeEach(() => {
-  asked = [];
+  requests = [];
 });
 
 test.each([
@@ -75,7 +79,7 @@ test.each([
   [['getyard'], 2, '', expect.stringContaining("'getyard' is invalid") as string],
 ])('%j ends with %d', async (argv, status, out, err) => {
   expect(await runTool(mosctl, argv)).toEqual({ status, out, err });
-  expect(asked).toEqual([]);
+  expect(requests).toEqual([]);
 });
 
 test.each([
@@ -85,25 +89,25 @@ test.each([
   [['setspeed', 'default'], '2', 'speed', 'default'],
 ])('%j sets one thing at one node', async (argv, node, name, value) => {
   expect(await runTool(mosctl, argv)).toEqual({ status: 0, out: '', err: '' });
-  expect(asked).toEqual([{ node, settings: [{ name, value }] }]);
+  expect(requests).toEqual([{ node, settings: [{ name, value }] }]);
 });
 
 test.each([
-  ['expel', 'block', { guests: true, bring: false }, 'node1 has guests: 1 process left, 1 stays\n'],
+  ['expel', 'block', { guestsOnly: true, bringHome: false }, 'node1 has guests: 1 process left, 1 stays\n'],
   [
     'bring',
     'lstay',
-    { guests: false, bring: true },
+    { guestsOnly: false, bringHome: true },
     'node1 has processes elsewhere: 1 process came, 1 stays away\n',
   ],
-])('%s first sets %s, and says who moved and who did not', async (verb, name, request, end) => {
+])('%s first sets %s, and says who moved and who did not', async (verb, name, request, summary) => {
   expect(await runTool(mosctl, [verb, '1'])).toEqual({
     status: 1,
-    out: `7 (vi) stays: it uses a device\n1/2 8 (awk) runs on node2\n${end}`,
+    out: `7 (vi) stays: it uses a device\n1/2 8 (awk) runs on node2\n${summary}`,
     err: '',
   });
-  expect(asked).toMatchObject([
+  expect(requests).toMatchObject([
     { node: '1', settings: [{ name, value: 'on' }] },
-    { node: '1', all: false, leave: false, ...request },
+    { node: '1', all: false, leavingCluster: false, ...request },
   ]);
 });

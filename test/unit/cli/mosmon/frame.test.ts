@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { renderFrame } from '../../../../cli/mosmon/frame';
 import type { Tone } from '../../../../cli/mosmon/line';
-import { atNode, withNews } from '../../../../cli/mosmon/state';
+import { withNodeDetail, withLogEntries } from '../../../../cli/mosmon/state';
 import type { View } from '../../../../cli/mosmon/view';
-import { NOW_MS, picture, stateOf } from './mosmon-pictures';
+import { NOW_MS, renderLines, stateOf } from './mosmon-pictures';
 import { sampleEntry, sampleNode, sampleProcess } from '../samples';
 
 const NODES = [
@@ -15,7 +15,7 @@ const NODES = [
 ];
 
 const frame = (view: Partial<View>, rows: number, columns: number, nodes = NODES): string[] =>
-  picture(stateOf(nodes, view), rows, columns);
+  renderLines(stateOf(nodes, view), rows, columns);
 
 test('draws the load of a standard processor, own processes below and guests above, a bar for each online node', () => {
   expect(frame({}, 14, 60)).toEqual([
@@ -93,13 +93,13 @@ test('a logarithmic load shows one node at a hundred times the load of another, 
   expect(heights).toEqual([4, 15, 0]);
 });
 
-const many = (count: number): typeof NODES =>
+const manyNodes = (count: number): typeof NODES =>
   Array.from({ length: count }, (_, index) =>
     sampleNode({ id: index + 1, name: `n${index + 1}`, load: index % 5 }),
   );
 
 test('labels many nodes with numbers from top to bottom', () => {
-  expect(frame({}, 24, 80, many(63)).slice(-3, -1)).toEqual([
+  expect(frame({}, 24, 80, manyNodes(63)).slice(-3, -1)).toEqual([
     '                 111111111122222222223333333333444444444455555555556666',
     '        123456789012345678901234567890123456789012345678901234567890123',
   ]);
@@ -108,40 +108,48 @@ test('labels many nodes with numbers from top to bottom', () => {
 test.each<[View['labels'], number, string]>([
   ['auto', 12, '          n1   n2   n3   n4   n5   n6   n7   n8   n9  n10   n11   n12'],
   ['wide', 12, '          1     2     3     4     5     6     7     8     9    10    11    12'],
-])('labels %s: %d nodes side by side', (labels, count, wanted) => {
-  expect(frame({ labels }, 24, 80, many(count)).at(-2)?.replace(/ +/g, ' ')).toBe(wanted.replace(/ +/g, ' '));
+])('labels %s: %d nodes side by side', (labels, count, expected) => {
+  expect(frame({ labels }, 24, 80, manyNodes(count)).at(-2)?.replace(/ +/g, ' ')).toBe(
+    expected.replace(/ +/g, ' '),
+  );
 });
 
 test('200 nodes at 80x24: 72 at a time where numbers are written downwards, 18 side by side, and where one is', () => {
-  const tight = frame({}, 24, 80, many(200));
+  const tight = frame({}, 24, 80, manyNodes(200));
   expect(tight[0]).toMatch(/^LOAD .* 1-72 of 200$/);
   expect(tight.slice(-3, -1).map((line) => line.slice(-5))).toEqual(['66777', '89012']);
-  expect(frame({ first: 150 }, 24, 80, many(200))[0]).toMatch(/ 129-200 of 200$/);
-  expect(frame({ labels: 'vertical' }, 24, 80, many(200))[0]).toMatch(/ 1-36 of 200$/);
-  expect(frame({ labels: 'wide' }, 24, 80, many(200))[0]).toMatch(/ 1-18 of 200$/);
-  expect(frame({ labels: 'wide', first: 100 }, 24, 80, many(200)).at(-2)).toMatch(/^ {8}101 102 103 .* 118$/);
-  expect(frame({ labels: 'wide', selected: 199 }, 24, 80, many(200))[0]).toMatch(/ 182-199 of 200$/);
+  expect(frame({ first: 150 }, 24, 80, manyNodes(200))[0]).toMatch(/ 129-200 of 200$/);
+  expect(frame({ labels: 'vertical' }, 24, 80, manyNodes(200))[0]).toMatch(/ 1-36 of 200$/);
+  expect(frame({ labels: 'wide' }, 24, 80, manyNodes(200))[0]).toMatch(/ 1-18 of 200$/);
+  expect(frame({ labels: 'wide', first: 100 }, 24, 80, manyNodes(200)).at(-2)).toMatch(
+    /^ {8}101 102 103 .* 118$/,
+  );
+  expect(frame({ labels: 'wide', selected: 199 }, 24, 80, manyNodes(200))[0]).toMatch(/ 182-199 of 200$/);
 });
 
 test('what is scrolled to is drawn on the same scale', () => {
-  const nodes = many(200).map((node) => ({ ...node, load: node.id === 1 ? 40 : 1 }));
+  const nodes = manyNodes(200).map((node) => ({ ...node, load: node.id === 1 ? 40 : 1 }));
   expect(frame({ first: 100 }, 24, 80, nodes).slice(1, 3)).toEqual(['       |', ' 40.00 |']);
 });
 
 test('200 nodes fit on a screen that is wide enough', () => {
-  expect(frame({}, 24, 208, many(200))[0]).toBe('LOAD  runnable threads per standard processor');
+  expect(frame({}, 24, 208, manyNodes(200))[0]).toBe('LOAD  runnable threads per standard processor');
 });
 
 test('scrolls no further than to the last node', () => {
-  expect(frame({ first: 1000 }, 24, 28, many(63)).slice(-3, -1)).toEqual([
+  expect(frame({ first: 1000 }, 24, 28, manyNodes(63)).slice(-3, -1)).toEqual([
     '        44444455555555556666',
     '        45678901234567890123',
   ]);
 });
 
 test('a small terminal of 40x10 shows bars, labels, the last event and keys', () => {
-  const state = withNews(stateOf(NODES), [sampleEntry({ kind: 'node', text: 'node4 is gone' })], NOW_MS);
-  expect(picture(state, 10, 40)).toEqual([
+  const state = withLogEntries(
+    stateOf(NODES),
+    [sampleEntry({ kind: 'node', text: 'node4 is gone' })],
+    NOW_MS,
+  );
+  expect(renderLines(state, 10, 40)).toEqual([
     'LOAD  runnable threads per standard proc',
     '       |',
     '  3.00 |   2.50',
@@ -156,27 +164,29 @@ test('a small terminal of 40x10 shows bars, labels, the last event and keys', ()
 });
 
 test('a move is a line below the bars and marks on the axis, which go after three seconds', () => {
-  const move = { pid: 65602, comm: 'awk', source: 1, target: 3, frozenMs: 48.4, reason: 'balancing' };
-  const state = withNews(
+  const migration = { pid: 65602, comm: 'awk', source: 1, target: 3, downtimeMs: 48.4, reason: 'balancing' };
+  const state = withLogEntries(
     stateOf(NODES),
-    [sampleEntry({ kind: 'migration', text: 'x', move }), sampleEntry({ kind: 'decision' })],
+    [sampleEntry({ kind: 'migration', text: 'x', migration }), sampleEntry({ kind: 'decision' })],
     NOW_MS,
   );
-  const lines = picture(state, 16, 70);
+  const lines = renderLines(state, 16, 70);
   expect(lines.at(-2)).toMatch(/^\d\d:\d\d:\d\d 65602 awk node1 > node3 48 ms, balancing$/);
   expect(lines.at(-4)).toBe('       +------^---------------------------v-------');
-  expect(picture(state, 16, 70, NOW_MS + 3_000).at(-4)).toBe(
+  expect(renderLines(state, 16, 70, NOW_MS + 3_000).at(-4)).toBe(
     '       +------------------------------------------',
   );
-  const back = withNews(
+  const afterReturn = withLogEntries(
     state,
     [
-      sampleEntry({ kind: 'migration', move: { ...move, source: 3, target: 1 } }),
+      sampleEntry({ kind: 'migration', migration: { ...migration, source: 3, target: 1 } }),
       sampleEntry({ kind: 'refused', text: '7 was not moved' }),
     ],
     NOW_MS,
   );
-  expect(picture(back, 16, 70).join('\n')).toMatch(/-x-+x-+\n[^]*node3 > node1[^]*7 was not moved\n/);
+  expect(renderLines(afterReturn, 16, 70).join('\n')).toMatch(
+    /-x-+x-+\n[^]*node3 > node1[^]*7 was not moved\n/,
+  );
 });
 
 test('shows states it has never heard of as they are called', () => {
@@ -199,7 +209,7 @@ test('shows states it has never heard of as they are called', () => {
   ).toBe('RETI');
 });
 
-const toneAt = (view: Partial<View>, node: Partial<(typeof NODES)[number]>): readonly Tone[] =>
+const tonesOf = (view: Partial<View>, node: Partial<(typeof NODES)[number]>): readonly Tone[] =>
   renderFrame(stateOf([sampleNode(node)], view), { rows: 20, columns: 60 }, NOW_MS)
     .flat()
     .filter(({ text }) => /[#o+?]{4}|DOWN/.test(text))
@@ -214,7 +224,7 @@ test.each<[Partial<View>, Partial<(typeof NODES)[number]>, Tone]>([
   [{ metric: 'memory' }, { memFreeBytes: 2 ** 28 }, 'heavy'],
   [{ metric: 'utilisation' }, { usedCpus: 1 }, 'busy'],
 ])('colours: %j of %j is %s', (view, node, tone) => {
-  expect(toneAt(view, node)).toContain(tone);
+  expect(tonesOf(view, node)).toContain(tone);
 });
 
 test('says in one line what is known of the selected node, whose label is under the cursor', () => {
@@ -227,8 +237,8 @@ test('says in one line what is known of the selected node, whose label is under 
 });
 
 test('says that the agent is gone, and how old the figures are', () => {
-  const lines = picture(
-    stateOf(NODES, {}, { trouble: 'cannot reach\x1b the agent' }),
+  const lines = renderLines(
+    stateOf(NODES, {}, { agentError: 'cannot reach\x1b the agent' }),
     12,
     80,
     NOW_MS + 12_000,
@@ -244,9 +254,9 @@ test('says so when there is nothing to draw', () => {
 });
 
 test('explains the keys, all of them at 80x24, and scrolls where they do not fit', () => {
-  const whole = frame({ help: true }, 24, 80);
-  expect(whole).toContain('  q           quit; Ctrl-Z suspends');
-  expect(whole.filter((line) => line !== '').at(-1)).toBe('any other key closes the help');
+  const fullHelp = frame({ help: true }, 24, 80);
+  expect(fullHelp).toContain('  q           quit; Ctrl-Z suspends');
+  expect(fullHelp.filter((line) => line !== '').at(-1)).toBe('any other key closes the help');
   expect(frame({ help: true }, 10, 40).at(-1)).toBe('up and down scroll; any other key closes');
   expect(frame({ help: true, helpFirst: 99 }, 10, 60).slice(-2)).toEqual([
     '  ^  v        on the axis: something just left, something ju',
@@ -280,7 +290,7 @@ test('always fills the window exactly and never leaves it', () => {
     selected: fc.nat(200),
     smooth: fc.boolean(),
   });
-  const news = fc.array(
+  const journalEntries = fc.array(
     fc.record({
       kind: fc.constantFrom('migration', 'refused', 'node'),
       text: fc.string(),
@@ -296,11 +306,11 @@ test('always fills the window exactly and never leaves it', () => {
     fc.property(
       fc.array(node, { maxLength: 210 }),
       view,
-      news,
+      journalEntries,
       size,
       fc.boolean(),
       (nodes, fields, entries, { rows, columns }, inDetail) => {
-        const bars = withNews(
+        const bars = withLogEntries(
           stateOf(
             nodes.map((partial) => sampleNode(partial)),
             fields,
@@ -308,9 +318,9 @@ test('always fills the window exactly and never leaves it', () => {
           entries.map((entry) => sampleEntry(entry)),
           NOW_MS,
         );
-        const state = inDetail ? atNode(bars, nodes[0]?.id ?? 1) : bars;
+        const state = inDetail ? withNodeDetail(bars, nodes[0]?.id ?? 1) : bars;
         const processes = nodes.map(({ id, name }) => sampleProcess({ pid: id, comm: name, cantmove: name }));
-        const lines = picture(
+        const lines = renderLines(
           state.detail === undefined
             ? state
             : { ...state, detail: { ...state.detail, processes, source: 'answered' } },

@@ -2,7 +2,7 @@
 import { renderFrame } from '../../../../cli/mosmon/frame';
 import { textOf } from '../../../../cli/mosmon/line';
 import { createState, type State } from '../../../../cli/mosmon/state';
-import { FIRST_VIEW, type View } from '../../../../cli/mosmon/view';
+import { INITIAL_VIEW, type View } from '../../../../cli/mosmon/view';
 import type { NodeStatus__Output } from '../../../../proto';
 
 /** When the tests' pictures are drawn and what they show was heard, in milliseconds. */
@@ -14,10 +14,10 @@ export function stateOf(
   view: Partial<View> = {},
   rest: Partial<State> = {},
 ): State {
-  return { ...createState({ ...FIRST_VIEW, ...view }, nodes, NOW_MS), ...rest };
+  return { ...createState({ ...INITIAL_VIEW, ...view }, nodes, NOW_MS), ...rest };
 }
 
 /** The picture without colours. */
-export function picture(state: State, rows: number, columns: number, nowMs = NOW_MS): string[] {
+export function renderLines(state: State, rows: number, columns: number, nowMs = NOW_MS): string[] {
   return renderFrame(state, { rows, columns }, nowMs).map(textOf);
 }

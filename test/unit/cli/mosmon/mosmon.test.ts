@@ -1,10 +1,10 @@
 // mosmon from its options to its end, with and without a terminal.
 import { mosmon } from '../../../../cli/mosmon/mosmon';
 import { KeyReader } from '../../../../cli/mosmon/keys';
-import { cutLine, line, textOf } from '../../../../cli/mosmon/line';
+import { truncateLine, line, textOf } from '../../../../cli/mosmon/line';
 import { choosePalette, paint } from '../../../../cli/mosmon/palette';
-import { difference, type Row } from '../../../../cli/mosmon/screen';
-import { binaryScale, decimalScale, logarithmicScale, placeOf } from '../../../../cli/mosmon/scale';
+import { diffRows, type Row } from '../../../../cli/mosmon/screen';
+import { binaryScale, decimalScale, logarithmicScale, relativeHeight } from '../../../../cli/mosmon/scale';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleNode } from '../samples';
@@ -91,13 +91,13 @@ test('reads letters, named keys and sequences from what a terminal sends', () =>
     'suspend',
   ]);
   expect(keys.feed('')).toEqual([]);
-  expect(keys.waits).toBe(false);
+  expect(keys.hasPending).toBe(false);
 });
 
 test('a sequence that comes in two pieces is one key, and an escape behind which nothing comes is Escape', () => {
   const keys = new KeyReader();
   expect(keys.feed('a\x1b')).toEqual(['a']);
-  expect(keys.waits).toBe(true);
+  expect(keys.hasPending).toBe(true);
   expect(keys.feed('[')).toEqual([]);
   expect(keys.feed('Bb')).toEqual(['down', 'b']);
   expect(keys.feed('\x1b')).toEqual([]);
@@ -109,15 +109,15 @@ test('a sequence that comes in two pieces is one key, and an escape behind which
 const rows = (...texts: readonly string[]): Row[] => texts.map((text) => ({ text, width: text.length }));
 
 test('redraws only the lines that changed, in one piece that a terminal may show at once', () => {
-  expect(difference(rows('aa', 'bb', 'cc'), rows('aa', 'x', 'cc'))).toBe(
+  expect(diffRows(rows('aa', 'bb', 'cc'), rows('aa', 'x', 'cc'))).toBe(
     '\x1b[?2026h\x1b[2;1Hx\x1b[K\x1b[?2026l',
   );
-  expect(difference(rows('a'), rows('a'))).toBe('');
-  expect(difference(rows('a', 'b'), rows('a'))).toBe('\x1b[?2026h\x1b[2;1H\x1b[K\x1b[?2026l');
+  expect(diffRows(rows('a'), rows('a'))).toBe('');
+  expect(diffRows(rows('a', 'b'), rows('a'))).toBe('\x1b[?2026h\x1b[2;1H\x1b[K\x1b[?2026l');
 });
 
 test('erases nothing behind a line that is as long as the one before: in the last column that would be its last letter', () => {
-  expect(difference(rows('ab'), rows('xy'))).toBe('\x1b[?2026h\x1b[1;1Hxy\x1b[?2026l');
+  expect(diffRows(rows('ab'), rows('xy'))).toBe('\x1b[?2026h\x1b[1;1Hxy\x1b[?2026l');
 });
 
 test('colours are left out where nobody wants or knows them', () => {
@@ -137,9 +137,9 @@ test('colours are left out where nobody wants or knows them', () => {
 
 test('a line is cut and trimmed across its pieces; only the cursor keeps its blanks', () => {
   const spans = [...line('ab  ', 'title'), ...line('cd', 'plain'), ...line('  ', 'plain')];
-  expect(cutLine(spans, 80)).toEqual([...line('ab  ', 'title'), ...line('cd', 'plain')]);
-  expect(cutLine(spans, 3)).toEqual(line('ab', 'title'));
-  expect(textOf(cutLine(line('ab  ', 'cursor'), 3))).toBe('ab ');
+  expect(truncateLine(spans, 80)).toEqual([...line('ab  ', 'title'), ...line('cd', 'plain')]);
+  expect(truncateLine(spans, 3)).toEqual(line('ab', 'title'));
+  expect(textOf(truncateLine(line('ab  ', 'cursor'), 3))).toBe('ab ');
 });
 
 test.each([
@@ -175,12 +175,12 @@ test.each([
 ])('a logarithmic scale up to %d in at most %d steps', (largest, count, ticks) => {
   const scale = logarithmicScale(largest, count);
   expect(scale.ticks.map((tick) => Number(tick.toFixed(9)))).toEqual(ticks);
-  expect(placeOf(scale.top, scale)).toBe(1);
+  expect(relativeHeight(scale.top, scale)).toBe(1);
 });
 
 test('every tenfold is one step higher on a logarithmic scale, and next to nothing is nothing', () => {
   const scale = logarithmicScale(100, 3);
-  expect([0, 0.1, 1, 10, 100, 1000].map((value) => placeOf(value, scale))).toEqual([
+  expect([0, 0.1, 1, 10, 100, 1000].map((value) => relativeHeight(value, scale))).toEqual([
     0,
     0,
     expect.closeTo(1 / 3),

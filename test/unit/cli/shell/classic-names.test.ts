@@ -9,20 +9,20 @@ const nodes = [
   { id: 2, name: 'n2', isUp: true },
   { id: 3, name: 'n3', isUp: false },
 ];
-const low = (): number => 0;
-const high = (): number => 0.999;
+const lowRandom = (): number => 0;
+const highRandom = (): number => 0.999;
 
 test.each([
-  [['make'], low, ['--', 'make']],
-  [['-h', 'make', '-j4'], low, ['--home', '--lock', '--', 'make', '-j4']],
-  [['-h', '-l', 'make'], low, ['--home', '--', 'make']],
-  [['-b', '-L', 'make'], low, ['--best', '--lock', '--', 'make']],
-  [['-2', 'make'], low, ['--node', '2', '--lock', '--', 'make']],
-  [['-j1-3', 'make'], low, ['--node', '1', '--lock', '--', 'make']],
-  [['-j1-3', 'make'], high, ['--node', '2', '--lock', '--', 'make']],
-  [['-j', 'n2,3', '-l', 'make'], high, ['--node', '2', '--', 'make']],
-  [['-3', '-F', 'make'], low, ['--best', '--lock', '--', 'make']],
-  [['-c', '-n', '-t', '5', '-d', '900', '-i', '--', '-odd'], low, ['--', '-odd']],
+  [['make'], lowRandom, ['--', 'make']],
+  [['-h', 'make', '-j4'], lowRandom, ['--home', '--lock', '--', 'make', '-j4']],
+  [['-h', '-l', 'make'], lowRandom, ['--home', '--', 'make']],
+  [['-b', '-L', 'make'], lowRandom, ['--best', '--lock', '--', 'make']],
+  [['-2', 'make'], lowRandom, ['--node', '2', '--lock', '--', 'make']],
+  [['-j1-3', 'make'], lowRandom, ['--node', '1', '--lock', '--', 'make']],
+  [['-j1-3', 'make'], highRandom, ['--node', '2', '--lock', '--', 'make']],
+  [['-j', 'n2,3', '-l', 'make'], highRandom, ['--node', '2', '--', 'make']],
+  [['-3', '-F', 'make'], lowRandom, ['--best', '--lock', '--', 'make']],
+  [['-c', '-n', '-t', '5', '-d', '900', '-i', '--', '-odd'], lowRandom, ['--', '-odd']],
 ])('mosrun %j', (argv, rng, args) => {
   expect(mosrunArguments(argv, nodes, rng)).toEqual({ ok: true, value: args });
 });
@@ -42,8 +42,11 @@ test.each([
     '-Y is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L',
   ],
   [['-h'], 'bad-input', 'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'],
-])('mosrun %j is refused', (argv, code, sentence) => {
-  expect(mosrunArguments(argv, nodes, low)).toMatchObject({ ok: false, error: { kind: code, sentence } });
+])('mosrun %j is refused', (argv, code, message) => {
+  expect(mosrunArguments(argv, nodes, lowRandom)).toMatchObject({
+    ok: false,
+    error: { kind: code, message },
+  });
 });
 
 test('runon, nomig and runhome lock a program where it begins', () => {
@@ -54,7 +57,7 @@ test('runon, nomig and runhome lock a program where it begins', () => {
   expect(homeArguments(['make'])).toEqual({ ok: true, value: ['--home', '--lock', '--', 'make'] });
   expect(runonArguments(['n2'], nodes)).toMatchObject({
     ok: false,
-    error: { sentence: 'a command is missing: runon NODE COMMAND...' },
+    error: { message: 'a command is missing: runon NODE COMMAND...' },
   });
   expect(homeArguments(['-z', 'x'])).toMatchObject({ ok: false });
 });
@@ -80,19 +83,19 @@ test.each([
   [['-1', 'uptime'], '-1: krg has no master node; name nodes such as 1,3-5, or -a for all'],
   [['-k', '1', 'x'], "-k: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing"],
   [['2'], 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...'],
-])('bpsh %j is refused', (argv, sentence) => {
-  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { kind: 'bad-input', sentence } });
+])('bpsh %j is refused', (argv, message) => {
+  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
 });
 
 test('bpstat puts nodes of one state together', () => {
-  const stated = [
+  const nodeStates = [
     [1, 'online'],
     [3, 'online'],
     [2, 'online'],
     [5, 'dead'],
     [7, 'online'],
   ].map(([id, state]) => ({ id: Number(id), state: String(state) }));
-  expect(bpstatTable(stated)).toBe(
+  expect(bpstatTable(nodeStates)).toBe(
     [
       'Node(s)                        Status     Mode       User       Group',
       '1-3,7                          up         ---x--x--x root       root',

@@ -149,8 +149,8 @@ test.each([
     '--network home wants --files home: what sees the files of a node has its network',
   ]),
   [['--nosuch', 'true'], '--nosuch is no option of krgsh; see krgsh --help'],
-])('krgsh %j is refused', (argv, sentence) => {
-  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { kind: 'bad-input', sentence } });
+])('krgsh %j is refused', (argv, message) => {
+  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
 });
 
 test('a word is one word for a shell whatever is in it', () => {

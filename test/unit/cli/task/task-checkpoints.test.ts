@@ -12,22 +12,22 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(scratch, { recursive: true }));
 
-const opened = (isRestart = false): TaskCheckpoints => {
-  const found = TaskCheckpoints.open(directory, 'count.ts', isRestart);
-  if (!found.ok) throw new Error(found.error.sentence);
-  return found.value;
+const openStore = (isRestart = false): TaskCheckpoints => {
+  const result = TaskCheckpoints.open(directory, 'count.ts', isRestart);
+  if (!result.ok) throw new Error(result.error.message);
+  return result.value;
 };
-const refusal = (isRestart: boolean): string | undefined => {
-  const found = TaskCheckpoints.open(directory, 'count.ts', isRestart);
-  return found.ok ? undefined : found.error.sentence;
+const refusalMessage = (isRestart: boolean): string | undefined => {
+  const result = TaskCheckpoints.open(directory, 'count.ts', isRestart);
+  return result.ok ? undefined : result.error.message;
 };
 
 test('the last one is there for a restart, with the same key, and nobody else reads either', () => {
-  const first = opened();
+  const first = openStore();
   expect(first.read()).toBeUndefined();
   first.save([Buffer.from('old')]);
   first.save([Buffer.from('ne'), Buffer.from('w')]);
-  const second = opened(true);
+  const second = openStore(true);
   expect(second.read()?.toString()).toBe('new');
   expect(second.key.equals(first.key)).toBe(true);
   expect(readdirSync(directory).map((name) => [name, statSync(join(directory, name)).mode & 0o777])).toEqual([
@@ -35,25 +35,25 @@ test('the last one is there for a restart, with the same key, and nobody else re
     ['key', 0o600],
   ]);
   second.remove();
-  expect(refusal(false)).toBeUndefined();
+  expect(refusalMessage(false)).toBeUndefined();
 });
 
 test('one that is there is not written over by a task that begins anew', () => {
-  opened().save([Buffer.from('hours of work')]);
-  expect(refusal(false)).toMatch(
+  openStore().save([Buffer.from('hours of work')]);
+  expect(refusalMessage(false)).toMatch(
     /there is a checkpoint already: go on from it with --restart, or remove .*count\.ts\.checkpoint/,
   );
-  expect(refusal(true)).toBeUndefined();
+  expect(refusalMessage(true)).toBeUndefined();
 });
 
 test('a directory or a key that is open to others is not trusted', () => {
-  opened();
+  openStore();
   chmodSync(directory, 0o770);
-  expect(refusal(true)).toMatch(/has to be yours, and nobody else may write there/);
+  expect(refusalMessage(true)).toMatch(/has to be yours, and nobody else may write there/);
   chmodSync(directory, 0o755);
   chmodSync(join(directory, 'key'), 0o640);
-  expect(refusal(true)).toMatch(/nobody but you may read it/);
+  expect(refusalMessage(true)).toMatch(/nobody but you may read it/);
   writeFileSync(join(directory, 'key'), '');
   chmodSync(join(directory, 'key'), 0o600);
-  expect(refusal(true)).toMatch(/has to have 32 bytes/);
+  expect(refusalMessage(true)).toMatch(/has to have 32 bytes/);
 });

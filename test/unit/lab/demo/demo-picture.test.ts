@@ -5,7 +5,7 @@ import {
   drawFrame,
   drawLine,
   drawOutcome,
-  isSound,
+  isCorrect,
   progressOf,
   type Outcome,
 } from '../../../../lab/demo/picture';
@@ -15,7 +15,7 @@ const batch: Batch = {
     number,
     pid: 65600 + number,
     visited: number % 2 === 0 ? ['n1', 'n2'] : ['n1'],
-    moves: number % 2 === 0 ? 1 : 0,
+    migrations: number % 2 === 0 ? 1 : 0,
     cpuMs: 4000,
     status: number === 1 ? 0 : undefined,
   })),
@@ -27,7 +27,7 @@ const batch: Batch = {
     loops: [3, 5, 2, 4, 6].map((number) => ({
       pid: 65600 + number,
       node: number % 2 === 0 ? 'n2' : 'n1',
-      moves: 0,
+      migrations: 0,
       cpuMs: 4000,
     })),
   },
@@ -67,9 +67,9 @@ test('before the first look there is nothing to draw but the progress', () => {
 });
 
 test('the outcome is sound when every status is 0 and every output is what it should be', () => {
-  expect(isSound(outcome(0, 'done 7\n'))).toBe(true);
-  expect(isSound(outcome(0, 'done 7\ndone 7\n'))).toBe(false);
-  expect(isSound(outcome(1, 'done 7\n'))).toBe(false);
+  expect(isCorrect(outcome(0, 'done 7\n'))).toBe(true);
+  expect(isCorrect(outcome(0, 'done 7\ndone 7\n'))).toBe(false);
+  expect(isCorrect(outcome(1, 'done 7\n'))).toBe(false);
   expect(drawOutcome(outcome(0, 'done'))).toEqual(
     expect.arrayContaining([
       '65601  n1             0      0            done 7: as it should be',

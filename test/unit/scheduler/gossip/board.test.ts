@@ -1,22 +1,26 @@
 // The bulletin board: newest wins whatever the order of messages, ages travel, sizes are bounded.
 import fc from 'fast-check';
-import { mergeBoard, selectEntries, withoutStrangers } from '../../../../scheduler/gossip/board';
-import { type Board, type WireEntry } from '../../../../scheduler/gossip/news';
-import { Merge } from '../../../../scheduler/gossip/merge';
-import { NewsBoard } from '../../../../scheduler/gossip/news-board';
+import { mergeLoadTable, selectEntries, withoutNonMembers } from '../../../../scheduler/gossip/board';
+import { type LoadTable, type WireEntry } from '../../../../scheduler/gossip/news';
+import { TableMerge } from '../../../../scheduler/gossip/merge';
+import { SortedLoadTable } from '../../../../scheduler/gossip/news-board';
 import { DEFAULT_GOSSIP } from '../../../../scheduler/config/config';
 import { aWireEntry, anEntry } from '../fixtures';
 
 const NOW = 1_000_000;
-const merge = (board: Board, entries: readonly WireEntry[], now = NOW, config = DEFAULT_GOSSIP): Board =>
-  mergeBoard(board, entries, 1, now, config);
-const sorted = (board: Board): unknown => [...board].sort(([left], [right]) => left - right);
+const merge = (
+  loadTable: LoadTable,
+  entries: readonly WireEntry[],
+  now = NOW,
+  config = DEFAULT_GOSSIP,
+): LoadTable => mergeLoadTable(loadTable, entries, 1, now, config);
+const sorted = (loadTable: LoadTable): unknown => [...loadTable].sort(([left], [right]) => left - right);
 
 /**
  * Reports as honest nodes make them: one sequence number, one content; only the age differs by the way it
  * came.
  */
-const someEntries = fc.array(
+const arbitraryEntries = fc.array(
   fc
     .record({
       nodeId: fc.integer({ min: 2, max: 6 }),
@@ -37,46 +41,46 @@ const someEntries = fc.array(
 
 test('merging in any order, in any parts and twice gives the same board', () => {
   fc.assert(
-    fc.property(someEntries, someEntries, (some, others) => {
-      const once = merge(merge(new Map(), some), others);
-      expect(sorted(merge(merge(new Map(), others), some))).toEqual(sorted(once));
-      expect(sorted(merge(new Map(), [...others, ...some].reverse()))).toEqual(sorted(once));
-      expect(sorted(merge(merge(once, some), others))).toEqual(sorted(once));
+    fc.property(arbitraryEntries, arbitraryEntries, (first, second) => {
+      const once = merge(merge(new Map(), first), second);
+      expect(sorted(merge(merge(new Map(), second), first))).toEqual(sorted(once));
+      expect(sorted(merge(new Map(), [...second, ...first].reverse()))).toEqual(sorted(once));
+      expect(sorted(merge(merge(once, first), second))).toEqual(sorted(once));
     }),
   );
 });
 
 test('per node the newest by boot, then by sequence, stays', () => {
-  const board = merge(new Map(), [
+  const loadTable = merge(new Map(), [
     aWireEntry(2, { seq: 7 }),
     aWireEntry(2, { seq: 9, upperRunnable: 3 }),
     aWireEntry(2, { seq: 8 }),
     aWireEntry(3, { bootEpoch: 5, seq: 1, upperRunnable: 4 }),
     aWireEntry(3, { bootEpoch: 4, seq: 99 }),
   ]);
-  expect([...board.values()].map(({ nodeId, upperRunnable }) => [nodeId, upperRunnable])).toEqual([
+  expect([...loadTable.values()].map(({ nodeId, upperRunnable }) => [nodeId, upperRunnable])).toEqual([
     [2, 3],
     [3, 4],
   ]);
 });
 
 test('ages become times of the own clock, and the older of two ages of one report is believed', () => {
-  const board = merge(new Map(), [
+  const loadTable = merge(new Map(), [
     aWireEntry(2, { ageMs: 300 }),
     aWireEntry(2, { ageMs: 700 }),
     aWireEntry(2, { ageMs: 500 }),
   ]);
-  expect(board.get(2)?.sampledAtMs).toBe(NOW - 700);
-  expect(board.get(2)).not.toHaveProperty('ageMs');
+  expect(loadTable.get(2)?.sampledAtMs).toBe(NOW - 700);
+  expect(loadTable.get(2)).not.toHaveProperty('ageMs');
 });
 
 test('a report that travels on carries the age it had and the time it lay on the board', () => {
-  const board = merge(new Map(), [aWireEntry(2, { ageMs: 300 })]);
-  expect([...selectEntries(board, undefined, NOW + 200, DEFAULT_GOSSIP)][0]?.ageMs).toBe(500);
+  const loadTable = merge(new Map(), [aWireEntry(2, { ageMs: 300 })]);
+  expect([...selectEntries(loadTable, undefined, NOW + 200, DEFAULT_GOSSIP)][0]?.ageMs).toBe(500);
 });
 
 test('news about ourselves and nonsense are not kept', () => {
-  const nonsense: Partial<WireEntry>[] = [
+  const invalid: Partial<WireEntry>[] = [
     { upperRunnable: Number.NaN },
     { upperRunnable: -1 },
     { cpus: 0 },
@@ -88,27 +92,27 @@ test('news about ourselves and nonsense are not kept', () => {
     { freeMemoryBytes: Number.NaN },
     { bootEpoch: Number.NaN },
   ];
-  expect(merge(new Map(), [aWireEntry(1), ...nonsense.map((entry) => aWireEntry(2, entry))]).size).toBe(0);
+  expect(merge(new Map(), [aWireEntry(1), ...invalid.map((entry) => aWireEntry(2, entry))]).size).toBe(0);
 });
 
 test('what is too old is dropped and not told on', () => {
-  const board = merge(new Map(), [aWireEntry(2, { ageMs: 59_000 }), aWireEntry(3, { ageMs: 61_000 })]);
-  expect([...board.keys()]).toEqual([2]);
-  expect([...selectEntries(board, undefined, NOW + 2_000, DEFAULT_GOSSIP)]).toEqual([]);
-  expect(merge(board, [], NOW + 2_000).size).toBe(0);
+  const loadTable = merge(new Map(), [aWireEntry(2, { ageMs: 59_000 }), aWireEntry(3, { ageMs: 61_000 })]);
+  expect([...loadTable.keys()]).toEqual([2]);
+  expect([...selectEntries(loadTable, undefined, NOW + 2_000, DEFAULT_GOSSIP)]).toEqual([]);
+  expect(merge(loadTable, [], NOW + 2_000).size).toBe(0);
 });
 
 test('the board and the message are bounded, and hold the freshest', () => {
   const entries = Array.from({ length: 300 }, (_, index) => aWireEntry(index + 2, { ageMs: 300 - index }));
-  const board = merge(new Map(), entries);
-  expect(board.size).toBe(64);
-  expect(Math.min(...board.keys())).toBe(2 + 300 - 64);
-  const window = selectEntries(board, anEntry(1, { sampledAtMs: NOW - 900 }), NOW, DEFAULT_GOSSIP);
+  const loadTable = merge(new Map(), entries);
+  expect(loadTable.size).toBe(64);
+  expect(Math.min(...loadTable.keys())).toBe(2 + 300 - 64);
+  const window = selectEntries(loadTable, anEntry(1, { sampledAtMs: NOW - 900 }), NOW, DEFAULT_GOSSIP);
   expect(window).toHaveLength(DEFAULT_GOSSIP.windowSize);
-  const told = [...window];
-  expect(told).toHaveLength(DEFAULT_GOSSIP.windowSize);
-  expect(told[0]).toMatchObject({ nodeId: 1, ageMs: 900 });
-  expect(told[1]).toMatchObject({ nodeId: 301, ageMs: 1 });
+  const sent = [...window];
+  expect(sent).toHaveLength(DEFAULT_GOSSIP.windowSize);
+  expect(sent[0]).toMatchObject({ nodeId: 1, ageMs: 900 });
+  expect(sent[1]).toMatchObject({ nodeId: 301, ageMs: 1 });
 });
 
 test('only the first thousand entries of a message are read', () => {
@@ -119,10 +123,10 @@ test('only the first thousand entries of a message are read', () => {
 });
 
 test('who left the cluster leaves the board', () => {
-  const board = merge(new Map(), [aWireEntry(2), aWireEntry(3)]);
+  const loadTable = merge(new Map(), [aWireEntry(2), aWireEntry(3)]);
   expect([
-    ...withoutStrangers(
-      board,
+    ...withoutNonMembers(
+      loadTable,
       new Map([
         [3, 'alive'],
         [4, 'alive'],
@@ -132,24 +136,24 @@ test('who left the cluster leaves the board', () => {
 });
 
 test('the board that was given is never changed', () => {
-  const board = merge(new Map(), [aWireEntry(2)]);
-  const before = JSON.stringify([...board]);
-  merge(board, [aWireEntry(2, { seq: 9 }), aWireEntry(3)]);
-  expect(JSON.stringify([...board])).toBe(before);
+  const loadTable = merge(new Map(), [aWireEntry(2)]);
+  const before = JSON.stringify([...loadTable]);
+  merge(loadTable, [aWireEntry(2, { seq: 9 }), aWireEntry(3)]);
+  expect(JSON.stringify([...loadTable])).toBe(before);
 });
 
 /**
  * What the board is to be, written as plainly as possible: the best report of each node, the freshest of
  * these.
  */
-function naive(entries: readonly WireEntry[], now: number, size: number): unknown {
+function referenceMerge(entries: readonly WireEntry[], now: number, size: number): unknown {
   const best = new Map<number, WireEntry>();
   for (const entry of entries) {
-    const known = best.get(entry.nodeId);
+    const existing = best.get(entry.nodeId);
     const order =
-      known === undefined
+      existing === undefined
         ? 1
-        : entry.bootEpoch - known.bootEpoch || entry.seq - known.seq || entry.ageMs - known.ageMs;
+        : entry.bootEpoch - existing.bootEpoch || entry.seq - existing.seq || entry.ageMs - existing.ageMs;
     if (order > 0) best.set(entry.nodeId, entry);
   }
   const freshest = [...best.values()].sort(
@@ -162,20 +166,20 @@ function naive(entries: readonly WireEntry[], now: number, size: number): unknow
 
 test('a board is what the plainest possible merge of one message gives, in its order', () => {
   fc.assert(
-    fc.property(someEntries, fc.integer({ min: 1, max: 6 }), (entries, boardSize) => {
-      const board = merge(new Map(), entries, NOW, { ...DEFAULT_GOSSIP, boardSize });
+    fc.property(arbitraryEntries, fc.integer({ min: 1, max: 6 }), (entries, tableSize) => {
+      const loadTable = merge(new Map(), entries, NOW, { ...DEFAULT_GOSSIP, tableSize });
       expect(
-        [...board.values()].map(({ nodeId, bootEpoch, seq, sampledAtMs }) => [
+        [...loadTable.values()].map(({ nodeId, bootEpoch, seq, sampledAtMs }) => [
           nodeId,
           bootEpoch,
           seq,
           sampledAtMs,
         ]),
-      ).toEqual(naive(entries, NOW, boardSize));
-      expect([...board.keys()]).toEqual([...board.values()].map(({ nodeId }) => nodeId));
-      for (const [nodeId, entry] of board)
-        expect([board.has(nodeId), board.get(nodeId)]).toEqual([true, entry]);
-      expect([board.has(99), board.get(99)]).toEqual([false, undefined]);
+      ).toEqual(referenceMerge(entries, NOW, tableSize));
+      expect([...loadTable.keys()]).toEqual([...loadTable.values()].map(({ nodeId }) => nodeId));
+      for (const [nodeId, entry] of loadTable)
+        expect([loadTable.has(nodeId), loadTable.get(nodeId)]).toEqual([true, entry]);
+      expect([loadTable.has(99), loadTable.get(99)]).toEqual([false, undefined]);
     }),
   );
 });
@@ -192,24 +196,29 @@ test('whatever way news took, its age is the truth, less at most the time it was
     fc.property(fc.array(hop, { maxLength: 60 }), (hops) => {
       const clocks = [0, 7_000, 100, 90_000, 3, 500]; // what each shows at time 0: no two agree
       const clock = (node: number, now: number): number => now + (clocks[node] ?? 0);
-      const boards = clocks.map((): Board => new Map());
+      const boards = clocks.map((): LoadTable => new Map());
       const sampledAt = new Map<string, number>();
-      const own = clocks.map((_, node) => anEntry(node + 1, { seq: 0, sampledAtMs: clock(node, 0) }));
+      const ownEntries = clocks.map((_, node) => anEntry(node + 1, { seq: 0, sampledAtMs: clock(node, 0) }));
       let now = 0;
-      let underWayMs = 0;
+      let transitMs = 0;
       for (const { from, to, delayMs, pauseMs, samples } of hops) {
         now += pauseMs;
-        const { seq } = own[from] ?? anEntry(1);
-        if (samples) own[from] = anEntry(from + 1, { seq: seq + 1, sampledAtMs: clock(from, now) });
+        const { seq } = ownEntries[from] ?? anEntry(1);
+        if (samples) ownEntries[from] = anEntry(from + 1, { seq: seq + 1, sampledAtMs: clock(from, now) });
         if (samples) sampledAt.set(`${from + 1} ${seq + 1}`, now);
-        const told = selectEntries(boards[from] ?? new Map(), own[from], clock(from, now), DEFAULT_GOSSIP);
+        const sent = selectEntries(
+          boards[from] ?? new Map(),
+          ownEntries[from],
+          clock(from, now),
+          DEFAULT_GOSSIP,
+        );
         now += delayMs;
-        underWayMs += delayMs;
-        boards[to] = mergeBoard(boards[to] ?? new Map(), told, to + 1, clock(to, now), DEFAULT_GOSSIP);
+        transitMs += delayMs;
+        boards[to] = mergeLoadTable(boards[to] ?? new Map(), sent, to + 1, clock(to, now), DEFAULT_GOSSIP);
         for (const entry of boards[to]?.values() ?? []) {
           const late = entry.sampledAtMs - clock(to, sampledAt.get(`${entry.nodeId} ${entry.seq}`) ?? 0);
           expect(late).toBeGreaterThanOrEqual(0);
-          expect(late).toBeLessThanOrEqual(underWayMs);
+          expect(late).toBeLessThanOrEqual(transitMs);
         }
       }
     }),
@@ -217,22 +226,22 @@ test('whatever way news took, its age is the truth, less at most the time it was
 });
 
 test('after millions of merges a node is still on the board once', () => {
-  const empty = NewsBoard.of(new Map());
+  const empty = SortedLoadTable.of(new Map());
   // as many as the stamps of a merge are numbered for
-  for (let merges = 0; merges < 2 ** 21; merges += 1) new Merge(empty, 0);
+  for (let merges = 0; merges < 2 ** 21; merges += 1) new TableMerge(empty, 0);
   expect([...merge(empty, [aWireEntry(2, { seq: 1 }), aWireEntry(2, { seq: 2 })]).values()]).toMatchObject([
     { nodeId: 2, seq: 2 },
   ]);
 });
 
 test('a board knows how fast the fastest node is that it was told of, by entries or by a board passed on', () => {
-  const told = merge(new Map(), [aWireEntry(2, { speed: 1 }), aWireEntry(3, { speed: 4 })]);
-  const passedOn = mergeBoard(
+  const sent = merge(new Map(), [aWireEntry(2, { speed: 1 }), aWireEntry(3, { speed: 4 })]);
+  const forwarded = mergeLoadTable(
     new Map(),
-    selectEntries(told, anEntry(4, { speed: 2 }), NOW, DEFAULT_GOSSIP),
+    selectEntries(sent, anEntry(4, { speed: 2 }), NOW, DEFAULT_GOSSIP),
     1,
     NOW,
     DEFAULT_GOSSIP,
   );
-  expect([told, passedOn].map((board) => NewsBoard.of(board).mostSpeed)).toEqual([4, 4]);
+  expect([sent, forwarded].map((loadTable) => SortedLoadTable.of(loadTable).maxSpeed)).toEqual([4, 4]);
 });

@@ -1,24 +1,24 @@
 // How much a program waits for its home's files, and whether that is too much.
-import { countFileWaits, waitsMoreThanComputes, type FileWaits } from '../../../../scheduler/load/file-waits';
+import { updateFileWaits, isFileBound, type FileWaits } from '../../../../scheduler/load/file-waits';
 
-const after = (seconds: number, waitedMsEach: number): FileWaits | undefined =>
+const waitsAfter = (seconds: number, waitedMsEach: number): FileWaits | undefined =>
   Array.from({ length: seconds + 1 }).reduce<FileWaits | undefined>(
-    (last, _, second) => countFileWaits(last, 1000 + second * waitedMsEach, second * 1000),
+    (last, _, second) => updateFileWaits(last, 1000 + second * waitedMsEach, second * 1000),
     undefined,
   );
 
 test('what a room has waited before it is looked at first does not count', () =>
-  expect(countFileWaits(undefined, 90_000, 5).part).toBe(0));
+  expect(updateFileWaits(undefined, 90_000, 5).share).toBe(0));
 
 test('it takes some seconds to believe that programs wait, and that they do not any more', () => {
-  expect(after(1, 800)?.part).toBeCloseTo(0.2);
-  expect(after(20, 800)?.part).toBeCloseTo(0.8, 1);
-  const still = after(20, 800);
-  expect(countFileWaits(still, still?.waitedMs ?? 0, 24_000).part).toBe(0);
+  expect(waitsAfter(1, 800)?.share).toBeCloseTo(0.2);
+  expect(waitsAfter(20, 800)?.share).toBeCloseTo(0.8, 1);
+  const steady = waitsAfter(20, 800);
+  expect(updateFileWaits(steady, steady?.waitedMs ?? 0, 24_000).share).toBe(0);
 });
 
 test('a count that begins anew is no wait', () =>
-  expect(countFileWaits(after(20, 800), 0, 24_000).part).toBe(0));
+  expect(updateFileWaits(waitsAfter(20, 800), 0, 24_000).share).toBe(0));
 
 test.each([
   ['waits all the time', 1, 0.02, true],
@@ -27,4 +27,4 @@ test.each([
   ['computes while its files are read ahead', 1, 0.95, false],
   ['computes on several CPUs', 1, 3.5, false],
   ['sleeps, and waits now and then', 0.1, 0.01, false],
-])('of one that %s', (_, part, load, tooMuch) => expect(waitsMoreThanComputes(part, load)).toBe(tooMuch));
+])('of one that %s', (_, part, load, expected) => expect(isFileBound(part, load)).toBe(expected));

@@ -103,12 +103,12 @@ test('more load never makes anything faster, more CPUs or speed never slower', (
 });
 
 test('the demand of a process is its use, undone by its share, and at least one', () => {
-  const one = { cpus: 1, speed: 1 };
-  expect(fairShare(4, one)).toBe(0.25);
-  expect(fairShare(0.5, one)).toBe(1);
-  expect(demandOf(0.25, 4, one)).toBe(1);
-  expect(demandOf(0.75, 4, one)).toBe(3);
-  expect(demandOf(0.01, 4, one)).toBe(1);
+  const singleCpu = { cpus: 1, speed: 1 };
+  expect(fairShare(4, singleCpu)).toBe(0.25);
+  expect(fairShare(0.5, singleCpu)).toBe(1);
+  expect(demandOf(0.25, 4, singleCpu)).toBe(1);
+  expect(demandOf(0.75, 4, singleCpu)).toBe(3);
+  expect(demandOf(0.01, 4, singleCpu)).toBe(1);
   expect(demandOf(4, 4, { cpus: 4, speed: 1 })).toBe(4);
   expect(perCpu(6, { cpus: 4, speed: 2 })).toBe(1.5);
 });

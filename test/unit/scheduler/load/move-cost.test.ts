@@ -1,11 +1,11 @@
 // What a move costs, and what is believed of the way to another node.
 import fc from 'fast-check';
 import {
-  FIXED_MOVE_MS,
-  LEAST_BYTES,
-  meanBandwidth,
-  meanFixedMs,
-  moveCostMs,
+  DEFAULT_FIXED_COST_MS,
+  MIN_SAMPLE_BYTES,
+  updateBandwidth,
+  updateFixedCostMs,
+  estimateMigrationCostMs,
 } from '../../../../scheduler/load/move-cost';
 
 const MIB = 1 << 20;
@@ -17,18 +17,18 @@ test.each([
   [3, MIB, 1, 3],
   [3, 100 * MIB, 0, 3],
 ])('after %s, %d bytes in %d ms: %s', (old, bytes, ms, expected) => {
-  expect(meanBandwidth(old, bytes, ms)).toBe(expected);
+  expect(updateBandwidth(old, bytes, ms)).toBe(expected);
 });
 
 test('the mean lies between what was and what was measured', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 2 ** 40 }),
-      fc.integer({ min: LEAST_BYTES, max: 2 ** 40 }),
+      fc.integer({ min: MIN_SAMPLE_BYTES, max: 2 ** 40 }),
       fc.integer({ min: 1, max: 1e6 }),
       (old, bytes, ms) => {
         const measured = (1000 * bytes) / ms;
-        const mean = meanBandwidth(old, bytes, ms) ?? NaN;
+        const mean = updateBandwidth(old, bytes, ms) ?? NaN;
         const rounding = 1e-9 * Math.max(old, measured);
         return mean >= Math.min(old, measured) - rounding && mean <= Math.max(old, measured) + rounding;
       },
@@ -37,14 +37,14 @@ test('the mean lies between what was and what was measured', () => {
 });
 
 test('a move costs its fixed part and the time its memory needs', () => {
-  expect(moveCostMs(0, 100)).toBe(FIXED_MOVE_MS);
-  expect(moveCostMs(50, 100, 20)).toBe(520);
+  expect(estimateMigrationCostMs(0, 100)).toBe(DEFAULT_FIXED_COST_MS);
+  expect(estimateMigrationCostMs(50, 100, 20)).toBe(520);
 });
 
 test('the fixed part follows what moves took, neither at once nor without bound', () => {
-  const once = meanFixedMs(FIXED_MOVE_MS, 500);
-  expect(once).toBeGreaterThan(FIXED_MOVE_MS);
+  const once = updateFixedCostMs(DEFAULT_FIXED_COST_MS, 500);
+  expect(once).toBeGreaterThan(DEFAULT_FIXED_COST_MS);
   expect(once).toBeLessThan(500);
-  expect(meanFixedMs(FIXED_MOVE_MS, 0)).toBe(FIXED_MOVE_MS);
-  expect(meanFixedMs(FIXED_MOVE_MS, 1e9)).toBe(meanFixedMs(FIXED_MOVE_MS, 1e6));
+  expect(updateFixedCostMs(DEFAULT_FIXED_COST_MS, 0)).toBe(DEFAULT_FIXED_COST_MS);
+  expect(updateFixedCostMs(DEFAULT_FIXED_COST_MS, 1e9)).toBe(updateFixedCostMs(DEFAULT_FIXED_COST_MS, 1e6));
 });

@@ -16,7 +16,7 @@ const choices = (targets: readonly Target[], times: number): number[] => {
 
 test('of equals the fresher is likelier, and none is left out for good', () => {
   const chosen = choices([target(2, 0, 100), target(3, 0, 200), target(4, 0, 300)], 300);
-  const count = (nodeId: number): number => chosen.filter((one) => one === nodeId).length;
+  const count = (nodeId: number): number => chosen.filter((id) => id === nodeId).length;
   expect(count(4)).toBeGreaterThan(2 * count(3));
   expect(count(3)).toBeGreaterThan(2 * count(2));
   expect(count(2)).toBeGreaterThan(0);

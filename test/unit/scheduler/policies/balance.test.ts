@@ -1,28 +1,28 @@
 // The age rule: who goes, where to, when nobody does, and the sentence for it.
 import fc from 'fast-check';
-import type { BoardEntry } from '../../../../scheduler/gossip/news';
-import type { Choice } from '../../../../scheduler/policies/policy';
+import type { LoadEntry } from '../../../../scheduler/gossip/news';
+import type { MigrationChoice } from '../../../../scheduler/policies/policy';
 import { DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
-import { chooseMove } from '../../../../scheduler/policies/balance';
+import { chooseMigration } from '../../../../scheduler/policies/balance';
 import type { ProcessSample } from '../../../../scheduler/load/samples';
 import type { ClusterView } from '../../../../scheduler/policies/view';
 import { GIB, aNode, aProcess, aView, anEntry } from '../fixtures';
 
-const decide = (view: ClusterView, policy: Partial<PolicyConfig> = {}): Choice =>
-  chooseMove(view, 0, { ...DEFAULT_POLICY, ...policy }, () => 0);
-const hogs = (count: number, cpus = 1, more: Partial<ProcessSample> = {}): ProcessSample[] =>
+const decide = (view: ClusterView, policy: Partial<PolicyConfig> = {}): MigrationChoice =>
+  chooseMigration(view, 0, { ...DEFAULT_POLICY, ...policy }, () => 0);
+const busyProcesses = (count: number, cpus = 1, overrides: Partial<ProcessSample> = {}): ProcessSample[] =>
   Array.from({ length: count }, (_, index) =>
-    aProcess(65_601 + index, { load: Math.min(1, cpus / count), cpuMs: 10_000, ...more }),
+    aProcess(65_601 + index, { load: Math.min(1, cpus / count), cpuMs: 10_000, ...overrides }),
   );
-const target = (choice: Choice): number | undefined =>
+const target = (choice: MigrationChoice): number | undefined =>
   choice.kind === 'move' ? choice.offer.target.entry.nodeId : undefined;
-const pid = (choice: Choice): number | undefined =>
+const pid = (choice: MigrationChoice): number | undefined =>
   choice.kind === 'move' ? choice.candidate.process.pid : undefined;
-const told = (nodeId: number, runnable: number, more: Partial<BoardEntry> = {}): BoardEntry =>
-  anEntry(nodeId, { runnable, upperRunnable: runnable, ...more });
+const peerEntry = (nodeId: number, runnable: number, overrides: Partial<LoadEntry> = {}): LoadEntry =>
+  anEntry(nodeId, { runnable, upperRunnable: runnable, ...overrides });
 
 test('with six here and none there one moves, and the sentence says what it saves and costs', () => {
-  const choice = decide(aView(hogs(6), [told(2, 0)]));
+  const choice = decide(aView(busyProcesses(6), [peerEntry(2, 0)]));
   expect(choice).toMatchObject({
     kind: 'move',
     candidate: { process: { pid: 65_601 }, demand: 1 },
@@ -44,8 +44,10 @@ test.each([
   ['a minute ago', -60_000, 140, 'move'],
 ])(
   'where births are placed a move must save more: last %s (%i ms), %i ms used: %s',
-  (_, lastBirthAtMs, cpuMs, expected) => {
-    expect(decide(aView(hogs(2, 1, { cpuMs }), [told(2, 0)], { lastBirthAtMs })).kind).toBe(expected);
+  (_, lastPlacementAtMs, cpuMs, expected) => {
+    expect(decide(aView(busyProcesses(2, 1, { cpuMs }), [peerEntry(2, 0)], { lastPlacementAtMs })).kind).toBe(
+      expected,
+    );
   },
 );
 
@@ -58,32 +60,40 @@ test.each([
   [2, 1, 'stay'],
   [1, 0, 'stay'],
   [0, 0, 'stay'],
-])('%i here and %i there: %s', (here, there, expected) => {
-  expect(decide(aView(hogs(here), [told(2, there)])).kind).toBe(expected);
+])('%i here and %i there: %s', (source, destination, expected) => {
+  expect(decide(aView(busyProcesses(source), [peerEntry(2, destination)])).kind).toBe(expected);
 });
 
 test('where others have half of the CPU, a family that computes is not moved whole to be as crowded there', () => {
   const child = { load: 0.12, runnable: 1, cpuMs: 5_000 };
   const parent = aProcess(65_601, { load: 0.5, runnable: 4, cpuMs: 20_000 });
   const family = [parent, ...[2, 3, 4].map((last) => aProcess(65_600 + last, child))];
-  const view = (personPresent: boolean): ClusterView =>
-    aView(family, [told(2, 0)], { node: aNode({ runnable: 4, personPresent }), lastingRunnable: 4 });
+  const view = (hasInteractiveUser: boolean): ClusterView =>
+    aView(family, [peerEntry(2, 0)], {
+      node: aNode({ runnable: 4, hasInteractiveUser }),
+      sustainedRunnable: 4,
+    });
   expect(pid(decide(view(false)))).toBe(65_602);
-  expect(pid(decide(view(true), { personFactor: 3 }))).toBe(65_602);
+  expect(pid(decide(view(true), { interactiveFactor: 3 }))).toBe(65_602);
 });
 
 test('the oldest goes, for it has most to do still', () => {
-  const processes = hogs(3).map((process, index) => ({ ...process, cpuMs: [5_000, 20_000, 8_000][index] }));
-  expect(pid(decide(aView(processes, [told(2, 0)])))).toBe(65_602);
+  const processes = busyProcesses(3).map((process, index) => ({
+    ...process,
+    cpuMs: [5_000, 20_000, 8_000][index],
+  }));
+  expect(pid(decide(aView(processes, [peerEntry(2, 0)])))).toBe(65_602);
 });
 
 test('one whose move costs more than it saves stays, and another goes', () => {
-  const [first, second, third] = hogs(3);
+  const [first, second, third] = busyProcesses(3);
   if (first === undefined || second === undefined || third === undefined) throw new Error('three were made');
   expect(
-    pid(decide(aView([{ ...first, cpuMs: 11_000, moveCostMs: 60_000 }, second, third], [told(2, 0)]))),
+    pid(
+      decide(aView([{ ...first, cpuMs: 11_000, migrationCostMs: 60_000 }, second, third], [peerEntry(2, 0)])),
+    ),
   ).toBe(65_602);
-  expect(decide(aView(hogs(3, 1, { moveCostMs: 60_000 }), [told(2, 0)]))).toMatchObject({
+  expect(decide(aView(busyProcesses(3, 1, { migrationCostMs: 60_000 }), [peerEntry(2, 0)]))).toMatchObject({
     kind: 'stay',
     cause: 'no-better-node',
     reason:
@@ -92,50 +102,64 @@ test('one whose move costs more than it saves stays, and another goes', () => {
 });
 
 test('of those that gain alike the nicest goes; much more gain counts more', () => {
-  const [first, second] = hogs(2);
+  const [first, second] = busyProcesses(2);
   if (first === undefined || second === undefined) throw new Error('two were made');
-  expect(pid(decide(aView([first, { ...second, priority: 10, cpuMs: 9_500 }], [told(2, 0)])))).toBe(65_602);
-  expect(pid(decide(aView([first, { ...second, priority: 10, cpuMs: 5_000 }], [told(2, 0)])))).toBe(65_601);
+  expect(pid(decide(aView([first, { ...second, priority: 10, cpuMs: 9_500 }], [peerEntry(2, 0)])))).toBe(
+    65_602,
+  );
+  expect(pid(decide(aView([first, { ...second, priority: 10, cpuMs: 5_000 }], [peerEntry(2, 0)])))).toBe(
+    65_601,
+  );
 });
 
 test('what is promised to a node counts as if it were there', () => {
-  expect(target(decide(aView(hogs(6), [told(2, 0, { reserved: 3 }), told(3, 2)])))).toBe(3);
+  expect(target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { reserved: 3 }), peerEntry(3, 2)])))).toBe(
+    3,
+  );
 });
 
 test('a node whose agent doubts itself is taken only when there is no other', () => {
-  expect(target(decide(aView(hogs(6), [told(2, 0, { degraded: true }), told(3, 2)])))).toBe(3);
-  expect(target(decide(aView(hogs(6), [told(2, 0, { degraded: true })])))).toBe(2);
+  expect(
+    target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { degraded: true }), peerEntry(3, 2)]))),
+  ).toBe(3);
+  expect(target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { degraded: true })])))).toBe(2);
 });
 
 test('a node where a person sits counts as slower, by the factor that is set', () => {
-  const withPerson = aView(hogs(2), [told(2, 0, { person: true })]);
-  expect(decide(withPerson, { personFactor: 1.5 }).kind).toBe('move'); // 1.25 · 1.5 < 2
-  expect(decide(withPerson, { personFactor: 2 }).kind).toBe('stay');
+  const interactivePeer = aView(busyProcesses(2), [peerEntry(2, 0, { interactive: true })]);
+  expect(decide(interactivePeer, { interactiveFactor: 1.5 }).kind).toBe('move'); // 1.25 · 1.5 < 2
+  expect(decide(interactivePeer, { interactiveFactor: 2 }).kind).toBe('stay');
   expect(
-    decide(aView(hogs(1), [told(2, 0)], { node: aNode({ runnable: 1, personPresent: true }) })).kind,
+    decide(
+      aView(busyProcesses(1), [peerEntry(2, 0)], { node: aNode({ runnable: 1, hasInteractiveUser: true }) }),
+    ).kind,
   ).toBe('move');
 });
 
 test('the sets of nodes a process may run on are kept', () => {
-  const others = [told(2, 0), told(3, 1)];
-  expect(target(decide(aView(hogs(6, 1, { deny: [2] }), others)))).toBe(3);
-  expect(target(decide(aView(hogs(6, 1, { allow: [1, 3] }), others)))).toBe(3);
-  expect(decide(aView(hogs(6, 1, { allow: [1] }), others)).kind).toBe('stay');
+  const others = [peerEntry(2, 0), peerEntry(3, 1)];
+  expect(target(decide(aView(busyProcesses(6, 1, { deny: [2] }), others)))).toBe(3);
+  expect(target(decide(aView(busyProcesses(6, 1, { allow: [1, 3] }), others)))).toBe(3);
+  expect(decide(aView(busyProcesses(6, 1, { allow: [1] }), others)).kind).toBe('stay');
 });
 
 test('memory is a hard limit, and the target stays clear of a shortage', () => {
-  const other = told(2, 0, { freeMemoryBytes: 2 * GIB, totalMemoryBytes: 20 * GIB });
-  expect(decide(aView(hogs(3, 1, { rssBytes: 0.9 * GIB }), [other])).kind).toBe('move');
-  expect(decide(aView(hogs(3, 1, { rssBytes: 0.95 * GIB }), [other])).kind).toBe('stay');
+  const other = peerEntry(2, 0, { freeMemoryBytes: 2 * GIB, totalMemoryBytes: 20 * GIB });
+  expect(decide(aView(busyProcesses(3, 1, { rssBytes: 0.9 * GIB }), [other])).kind).toBe('move');
+  expect(decide(aView(busyProcesses(3, 1, { rssBytes: 0.95 * GIB }), [other])).kind).toBe('stay');
 });
 
 test('who has moved stays 32 costs of its move, twice as long after each further one, five minutes at most', () => {
-  const residencyS = (moves: number, moveCostMs = 100): number => {
-    const goes = (sinceMs: number): boolean =>
-      decide(aView(hogs(3, 1, { moves, moveCostMs, cpuMs: 1e6, lastMovedAtMs: -sinceMs }), [told(2, 0)]))
-        .kind === 'move';
+  const residencyS = (migrationCount: number, migrationCostMs = 100): number => {
+    const migrates = (sinceMs: number): boolean =>
+      decide(
+        aView(
+          busyProcesses(3, 1, { migrationCount, migrationCostMs, cpuMs: 1e6, lastMigratedAtMs: -sinceMs }),
+          [peerEntry(2, 0)],
+        ),
+      ).kind === 'move';
     return (
-      [1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 300].find((seconds) => goes(seconds * 1_000)) ??
+      [1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 300].find((seconds) => migrates(seconds * 1_000)) ??
       Infinity
     );
   };
@@ -146,32 +170,39 @@ test('who has moved stays 32 costs of its move, twice as long after each further
 test('on four CPUs a node with a CPU for everybody sends nobody to an equal', () => {
   const cpus = 4;
   expect(
-    decide(aView(hogs(4, cpus), [told(2, 0, { cpus })], { node: aNode({ cpus, runnable: 4 }) })).kind,
+    decide(aView(busyProcesses(4, cpus), [peerEntry(2, 0, { cpus })], { node: aNode({ cpus, runnable: 4 }) }))
+      .kind,
   ).toBe('stay');
   expect(
-    decide(aView(hogs(5, cpus), [told(2, 0, { cpus })], { node: aNode({ cpus, runnable: 5 }) })).kind,
+    decide(aView(busyProcesses(5, cpus), [peerEntry(2, 0, { cpus })], { node: aNode({ cpus, runnable: 5 }) }))
+      .kind,
   ).toBe('move');
 });
 
 test.each<[string, ClusterView, string, string]>([
-  ['few', aView(hogs(1), [told(2, 0)]), 'not-loaded', 'n1 has 1.0 runnable per CPU, too few to move any'],
+  [
+    'few',
+    aView(busyProcesses(1), [peerEntry(2, 0)]),
+    'not-loaded',
+    'n1 has 1.0 runnable per CPU, too few to move any',
+  ],
   [
     'no news',
-    aView(hogs(3), []),
+    aView(busyProcesses(3), []),
     'no-news',
     'n1 has 3.0 runnable per CPU, but no open node has been heard of lately',
   ],
   [
     'all busy',
-    aView(hogs(3), [told(2, 3), told(3, 2)]),
+    aView(busyProcesses(3), [peerEntry(2, 3), peerEntry(3, 2)]),
     'no-better-node',
     'n1 has 3.0 runnable per CPU, and n3, the best other node, would have 3.0: no move would gain more than it costs',
   ],
   [
     'immovable',
     aView(
-      [aProcess(7, { movable: false, cantMove: 'holds a device open' }), aProcess(8, { load: 0 })],
-      [told(2, 0)],
+      [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
+      [peerEntry(2, 0)],
     ),
     'nothing-movable',
     'n1 has 2.0 runnable per CPU, but no process can move now; the busiest is 7 (awk): holds a device open',
@@ -188,13 +219,15 @@ const aCount = fc.integer({ min: 0, max: 24 });
 
 test('strictHysteresis: no move is ever undone, whatever the nodes', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, aCount, (here, there, n, m) => {
-      const view = aView(hogs(n, here.cpus), [told(2, m, there)], { node: aNode({ ...here, runnable: n }) });
-      if (decide(view).kind === 'stay') return;
-      const back = aView(hogs(m + 1, there.cpus), [told(1, n - 1, here)], {
-        node: aNode({ ...there, runnable: m + 1 }),
+    fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
+      const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
+        node: aNode({ ...source, runnable: n }),
       });
-      expect(decide(back).kind).toBe('stay');
+      if (decide(view).kind === 'stay') return;
+      const reverseView = aView(busyProcesses(m + 1, destination.cpus), [peerEntry(1, n - 1, source)], {
+        node: aNode({ ...destination, runnable: m + 1 }),
+      });
+      expect(decide(reverseView).kind).toBe('stay');
     }),
     { numRuns: 2_000 },
   );
@@ -202,12 +235,14 @@ test('strictHysteresis: no move is ever undone, whatever the nodes', () => {
 
 test('no move makes the process that moves slower', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, aCount, (here, there, n, m) => {
-      const view = aView(hogs(n, here.cpus), [told(2, m, there)], { node: aNode({ ...here, runnable: n }) });
+    fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
+      const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
+        node: aNode({ ...source, runnable: n }),
+      });
       if (decide(view).kind === 'stay') return;
-      const speedAt = (count: number, { cpus, speed }: typeof here): number =>
+      const speedAt = (count: number, { cpus, speed }: typeof source): number =>
         speed * Math.min(1, cpus / count);
-      expect(speedAt(m + 1, there)).toBeGreaterThan(speedAt(n, here));
+      expect(speedAt(m + 1, destination)).toBeGreaterThan(speedAt(n, source));
     }),
     { numRuns: 2_000 },
   );
@@ -215,10 +250,10 @@ test('no move makes the process that moves slower', () => {
 
 test('the limit told to the target is where the move just stops paying', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, (here, there, n) => {
-      const node = aNode({ ...here, runnable: n });
-      const withTarget = (runnable: number): Choice =>
-        decide(aView(hogs(n, here.cpus), [told(2, runnable, there)], { node }));
+    fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
+      const node = aNode({ ...source, runnable: n });
+      const withTarget = (runnable: number): MigrationChoice =>
+        decide(aView(busyProcesses(n, source.cpus), [peerEntry(2, runnable, destination)], { node }));
       const choice = withTarget(0);
       if (choice.kind === 'stay') return;
       expect(withTarget(Math.max(0, choice.limitRunnable - 0.01)).kind).toBe('move');

@@ -2,47 +2,49 @@
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import {
   gainMs,
-  payingStretch,
+  breakEvenStretch,
   residencyMs,
-  residualMs,
-  seenSpeed,
+  expectedRemainingMs,
+  effectiveSpeed,
   usedCpuMs,
 } from '../../../../scheduler/policies/gain';
-import { moveCostMs } from '../../../../scheduler/load/move-cost';
+import { estimateMigrationCostMs } from '../../../../scheduler/load/move-cost';
 import { aProcess } from '../fixtures';
 
 const NOW = 100_000;
 
 test('what a process has used is counted, or else reckoned from its age', () => {
-  expect(usedCpuMs(aProcess(1, { cpuMs: 7_000, bornAtMs: 0, load: 1 }), NOW)).toBe(7_000);
-  expect(usedCpuMs(aProcess(1, { bornAtMs: 40_000, load: 0.5 }), NOW)).toBe(30_000);
-  expect(usedCpuMs(aProcess(1, { bornAtMs: 40_000, load: 3 }), NOW)).toBe(60_000);
+  expect(usedCpuMs(aProcess(1, { cpuMs: 7_000, startedAtMs: 0, load: 1 }), NOW)).toBe(7_000);
+  expect(usedCpuMs(aProcess(1, { startedAtMs: 40_000, load: 0.5 }), NOW)).toBe(30_000);
+  expect(usedCpuMs(aProcess(1, { startedAtMs: 40_000, load: 3 }), NOW)).toBe(60_000);
 });
 
 test('with the exponent 1 as much is still to do, with 2 less, with a half three times as much', () => {
   const residual = (lifetimeExponent: number): number =>
-    residualMs(aProcess(1, { cpuMs: 1_000 }), NOW, { ...DEFAULT_POLICY, lifetimeExponent });
+    expectedRemainingMs(aProcess(1, { cpuMs: 1_000 }), NOW, { ...DEFAULT_POLICY, lifetimeExponent });
   expect([1, 2, 0.5].map((exponent) => Math.round(residual(exponent)))).toEqual([1_000, 414, 3_000]);
 });
 
 test('the gain is remaining work times the difference of stretches less the cost, and is nothing at the paying stretch', () => {
   expect(gainMs(10_000, 3, 1.25, 500)).toBe(17_000);
-  expect(gainMs(10_000, 3, payingStretch(10_000, 3, 500), 500)).toBeCloseTo(0, 9);
-  expect(payingStretch(0, 3, 500)).toBe(-Infinity);
+  expect(gainMs(10_000, 3, breakEvenStretch(10_000, 3, 500), 500)).toBeCloseTo(0, 9);
+  expect(breakEvenStretch(0, 3, 500)).toBe(-Infinity);
 });
 
 test('residency doubles with each move, up to five minutes, and is switched off with the back-off', () => {
-  const stays = (moves: number): number =>
-    residencyMs(aProcess(1, { moves, moveCostMs: 500 }), DEFAULT_POLICY);
-  expect([0, 1, 2, 3, 4, 5, 60].map(stays)).toEqual([0, 16_000, 32_000, 64_000, 128_000, 256_000, 300_000]);
-  expect(residencyMs(aProcess(1, { moves: 5 }), { ...DEFAULT_POLICY, backoff: false })).toBe(0);
+  const residencyAfter = (migrationCount: number): number =>
+    residencyMs(aProcess(1, { migrationCount, migrationCostMs: 500 }), DEFAULT_POLICY);
+  expect([0, 1, 2, 3, 4, 5, 60].map(residencyAfter)).toEqual([
+    0, 16_000, 32_000, 64_000, 128_000, 256_000, 300_000,
+  ]);
+  expect(residencyMs(aProcess(1, { migrationCount: 5 }), { ...DEFAULT_POLICY, backoff: false })).toBe(0);
 });
 
 test('a move costs its fixed part and the way of its memory', () => {
-  expect(moveCostMs(0, 1)).toBe(100);
-  expect(moveCostMs(200 << 20, 100 << 20)).toBe(2_100);
+  expect(estimateMigrationCostMs(0, 1)).toBe(100);
+  expect(estimateMigrationCostMs(200 << 20, 100 << 20)).toBe(2_100);
 });
 
 test('where a person sits a node counts as slower', () => {
-  expect([seenSpeed(3, true, DEFAULT_POLICY), seenSpeed(3, false, DEFAULT_POLICY)]).toEqual([2, 3]);
+  expect([effectiveSpeed(3, true, DEFAULT_POLICY), effectiveSpeed(3, false, DEFAULT_POLICY)]).toEqual([2, 3]);
 });

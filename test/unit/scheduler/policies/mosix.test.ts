@@ -1,12 +1,12 @@
 // The rule: when something moves, what, where, and the sentence for it.
 import fc from 'fast-check';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import type { Choice } from '../../../../scheduler/policies/policy';
-import { chooseMove } from '../../../../scheduler/policies/mosix';
+import type { MigrationChoice } from '../../../../scheduler/policies/policy';
+import { chooseMigration } from '../../../../scheduler/policies/mosix';
 import { aNode, aProcess, aView, anEntry } from '../fixtures';
 import type { ClusterView } from '../../../../scheduler/policies/view';
 
-const decide = (view: ClusterView): Choice => chooseMove(view, 0, DEFAULT_POLICY, () => 0);
+const decide = (view: ClusterView): MigrationChoice => chooseMigration(view, 0, DEFAULT_POLICY, () => 0);
 const processes = (count: number, cpus = 1): ReturnType<typeof aProcess>[] =>
   Array.from({ length: count }, (_, index) => aProcess(65_601 + index, { load: Math.min(1, cpus / count) }));
 
@@ -31,8 +31,8 @@ test.each([
   [2, 1, 'stay'],
   [1, 0, 'stay'],
   [0, 0, 'stay'],
-])('%i here and %i there: %s', (here, there, expected) => {
-  expect(decide(aView(processes(here), [anEntry(2, { upperRunnable: there })])).kind).toBe(expected);
+])('%i here and %i there: %s', (source, destination, expected) => {
+  expect(decide(aView(processes(source), [anEntry(2, { upperRunnable: destination })])).kind).toBe(expected);
 });
 
 test('the threshold is one and a half processes on one CPU, four and a half on four', () => {
@@ -51,8 +51,8 @@ test('the threshold is one and a half processes on one CPU, four and a half on f
 });
 
 test('a move is urgent only towards a node half as stretched', () => {
-  const urgent = (here: number, there: number): boolean | undefined => {
-    const choice = decide(aView(processes(here), [anEntry(2, { upperRunnable: there })]));
+  const urgent = (source: number, destination: number): boolean | undefined => {
+    const choice = decide(aView(processes(source), [anEntry(2, { upperRunnable: destination })]));
     return choice.kind === 'move' ? choice.urgent : undefined;
   };
   expect([urgent(20, 5), urgent(12, 5), urgent(6, 1.8), urgent(4, 2)]).toEqual([true, false, false, false]);
@@ -103,7 +103,7 @@ test.each<[string, ClusterView, string, string]>([
   [
     'immovable',
     aView(
-      [aProcess(7, { movable: false, cantMove: 'holds a device open' }), aProcess(8, { load: 0 })],
+      [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
       [anEntry(2)],
     ),
     'nothing-movable',
@@ -127,15 +127,19 @@ const aCount = fc.integer({ min: 0, max: 24 });
 
 test('no move is ever undone: whatever the nodes, the target would not send it back', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, aCount, (here, there, n, m) => {
-      const view = aView(processes(n, here.cpus), [anEntry(2, { ...there, upperRunnable: m })], {
-        node: aNode({ ...here, runnable: n }),
+    fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
+      const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
+        node: aNode({ ...source, runnable: n }),
       });
       if (decide(view).kind === 'stay') return;
-      const back = aView(processes(m + 1, there.cpus), [anEntry(1, { ...here, upperRunnable: n - 1 })], {
-        node: aNode({ ...there, runnable: m + 1 }),
-      });
-      expect(decide(back).kind).toBe('stay');
+      const reverseView = aView(
+        processes(m + 1, destination.cpus),
+        [anEntry(1, { ...source, upperRunnable: n - 1 })],
+        {
+          node: aNode({ ...destination, runnable: m + 1 }),
+        },
+      );
+      expect(decide(reverseView).kind).toBe('stay');
     }),
     { numRuns: 2_000 },
   );
@@ -143,14 +147,14 @@ test('no move is ever undone: whatever the nodes, the target would not send it b
 
 test('no move makes the process that moves slower', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, aCount, (here, there, n, m) => {
-      const view = aView(processes(n, here.cpus), [anEntry(2, { ...there, upperRunnable: m })], {
-        node: aNode({ ...here, runnable: n }),
+    fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
+      const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
+        node: aNode({ ...source, runnable: n }),
       });
       if (decide(view).kind === 'stay') return;
-      const speedAt = (count: number, { cpus, speed }: typeof here): number =>
+      const speedAt = (count: number, { cpus, speed }: typeof source): number =>
         speed * Math.min(1, cpus / count);
-      expect(speedAt(m + 1, there)).toBeGreaterThan(speedAt(n, here));
+      expect(speedAt(m + 1, destination)).toBeGreaterThan(speedAt(n, source));
     }),
     { numRuns: 2_000 },
   );
@@ -158,10 +162,10 @@ test('no move makes the process that moves slower', () => {
 
 test('the limit told to the target is where the move just stops paying', () => {
   fc.assert(
-    fc.property(aCapacity, aCapacity, aCount, (here, there, n) => {
-      const node = aNode({ ...here, runnable: n });
-      const withTarget = (upperRunnable: number): Choice =>
-        decide(aView(processes(n, here.cpus), [anEntry(2, { ...there, upperRunnable })], { node }));
+    fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
+      const node = aNode({ ...source, runnable: n });
+      const withTarget = (upperRunnable: number): MigrationChoice =>
+        decide(aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable })], { node }));
       const choice = withTarget(0);
       if (choice.kind === 'stay') return;
       expect(withTarget(Math.max(0, choice.limitRunnable - 0.01)).kind).toBe('move');

@@ -1,23 +1,23 @@
 // Who takes processes, and who takes them best.
 import type { Candidate } from '../../../../scheduler/policies/candidates';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import type { BoardEntry } from '../../../../scheduler/gossip/news';
+import type { LoadEntry } from '../../../../scheduler/gossip/news';
 import type { MemberStatus } from '../../../../scheduler/swim/contract';
 import { bestOffer, findTargets, type TargetInput } from '../../../../scheduler/policies/targets';
 import { GIB, aProcess, anEntry } from '../fixtures';
 
 const NOW = 10_000;
-const input = (entries: readonly BoardEntry[], more: Partial<TargetInput> = {}): TargetInput => ({
-  board: new Map(entries.map((entry) => [entry.nodeId, entry])),
+const input = (entries: readonly LoadEntry[], overrides: Partial<TargetInput> = {}): TargetInput => ({
+  loadTable: new Map(entries.map((entry) => [entry.nodeId, entry])),
   members: new Map(entries.map(({ nodeId }) => [nodeId, 'alive'])),
-  expectations: new Map(),
-  shunned: new Map(),
-  ...more,
+  assumedLoads: new Map(),
+  nodeBackoffs: new Map(),
+  ...overrides,
 });
-const fresh = (nodeId: number, upperRunnable = 0, entry: Partial<BoardEntry> = {}): BoardEntry =>
+const fresh = (nodeId: number, upperRunnable = 0, entry: Partial<LoadEntry> = {}): LoadEntry =>
   anEntry(nodeId, { upperRunnable, sampledAtMs: NOW, ...entry });
-const ids = (entries: readonly BoardEntry[], more?: Partial<TargetInput>): number[] =>
-  findTargets(input(entries, more), NOW, DEFAULT_POLICY).map(({ entry }) => entry.nodeId);
+const ids = (entries: readonly LoadEntry[], overrides?: Partial<TargetInput>): number[] =>
+  findTargets(input(entries, overrides), NOW, DEFAULT_POLICY).map(({ entry }) => entry.nodeId);
 const candidate = (rssBytes = 0): Candidate => ({
   process: aProcess(7, { rssBytes }),
   smoothedLoad: 1,
@@ -25,14 +25,14 @@ const candidate = (rssBytes = 0): Candidate => ({
   rank: 2,
 });
 const best = (
-  entries: readonly BoardEntry[],
+  entries: readonly LoadEntry[],
   rng = () => 0,
-  more: { rssBytes?: number; refusedBy?: number; below?: number } = {},
+  overrides: { rssBytes?: number; refusedBy?: number; below?: number } = {},
 ): number | undefined =>
   bestOffer(
-    candidate(more.rssBytes),
+    candidate(overrides.rssBytes),
     findTargets(input(entries), NOW, DEFAULT_POLICY),
-    { isWorthIt: ({ cost }) => cost < (more.below ?? Infinity), refusedBy: more.refusedBy },
+    { isWorthwhile: ({ cost }) => cost < (overrides.below ?? Infinity), refusedBy: overrides.refusedBy },
     DEFAULT_POLICY,
     rng,
   )?.target.entry.nodeId;
@@ -63,11 +63,11 @@ test('blocked, draining, suspected, dead and unknown nodes are no targets', () =
 });
 
 test('a node that just refused is left alone until its pause ends', () => {
-  const shunned = new Map([
+  const nodeBackoffs = new Map([
     [2, { failures: 1, untilMs: NOW + 1, refusedBy: 2 }],
     [3, { failures: 1, untilMs: NOW, refusedBy: 3 }],
   ]);
-  expect(ids([fresh(2), fresh(3)], { shunned })).toEqual([3]);
+  expect(ids([fresh(2), fresh(3)], { nodeBackoffs })).toEqual([3]);
 });
 
 test('the least stretched is best: per CPU and by speed', () => {
@@ -82,7 +82,7 @@ test('of nodes where nobody would wait the emptiest is best', () => {
 
 test('within half a process all are equal, and chance decides', () => {
   const entries = [fresh(2, 1), fresh(3, 1.5), fresh(4, 1.6)];
-  expect([0, 0.49, 0.5, 0.999].map((dice) => best(entries, () => dice))).toEqual([2, 2, 3, 3]);
+  expect([0, 0.49, 0.5, 0.999].map((draw) => best(entries, () => draw))).toEqual([2, 2, 3, 3]);
 });
 
 test('memory is a hard limit, with a tenth to spare', () => {

@@ -1,41 +1,41 @@
 // The receiver's word.
-import { nativeRange } from '../../../../proto/pid';
+import { localRange } from '../../../../proto/pid';
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import { createScheduler } from '../../../../scheduler/state/state';
 import type { ReserveReplyDecision } from '../../../../scheduler/state/decisions';
 import type { NodeSample } from '../../../../scheduler/load/samples';
-import { CONFIG, Driver, GIB, aProcess, theOne } from '../fixtures';
+import { CONFIG, SchedulerDriver, GIB, aProcess, findDecision } from '../fixtures';
 import { refusalLike, refusalText } from '../../../helpers/refusal-matchers';
 
-const loaded = (count: number): Driver => {
-  const driver = new Driver(createScheduler(CONFIG));
-  driver.second(Array.from({ length: count }, (_, index) => aProcess(index + 1)));
+const driverWithLoad = (count: number): SchedulerDriver => {
+  const driver = new SchedulerDriver(createScheduler(CONFIG));
+  driver.sampleSecond(Array.from({ length: count }, (_, index) => aProcess(index + 1)));
   return driver;
 };
 
 test('a process is taken up to the limit, and declined above it with the load as a fact', () => {
-  const { state } = loaded(3);
+  const { state } = driverWithLoad(3);
   expect(acceptArrival(state, 3)).toEqual({ ok: true, value: undefined });
   expect(acceptArrival(state, 2.7)).toEqual({
     ok: false,
     error: {
       kind: 'busy',
       code: 'target-overloaded',
-      sentence: expect.stringMatching(/^n1 .* 3\.0 .* 2\.7/) as string,
+      message: expect.stringMatching(/^n1 .* 3\.0 .* 2\.7/) as string,
       facts: { runnable: 3 },
     },
   });
 });
 
 test('each promise counts against the next before anything has arrived', () => {
-  const driver = loaded(0);
+  const driver = driverWithLoad(0);
   expect(acceptArrival(driver.state, 0.7).ok).toBe(true);
   driver.send({ kind: 'arriving', pid: 9 });
   expect(acceptArrival(driver.state, 0.7).ok).toBe(false);
 });
 
 test('what a user wishes is not stopped by load, but by a closed door', () => {
-  const driver = loaded(50);
+  const driver = driverWithLoad(50);
   expect(acceptArrival(driver.state, undefined).ok).toBe(true);
   driver.send({ kind: 'admission', admission: 'draining' });
   expect(acceptArrival(driver.state, undefined)).toMatchObject({
@@ -44,16 +44,16 @@ test('what a user wishes is not stopped by load, but by a closed door', () => {
 });
 
 test('a node that is being emptied lets its own come home, and so does one that is blocked', () => {
-  const driver = loaded(1);
-  const [own, guest] = [nativeRange(1).low, nativeRange(2).low];
+  const driver = driverWithLoad(1);
+  const [local, guest] = [localRange(1).low, localRange(2).low];
   driver.send({ kind: 'admission', admission: 'draining' });
   expect([
-    acceptArrival(driver.state, undefined, own).ok,
+    acceptArrival(driver.state, undefined, local).ok,
     acceptArrival(driver.state, undefined, guest).ok,
   ]).toEqual([true, false]);
   driver.send({ kind: 'admission', admission: 'blocked' });
   expect([
-    acceptArrival(driver.state, undefined, own).ok,
+    acceptArrival(driver.state, undefined, local).ok,
     acceptArrival(driver.state, undefined, guest).ok,
   ]).toEqual([true, false]);
 });
@@ -62,7 +62,7 @@ test('before the first sample a node takes what it is offered', () => {
   expect(acceptArrival(createScheduler(CONFIG), 0.2).ok).toBe(true);
 });
 
-const ASKED = {
+const RESERVE_REQUEST = {
   kind: 'reserve-asked',
   from: 2,
   id: 4,
@@ -72,11 +72,11 @@ const ASKED = {
   rssBytes: 2 ** 20,
   limitRunnable: 1.5,
 } as const;
-const reserve = (driver: Driver, more: object = {}): ReserveReplyDecision =>
-  theOne(driver.send({ ...ASKED, ...more }), 'reserve-reply');
+const reserve = (driver: SchedulerDriver, overrides: object = {}): ReserveReplyDecision =>
+  findDecision(driver.send({ ...RESERVE_REQUEST, ...overrides }), 'reserve-reply');
 
 test('room is promised up to the limit, and what is promised counts at once', () => {
-  const driver = loaded(1);
+  const driver = driverWithLoad(1);
   expect(reserve(driver)).toMatchObject({
     kind: 'reserve-reply',
     to: 2,
@@ -97,51 +97,51 @@ test('room is promised up to the limit, and what is promised counts at once', ()
 });
 
 test('the answer tells the load of this moment, and who else has room, the last heard of first', () => {
-  const driver = loaded(1);
-  const at: readonly (readonly [number, number, number])[] = [
+  const driver = driverWithLoad(1);
+  const peerLoads: readonly (readonly [number, number, number])[] = [
     [2, 0, 0],
     [3, 0, 500],
     [4, 1, 100],
     [5, 0, 300],
     [6, 0, 3_000],
   ];
-  for (const [nodeId, runnable, ageMs] of at) driver.hear(nodeId, runnable, { ageMs });
-  driver.hear(7, 0, { admission: 'blocked' });
-  const { news } = reserve(driver);
+  for (const [nodeId, runnable, ageMs] of peerLoads) driver.receiveLoad(nodeId, runnable, { ageMs });
+  driver.receiveLoad(7, 0, { admission: 'blocked' });
+  const { hints } = reserve(driver);
   // 2 asks, 4 has none, 6 is old news, 7 is closed
-  expect(news.map(({ nodeId }) => nodeId)).toEqual([1, 5, 3]);
-  expect(news[0]).toMatchObject({ runnable: 1, reserved: 1 });
+  expect(hints.map(({ nodeId }) => nodeId)).toEqual([1, 5, 3]);
+  expect(hints[0]).toMatchObject({ runnable: 1, reserved: 1 });
 });
 
 test('whom room was promised comes in, whatever came meanwhile', () => {
-  const driver = loaded(1);
+  const driver = driverWithLoad(1);
   reserve(driver);
-  driver.second(Array.from({ length: 5 }, (_, index) => aProcess(index + 1)));
+  driver.sampleSecond(Array.from({ length: 5 }, (_, index) => aProcess(index + 1)));
   expect(acceptArrival(driver.state, 1.5, 9).ok).toBe(true);
   expect(acceptArrival(driver.state, 1.5, 10).ok).toBe(false);
   driver.send({ kind: 'arriving', pid: 9 });
-  expect(driver.state.bookings).toMatchObject({ granted: 1, consumed: 1 });
+  expect(driver.state.reservations).toMatchObject({ granted: 1, consumed: 1 });
 });
 
 test('a promise is over after five seconds', () => {
-  const driver = loaded(1);
+  const driver = driverWithLoad(1);
   reserve(driver);
   driver.now += 5_000;
   expect(reserve(driver, { id: 5, pid: 10 }).granted).toBe(true);
-  expect(driver.state.bookings).toMatchObject({ granted: 2, expired: 1 });
+  expect(driver.state.reservations).toMatchObject({ granted: 2, expired: 1 });
 });
 
 test('two moves come in at once at most; births are not counted', () => {
-  const driver = loaded(0);
-  const ask = (id: number, purpose: 'move' | 'birth'): boolean =>
+  const driver = driverWithLoad(0);
+  const isGranted = (id: number, purpose: 'move' | 'birth'): boolean =>
     reserve(driver, { id, pid: 20 + id, purpose, limitRunnable: Infinity }).granted;
   expect([
-    ask(1, 'birth'),
-    ask(2, 'move'),
-    ask(3, 'birth'),
-    ask(4, 'move'),
-    ask(5, 'move'),
-    ask(6, 'birth'),
+    isGranted(1, 'birth'),
+    isGranted(2, 'move'),
+    isGranted(3, 'birth'),
+    isGranted(4, 'move'),
+    isGranted(5, 'move'),
+    isGranted(6, 'birth'),
   ]).toEqual([true, true, true, true, false, true]);
 });
 
@@ -161,10 +161,10 @@ test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
     refusalText('target-memory-pressure', 'n1'),
   ],
   ['guests', { guests: 3, maxGuests: 3 }, {}, 'no-room', refusalText('guest-limit-reached', 'n1', 3, 0, 3)],
-])('room is refused for want of %s', (_, node, more, code, reason) => {
-  const driver = new Driver(createScheduler(CONFIG));
-  driver.second([], node);
-  expect(reserve(driver, more)).toMatchObject({
+])('room is refused for want of %s', (_, node, overrides, code, reason) => {
+  const driver = new SchedulerDriver(createScheduler(CONFIG));
+  driver.sampleSecond([], node);
+  expect(reserve(driver, overrides)).toMatchObject({
     granted: false,
     code,
     reason: expect.stringMatching(reason) as string,
@@ -172,28 +172,31 @@ test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
 });
 
 test('a blocked node is closed to reservations, and one without a sample does not promise', () => {
-  const driver = loaded(0);
+  const driver = driverWithLoad(0);
   driver.send({ kind: 'admission', admission: 'blocked' });
   expect(reserve(driver)).toMatchObject({
     granted: false,
     code: 'busy',
     reason: expect.stringMatching(refusalText('target-blocked', 'n1', 'krgadm node noblock n1')) as string,
   });
-  expect(reserve(new Driver(createScheduler(CONFIG)))).toMatchObject({ granted: false, code: 'busy' });
+  expect(reserve(new SchedulerDriver(createScheduler(CONFIG)))).toMatchObject({
+    granted: false,
+    code: 'busy',
+  });
 });
 
 test('of what arrives the load is told until it is seen, and no longer when it did not come', () => {
-  const driver = loaded(0);
-  const told = (): number | undefined =>
-    [...theOne(driver.send({ kind: 'gossip-due' }), 'gossip').entries][0]?.reserved;
-  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
+  const driver = driverWithLoad(0);
+  const advertisedReserved = (): number | undefined =>
+    [...findDecision(driver.send({ kind: 'gossip-due' }), 'gossip').entries][0]?.reserved;
+  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
   driver.send({ kind: 'arriving', pid: 9 });
-  expect(told()).toBe(1);
+  expect(advertisedReserved()).toBe(1);
   driver.send({ kind: 'arrived', pid: 9, ok: false });
-  expect(told()).toBe(0);
+  expect(advertisedReserved()).toBe(0);
   driver.send({ kind: 'arriving', pid: 9 });
   driver.send({ kind: 'arrived', pid: 9, ok: true });
-  expect(told()).toBe(1);
-  driver.second([aProcess(9, { load: 1, runnable: 1 })]);
-  expect(told()).toBe(0);
+  expect(advertisedReserved()).toBe(1);
+  driver.sampleSecond([aProcess(9, { load: 1, runnable: 1 })]);
+  expect(advertisedReserved()).toBe(0);
 });

@@ -3,20 +3,20 @@ import type { SchedulerConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import type { ProcessSample } from '../../../../scheduler/load/samples';
 import { createScheduler } from '../../../../scheduler/state/state';
-import { whyHere } from '../../../../scheduler/why';
-import { CONFIG, Driver, aNode, aProcess, kinds, theOne } from '../fixtures';
+import { explainPlacement } from '../../../../scheduler/why';
+import { CONFIG, SchedulerDriver, aNode, aProcess, kindsOf, findDecision } from '../fixtures';
 
 /** n1 with one idle process; n2, n3 and n4 are idle too. */
-function node(config: Partial<SchedulerConfig> = {}): Driver {
-  const driver = new Driver(createScheduler({ ...CONFIG, ...config }));
+function node(config: Partial<SchedulerConfig> = {}): SchedulerDriver {
+  const driver = new SchedulerDriver(createScheduler({ ...CONFIG, ...config }));
   driver.send({
     kind: 'members',
-    members: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    syncMembers: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
-  for (const peer of [2, 3, 4]) driver.hear(peer, 0);
+  for (const peer of [2, 3, 4]) driver.receiveLoad(peer, 0);
   return driver;
 }
-const sample = (driver: Driver, process: Partial<ProcessSample>): readonly Decision[] =>
+const sample = (driver: SchedulerDriver, process: Partial<ProcessSample>): readonly Decision[] =>
   driver.send({
     kind: 'sample',
     node: aNode(),
@@ -27,9 +27,9 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
   'under %s it is offered to a node that it may run on, though it is idle',
   (policyName) => {
     const driver = node({ policyName });
-    const { to, id, pid, limitRunnable } = theOne(sample(driver, { allow: [3] }), 'reserve');
+    const { to, id, pid, limitRunnable } = findDecision(sample(driver, { allow: [3] }), 'reserve');
     expect({ to, pid, limitRunnable }).toEqual({ to: 3, pid: 70, limitRunnable: Infinity });
-    const moved = driver.send({
+    const decisions = driver.send({
       kind: 'reserve-answer',
       from: to,
       id,
@@ -37,7 +37,7 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
       runnable: 9,
       reason: '',
     });
-    expect(theOne(moved, 'migrate')).toMatchObject({
+    expect(findDecision(decisions, 'migrate')).toMatchObject({
       pid: 70,
       target: 3,
       reason: '70 (awk) may not run on n1 by its node sets, n3 takes it',
@@ -46,11 +46,11 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
 );
 
 test('one that may stay does', () =>
-  expect(kinds(sample(node(), { allow: [1, 3], deny: [2] }))).not.toContain('reserve'));
+  expect(kindsOf(sample(node(), { allow: [1, 3], deny: [2] }))).not.toContain('reserve'));
 
 test('a no is followed by another node, never by a denied one', () => {
   const driver = node();
-  const first = theOne(sample(driver, { deny: [1, 3] }), 'reserve');
+  const first = findDecision(sample(driver, { deny: [1, 3] }), 'reserve');
   driver.send({
     kind: 'reserve-answer',
     from: first.to,
@@ -61,8 +61,8 @@ test('a no is followed by another node, never by a denied one', () => {
     reason: '',
   });
   driver.now += 5_000; // it rests first
-  const second = theOne(
-    [2, 3, 4].flatMap((peer) => driver.hear(peer, 0)),
+  const second = findDecision(
+    [2, 3, 4].flatMap((peer) => driver.receiveLoad(peer, 0)),
     'reserve',
   );
   expect([first.to, second.to]).not.toContain(3);
@@ -77,7 +77,7 @@ test.each<[string, Partial<ProcessSample>, Partial<SchedulerConfig>, string]>([
   ],
   [
     'it cannot move',
-    { movable: false, cantMove: 'it is locked' },
+    { migratable: false, blockedReason: 'it is locked' },
     {},
     'It may not run on n1 by its node sets, but cannot move: it is locked',
   ],
@@ -87,21 +87,21 @@ test.each<[string, Partial<ProcessSample>, Partial<SchedulerConfig>, string]>([
     {},
     'It may not run on n1 by its node sets, and no node that it may run on and that could take it has been heard of lately: it leaves as soon as one is',
   ],
-])('while %s it stays, and the answer to why says so', (_, process, config, sentence) => {
+])('while %s it stays, and the answer to why says so', (_, process, config, message) => {
   const driver = node(config);
-  expect(kinds(sample(driver, { deny: [1], ...process }))).not.toContain('reserve');
-  expect(whyHere(driver.state, 70, driver.now)).toContain(sentence);
+  expect(kindsOf(sample(driver, { deny: [1], ...process }))).not.toContain('reserve');
+  expect(explainPlacement(driver.state, 70, driver.now)).toContain(message);
 });
 
 test('while it is asked for it is said to be leaving, and where to it would be said before', () => {
   const driver = node({ policy: { ...CONFIG.policy, maxOutbound: 0 } });
   sample(driver, { deny: [1], allow: [2, 4] });
-  expect(whyHere(driver.state, 70, driver.now)).toContain(
+  expect(explainPlacement(driver.state, 70, driver.now)).toContain(
     'It may not run on n1 by its node sets, so it leaves next, for n2 or n4',
   );
   const leaving = node();
   sample(leaving, { deny: [1] });
-  expect(whyHere(leaving.state, 70, leaving.now)).toContain(
+  expect(explainPlacement(leaving.state, 70, leaving.now)).toContain(
     'It may not run on n1 by its node sets, and is leaving',
   );
 });

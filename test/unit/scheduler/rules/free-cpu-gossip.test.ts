@@ -1,27 +1,32 @@
 // Becoming idle or busy is told at once.
 import { createScheduler } from '../../../../scheduler/state/state';
-import { CONFIG, Driver, aNode, hogs, kinds, theOne } from '../fixtures';
+import { CONFIG, SchedulerDriver, aNode, busyProcesses, kindsOf, findDecision } from '../fixtures';
 
-function node(count: number): Driver {
-  const driver = new Driver(createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, pull: false } }));
+function node(count: number): SchedulerDriver {
+  const driver = new SchedulerDriver(
+    createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, pull: false } }),
+  );
   driver.send({
     kind: 'members',
-    members: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    syncMembers: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
-  driver.second(hogs(count));
-  driver.second(hogs(count));
+  driver.sampleSecond(busyProcesses(count));
+  driver.sampleSecond(busyProcesses(count));
   return driver;
 }
 
 test('a node that becomes idle tells a dozen others in short messages, and wants no answer', () => {
   const driver = node(1);
-  const others = Array.from({ length: 20 }, (_, index) => index + 2);
-  driver.send({ kind: 'members', members: others.map((nodeId) => ({ nodeId, status: 'alive' as const })) });
-  for (const other of others) driver.hear(other, 1);
-  const told = theOne(driver.second([]), 'gossip');
-  expect(told).toMatchObject({ wantsReply: false });
-  expect([...told.entries][0]).toMatchObject({ nodeId: 1, runnable: 0 });
-  expect([new Set(told.to).size, told.entries.length]).toEqual([12, 4]);
+  const peers = Array.from({ length: 20 }, (_, index) => index + 2);
+  driver.send({
+    kind: 'members',
+    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+  });
+  for (const peer of peers) driver.receiveLoad(peer, 1);
+  const gossip = findDecision(driver.sampleSecond([]), 'gossip');
+  expect(gossip).toMatchObject({ wantsReply: false });
+  expect([...gossip.entries][0]).toMatchObject({ nodeId: 1, runnable: 0 });
+  expect([new Set(gossip.to).size, gossip.entries.length]).toEqual([12, 4]);
 });
 
 test('a promise makes an idle node busy, and that is told before anything has come', () => {
@@ -39,34 +44,31 @@ test('a promise makes an idle node busy, and that is told before anything has co
     },
     200,
   );
-  expect(kinds(decisions)).toEqual(['reserve-reply', 'gossip']);
-  expect([...theOne(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 1 });
+  expect(kindsOf(decisions)).toEqual(['reserve-reply', 'gossip']);
+  expect([...findDecision(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 1 });
 });
 
 test('what does not change that is not told at once, nor a load between the two', () => {
   const driver = node(1);
-  expect(kinds(driver.second(hogs(2)))).not.toContain('gossip');
+  expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).not.toContain('gossip');
   const idle = node(0);
-  expect(kinds(idle.second([], { runnable: 0.4 }))).toEqual([]);
-  expect(kinds(idle.second([], { runnable: 0.6 }))).toContain('gossip');
+  expect(kindsOf(idle.sampleSecond([], { runnable: 0.4 }))).toEqual([]);
+  expect(kindsOf(idle.sampleSecond([], { runnable: 0.6 }))).toContain('gossip');
 });
 
 test('twice within a tenth of a second is told once', () => {
   const driver = node(1);
   const sample = (runnable: number): string[] =>
-    kinds(driver.send({ kind: 'sample', node: aNode({ runnable }), processes: [] }, 60));
-  expect([sample(0), sample(1), sample(0), sample(0)].map((each) => each.includes('gossip'))).toEqual([
-    true,
-    false,
-    false,
-    false,
-  ]);
+    kindsOf(driver.send({ kind: 'sample', node: aNode({ runnable }), processes: [] }, 60));
+  expect(
+    [sample(0), sample(1), sample(0), sample(0)].map((decisionKinds) => decisionKinds.includes('gossip')),
+  ).toEqual([true, false, false, false]);
 });
 
 test('gossip goes to nodes with open streams only, once they are known', () => {
   const driver = node(1);
   driver.send({ kind: 'peers', nodeIds: [3] });
-  expect(theOne(driver.send({ kind: 'gossip-due' }), 'gossip').to).toEqual([3]);
+  expect(findDecision(driver.send({ kind: 'gossip-due' }), 'gossip').to).toEqual([3]);
   driver.send({ kind: 'peers', nodeIds: [] });
   expect(driver.send({ kind: 'gossip-due' })).toEqual([]);
 });
@@ -74,15 +76,15 @@ test('gossip goes to nodes with open streams only, once they are known', () => {
 test('what has ended is no load from then on: the others hear it before the next sample', () => {
   const driver = node(1);
   const decisions = driver.send({ kind: 'ended', pid: 65_601 }, 300);
-  expect([...theOne(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 0 });
+  expect([...findDecision(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 0 });
   expect(driver.state.processes).toEqual([]);
-  expect(kinds(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toEqual([]); // once is enough
+  expect(kindsOf(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toEqual([]); // once is enough
 });
 
 test('an end makes an idle node ask for work at once', () => {
-  const driver = new Driver(createScheduler(CONFIG));
-  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
-  driver.second(hogs(1));
-  driver.hear(2, 4, { exportAgeMs: 20_000 });
-  expect(kinds(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toContain('steal');
+  const driver = new SchedulerDriver(createScheduler(CONFIG));
+  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.sampleSecond(busyProcesses(1));
+  driver.receiveLoad(2, 4, { exportAgeMs: 20_000 });
+  expect(kindsOf(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toContain('steal');
 });

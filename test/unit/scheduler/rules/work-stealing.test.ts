@@ -3,82 +3,89 @@ import type { PolicyConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import { createScheduler } from '../../../../scheduler/state/state';
 import { acceptArrival } from '../../../../scheduler/rules/admission';
-import { CONFIG, Driver, GIB, hogs, kinds, theOne } from '../fixtures';
+import { CONFIG, SchedulerDriver, GIB, busyProcesses, kindsOf, findDecision } from '../fixtures';
 
-function node(count: number, peers: readonly number[] = [2, 3], policy: Partial<PolicyConfig> = {}): Driver {
-  const driver = new Driver(createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, ...policy } }));
-  driver.send({ kind: 'members', members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })) });
-  for (let second = 0; second < 3; second += 1) driver.second(hogs(count));
+function node(
+  count: number,
+  peers: readonly number[] = [2, 3],
+  policy: Partial<PolicyConfig> = {},
+): SchedulerDriver {
+  const driver = new SchedulerDriver(createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, ...policy } }));
+  driver.send({
+    kind: 'members',
+    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+  });
+  for (let second = 0; second < 3; second += 1) driver.sampleSecond(busyProcesses(count));
   return driver;
 }
 
-const crowdedNews = { exportAgeMs: 20_000 };
+const overloadedReport = { exportAgeMs: 20_000 };
 const report = { cpus: 1, speed: 1, runnable: 0, freeMemoryBytes: GIB };
-const steal = (driver: Driver, more: object = {}): readonly Decision[] =>
-  driver.send({ kind: 'steal-asked', from: 2, id: 5, report: { ...report, ...more } });
+const steal = (driver: SchedulerDriver, overrides: object = {}): readonly Decision[] =>
+  driver.send({ kind: 'steal-asked', from: 2, id: 5, report: { ...report, ...overrides } });
 
 test('pull: an idle node asks the most crowded one whose processes would gain', () => {
   const driver = node(0);
-  driver.hear(2, 3, crowdedNews);
+  driver.receiveLoad(2, 3, overloadedReport);
   driver.now += 500;
-  expect(theOne(driver.hear(3, 5, crowdedNews), 'steal')).toMatchObject({
+  expect(findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal')).toMatchObject({
     to: 3,
     report: { runnable: 0, cpus: 1, speed: 1 },
   });
 });
 
 test.each<[string, number, object]>([
-  ['a busy node', 1, crowdedNews],
+  ['a busy node', 1, overloadedReport],
   ['where nobody may leave', 0, { exportAgeMs: 0 }],
   ['where all are too young for the cost', 0, { exportAgeMs: 20 }],
 ])('nobody is asked: %s', (_, count, news) => {
   const driver = node(count);
   driver.now += 500;
-  expect(kinds(driver.hear(3, 5, news))).not.toContain('steal');
+  expect(kindsOf(driver.receiveLoad(3, 5, news))).not.toContain('steal');
 });
 
 test('a second question waits for the answer; after noes it waits longer, four seconds at most', () => {
   const driver = node(0);
-  const askedAt: number[] = [];
+  const requestTimes: number[] = [];
   for (let round = 0; round < 200; round += 1) {
     driver.now += 100;
-    const asked = driver.hear(3, 5, crowdedNews).find(({ kind }) => kind === 'steal');
+    const asked = driver.receiveLoad(3, 5, overloadedReport).find(({ kind }) => kind === 'steal');
     if (asked?.kind !== 'steal') continue;
-    askedAt.push(driver.now);
+    requestTimes.push(driver.now);
     driver.send({ kind: 'steal-answer', from: 3, id: asked.id, pid: 0, reason: '' });
   }
-  const pauses = askedAt.slice(1).map((at, index) => at - (askedAt[index] ?? 0));
-  expect(pauses.slice(0, 5)).toEqual([500, 1_000, 2_000, 4_000, 4_000]);
+  const intervals = requestTimes.slice(1).map((at, index) => at - (requestTimes[index] ?? 0));
+  expect(intervals.slice(0, 5)).toEqual([500, 1_000, 2_000, 4_000, 4_000]);
 });
 
 test('a victim that does not answer is no victim for a while', () => {
   const driver = node(0);
   driver.now += 500;
-  theOne(driver.hear(3, 5, crowdedNews), 'steal');
+  findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
   driver.now += 2_000;
   driver.send({ kind: 'gossip-due' });
-  expect(driver.state.theft.asked).toBeUndefined();
+  expect(driver.state.stealing.pending).toBeUndefined();
 });
 
 test('what was promised is expected: it is load at once, and let in though others came meanwhile', () => {
   const driver = node(0);
   driver.now += 500;
-  const { id } = theOne(driver.hear(3, 5, crowdedNews), 'steal');
+  const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
   expect(acceptArrival(driver.state, -1, 77, 3).ok).toBe(true); // it may come before the answer
   driver.send({ kind: 'steal-answer', from: 3, id, pid: 77, reason: '' });
   expect(acceptArrival(driver.state, -1, 77).ok).toBe(true);
   expect(acceptArrival(driver.state, 0.5, 78).ok).toBe(false);
   driver.send({ kind: 'arriving', pid: 77 });
-  expect(driver.state.bookings).toMatchObject({ granted: 1, consumed: 1 });
+  expect(driver.state.reservations).toMatchObject({ granted: 1, consumed: 1 });
 });
 
 test('one that comes before its announcement counts once', () => {
   const driver = node(0);
   driver.now += 500;
-  const { id } = theOne(driver.hear(3, 5, crowdedNews), 'steal');
+  const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
   driver.send({ kind: 'arriving', pid: 77, reservation: { from: 3, id } });
   driver.send({ kind: 'steal-answer', from: 3, id, pid: 77, reason: '' });
-  expect(driver.state.bookings).toMatchObject({
+  expect(driver.state.reservations).toMatchObject({
     granted: 1,
     consumed: 1,
     all: [{ pid: 77, phase: 'arriving' }],
@@ -87,9 +94,9 @@ test('one that comes before its announcement counts once', () => {
 
 test('a crowded node gives the process that gains most, and says why to both', () => {
   const decisions = steal(node(3));
-  expect(kinds(decisions).slice(0, 2)).toEqual(['steal-reply', 'migrate']);
-  expect(theOne(decisions, 'steal-reply')).toMatchObject({ to: 2, id: 5, pid: 65_601 });
-  expect(theOne(decisions, 'migrate')).toMatchObject({
+  expect(kindsOf(decisions).slice(0, 2)).toEqual(['steal-reply', 'migrate']);
+  expect(findDecision(decisions, 'steal-reply')).toMatchObject({ to: 2, id: 5, pid: 65_601 });
+  expect(findDecision(decisions, 'migrate')).toMatchObject({
     pid: 65_601,
     target: 2,
     reservation: 5,
@@ -97,7 +104,7 @@ test('a crowded node gives the process that gains most, and says why to both', (
   });
 });
 
-test.each<[string, Driver, object, string]>([
+test.each<[string, SchedulerDriver, object, string]>([
   ['nothing would gain', node(1), {}, 'n1 has 1.0 runnable on 1 CPU and nothing that would gain by going'],
   [
     'the thief is as busy',
@@ -119,9 +126,9 @@ test.each<[string, Driver, object, string]>([
 
 test('no more go at once than may, however many ask', () => {
   const driver = node(8, [2], { maxOutbound: 2 });
-  expect(theOne(steal(driver), 'steal-reply').pid).not.toBe(0);
-  expect(theOne(steal(driver), 'steal-reply').pid).not.toBe(0);
-  expect(theOne(steal(driver), 'steal-reply')).toMatchObject({
+  expect(findDecision(steal(driver), 'steal-reply').pid).not.toBe(0);
+  expect(findDecision(steal(driver), 'steal-reply').pid).not.toBe(0);
+  expect(findDecision(steal(driver), 'steal-reply')).toMatchObject({
     pid: 0,
     reason: 'n1 has 2 moves under way, the most at once',
   });

@@ -3,16 +3,16 @@ import {
   assumedRunnable,
   cancelArrival,
   expectArrival,
-  learnRunnable,
+  withReportedRunnable,
   settleArrival,
-  type Expectations,
+  type AssumedLoads,
 } from '../../../../scheduler/state/expectations';
-import type { BoardEntry } from '../../../../scheduler/gossip/news';
+import type { LoadEntry } from '../../../../scheduler/gossip/news';
 import { anEntry } from '../fixtures';
 
 const idle = anEntry(2, { upperRunnable: 0, sampledAtMs: 1_000 });
 const sent = expectArrival(new Map(), 2, 1);
-const assumed = (entry: BoardEntry, expectations: Expectations): number =>
+const assumed = (entry: LoadEntry, expectations: AssumedLoads): number =>
   assumedRunnable(entry, entry.upperRunnable, expectations);
 
 test('a node counts as fuller from the moment of the decision', () => {
@@ -37,7 +37,7 @@ test('a failed move leaves nothing to expect', () => {
 });
 
 test('what a node says when it declines counts until later news', () => {
-  const learnt = learnRunnable(sent, 2, 5, 2_000);
-  expect(assumed(idle, learnt)).toBe(5);
-  expect(assumed({ ...idle, sampledAtMs: 2_000 }, learnt)).toBe(0);
+  const learned = withReportedRunnable(sent, 2, 5, 2_000);
+  expect(assumed(idle, learned)).toBe(5);
+  expect(assumed({ ...idle, sampledAtMs: 2_000 }, learned)).toBe(0);
 });

@@ -1,5 +1,5 @@
 // Quantities as sentences show them.
-import { bytesText, msText, rateText } from '../../../../scheduler/state/quantities';
+import { formatBytes, formatMs, formatRate } from '../../../../scheduler/state/quantities';
 
 test.each([
   [0, '0 B'],
@@ -10,8 +10,8 @@ test.each([
   [2 ** 40, '1.0 TiB'],
   [2 ** 60, '1048576 TiB'],
 ])('%d bytes: %s', (bytes, text) => {
-  expect(bytesText(bytes)).toBe(text);
-  expect(rateText(bytes)).toBe(`${text}/s`);
+  expect(formatBytes(bytes)).toBe(text);
+  expect(formatRate(bytes)).toBe(`${text}/s`);
 });
 
 test.each([
@@ -21,5 +21,5 @@ test.each([
   [1000, '1.0 s'],
   [99_900, '100 s'],
 ])('%d ms: %s', (ms, text) => {
-  expect(msText(ms)).toBe(text);
+  expect(formatMs(ms)).toBe(text);
 });

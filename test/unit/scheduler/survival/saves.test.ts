@@ -1,36 +1,45 @@
 // How often programs are saved, and which is next.
 import fc from 'fast-check';
-import { meanLifeMs, saveIntervalMs } from '../../../../scheduler/survival/save-interval';
-import { mayBuildOn } from '../../../../scheduler/survival/save-chain';
-import { nextJob, planAfter, type SavePlan } from '../../../../scheduler/survival/save-plan';
+import {
+  meanTimeBetweenFailuresMs,
+  checkpointIntervalMs,
+} from '../../../../scheduler/survival/save-interval';
+import { mayExtendChain } from '../../../../scheduler/survival/save-chain';
+import {
+  pickNextJob,
+  scheduleAfter,
+  type CheckpointSchedule,
+} from '../../../../scheduler/survival/save-plan';
 
-const MIN = 60_000;
-const DAY = 24 * 60 * MIN;
+const MINUTE = 60_000;
+const DAY = 24 * 60 * MINUTE;
 
 test('Young: what a save costs, and how long the node lives', () => {
-  expect(meanLifeMs({ upMs: 0, deaths: 0 })).toBe(30 * DAY);
-  expect(meanLifeMs({ upMs: 30 * DAY, deaths: 2 })).toBe(20 * DAY);
-  expect(saveIntervalMs(200, { upMs: 0, deaths: 0 }) / MIN).toBeCloseTo(16.97, 2);
+  expect(meanTimeBetweenFailuresMs({ upMs: 0, failures: 0 })).toBe(30 * DAY);
+  expect(meanTimeBetweenFailuresMs({ upMs: 30 * DAY, failures: 2 })).toBe(20 * DAY);
+  expect(checkpointIntervalMs(200, { upMs: 0, failures: 0 }) / MINUTE).toBeCloseTo(16.97, 2);
 });
 
 test.each([
   ['a short freeze', 1, 0, 5],
   ['all CPUs taken for 1.5 s', 1500, 0, 30],
   ['a node that dies all the time', 1500, 1000, 5],
-])('%s: between 5 and 30 minutes', (_what, costMs, deaths, minutes) => {
-  expect(saveIntervalMs(costMs, { upMs: 0, deaths })).toBe(minutes * MIN);
+])('%s: between 5 and 30 minutes', (_what, costMs, failures, minutes) => {
+  expect(checkpointIntervalMs(costMs, { upMs: 0, failures })).toBe(minutes * MINUTE);
 });
 
 test('what fails is tried later and later, and as before when it was saved', () => {
   let plan = { dueMs: 0, failures: 0 };
-  const pauses = [1, 2, 3, 4, 20].map(() => (plan = planAfter(plan, 'failed', 0, 10 * MIN)).dueMs / MIN);
-  expect(pauses).toEqual([1, 2, 4, 8, 16]);
-  expect(planAfter({ failures: 50 }, 'failed', 0, 10 * MIN).dueMs).toBe(6 * 60 * MIN);
-  expect(planAfter(plan, 'busy', 0, 10 * MIN)).toEqual({ dueMs: 10_000, failures: 5 });
-  expect(planAfter(plan, 'saved', 7, 10 * MIN)).toEqual({ dueMs: 7 + 10 * MIN, failures: 0 });
+  const delays = [1, 2, 3, 4, 20].map(
+    () => (plan = scheduleAfter(plan, 'failed', 0, 10 * MINUTE)).dueMs / MINUTE,
+  );
+  expect(delays).toEqual([1, 2, 4, 8, 16]);
+  expect(scheduleAfter({ failures: 50 }, 'failed', 0, 10 * MINUTE).dueMs).toBe(6 * 60 * MINUTE);
+  expect(scheduleAfter(plan, 'busy', 0, 10 * MINUTE)).toEqual({ dueMs: 10_000, failures: 5 });
+  expect(scheduleAfter(plan, 'saved', 7, 10 * MINUTE)).toEqual({ dueMs: 7 + 10 * MINUTE, failures: 0 });
 });
 
-const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: SavePlan } => ({
+const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: CheckpointSchedule } => ({
   record: { uid },
   plan: { dueMs, failures: 0 },
 });
@@ -38,10 +47,10 @@ const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: Sav
 test('whichever has waited longest is next, and none before its time', () => {
   const times = fc.array(fc.integer({ min: 0, max: 100 }));
   fc.assert(
-    fc.property(times, fc.nat(100), (dues, now) => {
-      const jobs = dues.map((dueMs) => jobOf(1, dueMs));
-      const next = nextJob(jobs, now, new Map())?.plan.dueMs;
-      const due = dues.filter((dueMs) => dueMs <= now);
+    fc.property(times, fc.nat(100), (dueTimes, now) => {
+      const jobs = dueTimes.map((dueMs) => jobOf(1, dueMs));
+      const next = pickNextJob(jobs, now, new Map())?.plan.dueMs;
+      const due = dueTimes.filter((dueMs) => dueMs <= now);
       expect(next).toBe(due.length === 0 ? undefined : Math.min(...due));
     }),
   );
@@ -50,9 +59,9 @@ test('whichever has waited longest is next, and none before its time', () => {
 test('nobody waits for the thousand jobs of another user, or for the one that is being saved', () => {
   const many = Array.from({ length: 1000 }, (_, index) => jobOf(1, index));
   const last = jobOf(2, 5000);
-  expect(nextJob([...many, last], 6000, new Map([[1, 5999]]))).toBe(last);
+  expect(pickNextJob([...many, last], 6000, new Map([[1, 5999]]))).toBe(last);
   expect(
-    nextJob(
+    pickNextJob(
       [...many, last],
       6000,
       new Map([
@@ -61,7 +70,7 @@ test('nobody waits for the thousand jobs of another user, or for the one that is
       ]),
     ),
   ).toBe(last);
-  expect(nextJob(many, 6000, new Map([[1, Infinity]]))).toBeUndefined();
+  expect(pickNextJob(many, 6000, new Map([[1, Infinity]]))).toBeUndefined();
 });
 
 test.each([
@@ -70,5 +79,5 @@ test.each([
   ['not on more than it is worth', [100, 20, 40], false],
   ['not on eight', [100, 1, 1, 1, 1, 1, 1, 1], false],
 ])('a save builds %s', (_what, parts, expected) => {
-  expect(mayBuildOn(parts)).toBe(expected);
+  expect(mayExtendChain(parts)).toBe(expected);
 });

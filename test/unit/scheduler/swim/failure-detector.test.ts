@@ -4,36 +4,36 @@ import { DEFAULT_MEMBERSHIP } from '../../../../scheduler/swim/config';
 import type { MemberUpdate } from '../../../../scheduler/swim/contract';
 import { createMemberBase } from '../../../../scheduler/swim/member-table';
 import { membershipStep } from '../../../../scheduler/swim/failure-detector';
-import { createMembership, isDegraded, ownUpdate } from '../../../../scheduler/swim/state';
+import { createMembership, isDegraded, selfUpdate } from '../../../../scheduler/swim/state';
 import { mulberry32 } from '../../../helpers/random';
-import { anUpdate, Driver } from './fixtures';
+import { anUpdate, DetectorDriver } from './fixtures';
 
-const rumour = (...updates: MemberUpdate[]): { kind: 'rumours'; updates: MemberUpdate[] } => ({
+const rumor = (...updates: MemberUpdate[]): { kind: 'rumours'; updates: MemberUpdate[] } => ({
   kind: 'rumours',
   updates,
 });
 
 describe('probing', () => {
   test('one member is pinged in each period: by turns the one that is watched, and each other once in a round', () => {
-    const driver = new Driver(8);
+    const driver = new DetectorDriver(8);
     for (let period = 0; period < 14; period += 1) {
-      driver.pass(period === 0 ? 250 : 500);
+      driver.advance(period === 0 ? 250 : 500);
       for (const { to, seq } of driver.sent('ping').slice(-1))
-        driver.hear(to, { kind: 'ack', seq, updates: [] });
+        driver.receive(to, { kind: 'ack', seq, updates: [] });
     }
-    const asked = driver.sent('ping').map(({ to }) => to);
-    expect(new Set(asked.filter((_, period) => period % 2 === 0)).size).toBe(1);
-    expect(asked.filter((_, period) => period % 2 === 1).sort()).toEqual([2, 3, 4, 5, 6, 7, 8]);
+    const probed = driver.sent('ping').map(({ to }) => to);
+    expect(new Set(probed.filter((_, period) => period % 2 === 0)).size).toBe(1);
+    expect(probed.filter((_, period) => period % 2 === 1).sort()).toEqual([2, 3, 4, 5, 6, 7, 8]);
     expect(driver.state.suspicions).toEqual([]);
   });
 
   test('who does not answer in time is pinged by three others, and suspected when they fail, too', () => {
-    const driver = new Driver(6);
-    driver.pass(250);
+    const driver = new DetectorDriver(6);
+    driver.advance(250);
     const ping = driver.sent('ping')[0];
     const silent = ping?.to ?? 0;
-    driver.forget();
-    driver.pass(250);
+    driver.clearEffects();
+    driver.advance(250);
     const helpers = driver.sent('ping-req');
     expect(helpers.map(({ target, seq }) => [target, seq])).toEqual([
       [silent, ping?.seq],
@@ -42,57 +42,57 @@ describe('probing', () => {
     ]);
     expect(new Set(helpers.map(({ to }) => to)).size).toBe(3);
     expect(helpers.map(({ to }) => to)).not.toContain(silent);
-    for (const { to, seq } of helpers) driver.hear(to, { kind: 'nack', seq, target: silent, updates: [] });
+    for (const { to, seq } of helpers) driver.receive(to, { kind: 'nack', seq, target: silent, updates: [] });
     expect(driver.changes()).toEqual([]);
-    driver.pass(250);
+    driver.advance(250);
     expect(driver.changes()).toMatchObject([{ nodeId: silent, status: 'suspect', previous: 'alive' }]);
     expect(driver.changes()[0]?.reason).toContain(
       `node ${silent} did not answer node 1, nor by way of nodes `,
     );
     // who heard nothing either confirms it
-    expect(driver.state.suspicions[0]?.by).toEqual([1, ...helpers.map(({ to }) => to)]);
+    expect(driver.state.suspicions[0]?.suspectedBy).toEqual([1, ...helpers.map(({ to }) => to)]);
     expect(isDegraded(driver.state)).toBe(false); // all helpers answered: it is not us
   });
 
   test('a ping that is not answered soon is sent once more, under the same number', () => {
-    const driver = new Driver(6);
-    driver.pass(250);
-    driver.pass(31);
+    const driver = new DetectorDriver(6);
+    driver.advance(250);
+    driver.advance(31);
     const [first] = driver.sent('ping');
     expect(driver.sent('ping')).toHaveLength(1);
-    driver.pass(100);
+    driver.advance(100);
     expect(driver.sent('ping')).toEqual([first, first]);
   });
 
   test('an answer by way of a helper is an answer', () => {
-    const driver = new Driver(6);
-    driver.pass(250);
-    driver.pass(250);
+    const driver = new DetectorDriver(6);
+    driver.advance(250);
+    driver.advance(250);
     const { to, seq } = driver.sent('ping-req')[0] ?? { to: 0, seq: 0 };
-    driver.hear(to, { kind: 'ack', seq, updates: [] });
-    driver.pass(250);
+    driver.receive(to, { kind: 'ack', seq, updates: [] });
+    driver.advance(250);
     expect(driver.changes()).toEqual([]);
   });
 
   test('each helper that says nothing at all counts against our own health, and makes us slower', () => {
-    const driver = new Driver(6);
-    driver.pass(750);
+    const driver = new DetectorDriver(6);
+    driver.advance(750);
     expect(driver.state.healthScore).toBe(3);
     const { seq, target, failsAtMs } = driver.state.probes[0] ?? { seq: 0, target: 0, failsAtMs: 0 };
     expect(failsAtMs - driver.now).toBe(2_000);
-    driver.forget();
-    driver.pass(499);
+    driver.clearEffects();
+    driver.advance(499);
     expect(driver.sent('ping-req')).toEqual([]);
-    driver.hear(target, { kind: 'ack', seq, updates: [] });
+    driver.receive(target, { kind: 'ack', seq, updates: [] });
     expect(driver.state.healthScore).toBe(2);
   });
 
   test('the suspect is told first of all, in a ping of its own', () => {
-    const driver = new Driver(12);
-    driver.hear(3, rumour(...[4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => anUpdate(id, { incarnation: 1 }))));
-    driver.forget();
-    driver.hear(3, rumour(anUpdate(2, { status: 'suspect', by: 3 })));
-    driver.hear(2, { kind: 'ping', seq: 7, updates: [] });
+    const driver = new DetectorDriver(12);
+    driver.receive(3, rumor(...[4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => anUpdate(id, { generation: 1 }))));
+    driver.clearEffects();
+    driver.receive(3, rumor(anUpdate(2, { status: 'suspect', by: 3 })));
+    driver.receive(2, { kind: 'ping', seq: 7, updates: [] });
     const ack = driver.sent('ack')[0];
     expect(ack).toMatchObject({ to: 2, seq: 7 });
     expect(ack?.updates[0]).toMatchObject({ nodeId: 2, status: 'suspect' });
@@ -102,44 +102,45 @@ describe('probing', () => {
 
 describe('serving others', () => {
   test('a ping is answered, whoever sends it', () => {
-    const driver = new Driver(3);
-    driver.hear(99, { kind: 'ping', seq: 5, updates: [] });
+    const driver = new DetectorDriver(3);
+    driver.receive(99, { kind: 'ping', seq: 5, updates: [] });
     expect(driver.sent('ack')).toEqual([
       { kind: 'ack', to: 99, seq: 5, updates: driver.sent('ack')[0]?.updates },
     ]);
   });
 
   test('a ping on behalf of another is passed on, and so is the answer', () => {
-    const driver = new Driver(3);
-    driver.hear(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
+    const driver = new DetectorDriver(3);
+    driver.receive(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
     const seq = driver.sent('ping')[0]?.seq ?? 0;
-    driver.hear(3, { kind: 'ack', seq, updates: [] });
+    driver.receive(3, { kind: 'ack', seq, updates: [] });
     expect(driver.sent('ack')).toMatchObject([{ to: 2, seq: 40 }]);
-    driver.pass(5_000);
+    driver.advance(5_000);
     expect(driver.sent('nack')).toEqual([]);
   });
 
   test('silence is told once, before the asker gives up; a late answer is passed on all the same', () => {
-    const driver = new Driver(3);
-    driver.hear(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
+    const driver = new DetectorDriver(3);
+    driver.receive(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
     const seq = driver.sent('ping')[0]?.seq ?? 0;
-    driver.pass(249);
+    driver.advance(249);
     expect(driver.sent('nack')).toMatchObject([{ to: 2, seq: 40, target: 3 }]);
-    driver.hear(3, { kind: 'ack', seq, updates: [] });
+    driver.receive(3, { kind: 'ack', seq, updates: [] });
     expect(driver.sent('ack')).toMatchObject([{ to: 2, seq: 40 }]);
     expect(driver.state.relays).toEqual([]);
   });
 
   test('no more than the bound are served at a time', () => {
-    const driver = new Driver(3, { maxRelays: 4 });
-    for (let seq = 0; seq < 20; seq += 1) driver.hear(2, { kind: 'ping-req', seq, target: 3, updates: [] });
+    const driver = new DetectorDriver(3, { maxRelays: 4 });
+    for (let seq = 0; seq < 20; seq += 1)
+      driver.receive(2, { kind: 'ping-req', seq, target: 3, updates: [] });
     expect(driver.sent('ping')).toHaveLength(4);
   });
 });
 
 describe('hints and stalls', () => {
   test('a reset connection is a suspicion and a probe at once', () => {
-    const driver = new Driver(3);
+    const driver = new DetectorDriver(3);
     driver.send({ kind: 'reset', nodeId: 2 });
     expect(driver.changes()).toMatchObject([
       { nodeId: 2, status: 'suspect', reason: 'the connection to node 2 was reset' },
@@ -149,11 +150,11 @@ describe('hints and stalls', () => {
   });
 
   test('after a stall of our own nobody is blamed, and suspects get time to object', () => {
-    const driver = new Driver(3);
-    driver.pass(250);
-    driver.hear(3, rumour(anUpdate(2, { status: 'suspect', by: 3 })));
+    const driver = new DetectorDriver(3);
+    driver.advance(250);
+    driver.receive(3, rumor(anUpdate(2, { status: 'suspect', by: 3 })));
     expect(driver.state.probes).toHaveLength(1);
-    driver.forget();
+    driver.clearEffects();
     driver.send({ kind: 'tick' }, 30_000);
     expect(driver.changes()).toEqual([]);
     expect(isDegraded(driver.state)).toBe(true);
@@ -163,7 +164,7 @@ describe('hints and stalls', () => {
   });
 
   test('goodbye is told to all peers at once; after it pings are answered and nothing else is done', () => {
-    const driver = new Driver(5);
+    const driver = new DetectorDriver(5);
     driver.send({ kind: 'leave' });
     expect(
       driver
@@ -171,11 +172,11 @@ describe('hints and stalls', () => {
         .map(({ to, updates }) => [to, updates[0]?.status])
         .sort(),
     ).toEqual([2, 3, 4, 5].map((to) => [to, 'left']));
-    driver.forget();
-    driver.hear(2, { kind: 'ping', seq: 3, updates: [anUpdate(1, { status: 'suspect', by: 2 })] });
+    driver.clearEffects();
+    driver.receive(2, { kind: 'ping', seq: 3, updates: [anUpdate(1, { status: 'suspect', by: 2 })] });
     expect(driver.sent('ack')).toHaveLength(1);
     expect(driver.state.dueMs).toBe(Infinity);
-    expect(ownUpdate(driver.state).status).toBe('left');
+    expect(selfUpdate(driver.state).status).toBe('left');
   });
 });
 

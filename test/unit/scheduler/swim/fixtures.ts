@@ -16,7 +16,7 @@ import { createMembership, type MembershipState } from '../../../../scheduler/sw
 export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): MemberUpdate => ({
   nodeId,
   status: 'alive',
-  incarnation: 0,
+  generation: 0,
   bootEpoch: 1,
   bootId: `boot-${nodeId}`,
   by: nodeId,
@@ -26,10 +26,10 @@ export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): Me
 export const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
 
 /** Any update about node 2, from a small space so that equals and near misses come about. */
-export const someUpdate = fc
+export const arbitraryUpdate = fc
   .record({
     status: fc.constantFrom(...statuses),
-    incarnation: fc.nat(2),
+    generation: fc.nat(2),
     bootEpoch: fc.nat(2),
     by: fc.integer({ min: 1, max: 3 }),
   })
@@ -51,7 +51,7 @@ type Sent<Kind extends MembershipMessage['kind']> = Extract<MembershipMessage, {
  * Node 1 among nodes 2 to `size`, all alive, on a clock that a test moves by hand; its first probe is after
  * 250 ms. Its states are frozen: a step may change none.
  */
-export class Driver {
+export class DetectorDriver {
   now = 0;
   state: MembershipState;
   effects: MembershipEffect[] = [];
@@ -82,12 +82,12 @@ export class Driver {
     return step.effects;
   }
 
-  hear(from: number, message: MembershipMessage): readonly MembershipEffect[] {
+  receive(from: number, message: MembershipMessage): readonly MembershipEffect[] {
     return this.send({ kind: 'message', from, message });
   }
 
   /** Ticks whenever due, for so long. */
-  pass(ms: number): void {
+  advance(ms: number): void {
     const end = this.now + ms;
     while (this.state.dueMs <= end) this.send({ kind: 'tick' }, Math.max(0, this.state.dueMs - this.now));
     this.now = end;
@@ -106,7 +106,7 @@ export class Driver {
     return this.effects.filter((effect) => effect.kind === 'changed');
   }
 
-  forget(): void {
+  clearEffects(): void {
     this.effects = [];
   }
 }

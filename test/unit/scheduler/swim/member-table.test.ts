@@ -16,7 +16,7 @@ const updates = fc.array(
     .record({
       nodeId: fc.integer({ min: 1, max: 300 }),
       status: fc.constantFrom(...statuses),
-      incarnation: fc.nat(9),
+      generation: fc.nat(9),
     })
     .map(({ nodeId, ...rest }) => anUpdate(nodeId, rest)),
   { maxLength: 60 },
@@ -26,7 +26,7 @@ test('it holds what a map would hold, in the order the ids came', () => {
   fc.assert(
     fc.property(updates, updates, (first, later) => {
       const table = later.reduce<MemberTable>(
-        (so, update) => deepFreeze(withMember(so, update)),
+        (current, update) => deepFreeze(withMember(current, update)),
         deepFreeze(createMemberBase(first)),
       );
       const map = new Map([...first, ...later].map((update) => [update.nodeId, update]));
@@ -58,7 +58,7 @@ test('nobody is where nobody was put', () => {
 test('a difference costs one piece: all others are shared with the base', () => {
   const base = createMemberBase(Array.from({ length: 10_000 }, (_, index) => anUpdate(index + 1)));
   const table = withMember(base, anUpdate(5_000, { status: 'dead' }));
-  expect(table.pieces.filter((piece, index) => piece !== base.pieces[index])).toHaveLength(1);
+  expect(table.chunks.filter((piece, index) => piece !== base.chunks[index])).toHaveLength(1);
   expect(table.baseIds).toBe(base.baseIds);
   expect(allMembers(base)).toBe(allMembers(base));
 });

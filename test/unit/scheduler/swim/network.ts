@@ -11,12 +11,12 @@ import { membershipStep } from '../../../../scheduler/swim/failure-detector';
 import { createMembership, statusOf, type MembershipState } from '../../../../scheduler/swim/state';
 import { mulberry32 } from '../../../helpers/random';
 
-export type Changed = Extract<MembershipEffect, { kind: 'changed' }> & {
+export type StatusChange = Extract<MembershipEffect, { kind: 'changed' }> & {
   readonly atMs: number;
-  readonly at: number;
+  readonly observer: number;
 };
 
-interface Happening {
+interface ScheduledEvent {
   readonly atMs: number;
   readonly order: number;
   readonly run: () => void;
@@ -26,7 +26,7 @@ interface Node {
   state: MembershipState;
   up: boolean;
   /** The order of the happening that wakes it next. */
-  wake: number;
+  wakeOrder: number;
   stalledUntilMs: number;
   inbox: { from: number; message: MembershipMessage }[];
 }
@@ -44,14 +44,14 @@ export interface NetworkOptions {
 
 export class Network {
   now = 0;
-  readonly changes: Changed[] = [];
+  readonly changes: StatusChange[] = [];
   readonly sent: { atMs: number; from: number; to: number; message: MembershipMessage }[] = [];
   /** Answers whether a message is lost on its way; tests replace it. */
-  isCut: (from: number, to: number) => boolean = () => false;
+  isPartitioned: (from: number, to: number) => boolean = () => false;
   readonly rng: () => number;
   private readonly nodes = new Map<number, Node>();
-  private agenda: Happening[] = [];
-  private orders = 0;
+  private queue: ScheduledEvent[] = [];
+  private lastOrder = 0;
   private readonly config: MembershipConfig;
 
   constructor(private readonly options: NetworkOptions) {
@@ -65,29 +65,34 @@ export class Network {
   }
 
   /** Starts the agent of a node, or starts it anew; `bootId` changes when the node was rebooted. */
-  start(id: number, bootEpoch = 1, bootId = `boot-${id}`, knows = Math.max(this.options.size, id)): void {
-    const known = Array.from({ length: knows }, (_, index) => index + 1);
+  start(
+    id: number,
+    bootEpoch = 1,
+    bootId = `boot-${id}`,
+    knownCount = Math.max(this.options.size, id),
+  ): void {
+    const known = Array.from({ length: knownCount }, (_, index) => index + 1);
     const state = createMembership(this.config, { nodeId: id, bootEpoch, bootId }, this.now);
-    this.nodes.set(id, { state, up: true, wake: 0, stalledUntilMs: 0, inbox: [] });
+    this.nodes.set(id, { state, up: true, wakeOrder: 0, stalledUntilMs: 0, inbox: [] });
     this.send(id, { kind: 'known', nodeIds: known });
     this.wake(id, this.rng() * 50);
   }
 
   /** The node vanishes without a word. With `reset` its peers see their connections break a moment later. */
   crash(id: number, reset = false): void {
-    this.at(id).up = false;
+    this.nodeOf(id).up = false;
     if (!reset) return;
     for (const peer of this.ids.filter((other) => other !== id))
-      this.later(1, () => this.send(peer, { kind: 'reset', nodeId: id }));
+      this.schedule(1, () => this.send(peer, { kind: 'reset', nodeId: id }));
   }
 
   /**
    * The agent does nothing for so long; what is sent to it waits. Its timers run before it reads, as in Node.
    */
   stall(id: number, ms: number): void {
-    this.at(id).stalledUntilMs = this.now + ms;
-    this.later(ms, () => {
-      const node = this.at(id);
+    this.nodeOf(id).stalledUntilMs = this.now + ms;
+    this.schedule(ms, () => {
+      const node = this.nodeOf(id);
       if (this.now < node.stalledUntilMs) return;
       this.send(id, { kind: 'tick' });
       for (const { from, message } of node.inbox.splice(0)) this.send(id, { kind: 'message', from, message });
@@ -105,7 +110,7 @@ export class Network {
     const step = membershipStep(node.state, event, this.now, this.rng);
     const isSooner = step.nextDueMs < node.state.dueMs;
     node.state = step.state;
-    for (const effect of step.effects) this.carryOut(id, effect);
+    for (const effect of step.effects) this.applyEffect(id, effect);
     if ((this.options.tickMs ?? 0) === 0 && isSooner && event.kind !== 'tick')
       this.wake(id, step.nextDueMs - this.now);
   }
@@ -121,74 +126,74 @@ export class Network {
   }
 
   isUp(id: number): boolean {
-    return this.at(id).up;
+    return this.nodeOf(id).up;
   }
 
-  status(at: number, about: number): MemberStatus | undefined {
-    return statusOf(this.at(at).state, about);
+  status(observer: number, subject: number): MemberStatus | undefined {
+    return statusOf(this.nodeOf(observer).state, subject);
   }
 
-  state(at: number): MembershipState {
-    return this.at(at).state;
+  state(id: number): MembershipState {
+    return this.nodeOf(id).state;
   }
 
   /** What each living node but itself believes of `about`, without repetitions. */
-  beliefs(about: number): (MemberStatus | undefined)[] {
-    const others = this.ids.filter((id) => id !== about && this.at(id).up);
-    return [...new Set(others.map((id) => this.status(id, about)))];
+  statusesOf(subject: number): (MemberStatus | undefined)[] {
+    const others = this.ids.filter((id) => id !== subject && this.nodeOf(id).up);
+    return [...new Set(others.map((id) => this.status(id, subject)))];
   }
 
-  changesTo(status: MemberStatus, about?: number): Changed[] {
+  changesTo(status: MemberStatus, subject?: number): StatusChange[] {
     return this.changes.filter(
-      (change) => change.status === status && (about === undefined || change.nodeId === about),
+      (change) => change.status === status && (subject === undefined || change.nodeId === subject),
     );
   }
 
   /** Runs something after so long; returns its number. */
-  later(ms: number, run: () => void): number {
-    const happening = { atMs: this.now + ms, order: (this.orders += 1), run };
+  schedule(ms: number, run: () => void): number {
+    const scheduled = { atMs: this.now + ms, order: (this.lastOrder += 1), run };
     let low = 0;
-    let high = this.agenda.length;
+    let high = this.queue.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      const other = this.agenda[middle];
-      if (other !== undefined && other.atMs > happening.atMs) low = middle + 1;
+      const other = this.queue[middle];
+      if (other !== undefined && other.atMs > scheduled.atMs) low = middle + 1;
       else high = middle;
     }
-    this.agenda.splice(low, 0, happening); // latest first, so that the next is popped
-    return happening.order;
+    this.queue.splice(low, 0, scheduled); // latest first, so that the next is popped
+    return scheduled.order;
   }
 
   private wake(id: number, afterMs: number): void {
-    const order = this.later(Math.max(0, afterMs), () => {
-      const node = this.at(id);
-      if (node.wake !== order || !node.up || this.now < node.stalledUntilMs) return;
+    const order = this.schedule(Math.max(0, afterMs), () => {
+      const node = this.nodeOf(id);
+      if (node.wakeOrder !== order || !node.up || this.now < node.stalledUntilMs) return;
       this.send(id, { kind: 'tick' });
       const { tickMs = 0 } = this.options;
       const due = tickMs > 0 ? tickMs : node.state.dueMs - this.now;
       if (due !== Infinity && due > 0) this.wake(id, due);
     });
-    this.at(id).wake = order; // an earlier one that is still to come counts no more
+    this.nodeOf(id).wakeOrder = order; // an earlier one that is still to come counts no more
   }
 
-  private carryOut(from: number, effect: MembershipEffect): void {
+  private applyEffect(from: number, effect: MembershipEffect): void {
     if (effect.kind === 'changed') {
-      this.changes.push({ ...effect, atMs: this.now, at: from });
+      this.changes.push({ ...effect, atMs: this.now, observer: from });
       return;
     }
     const { to, message } = effect;
     this.sent.push({ atMs: this.now, from, to, message });
-    if (this.isCut(from, to) || this.rng() < (this.options.loss ?? 0)) return;
+    if (this.isPartitioned(from, to) || this.rng() < (this.options.loss ?? 0)) return;
     const delay = (this.options.delayMs ?? 0.2) * (0.5 + 1.5 * this.rng());
-    this.later(delay, () => this.send(to, { kind: 'message', from, message }));
+    this.schedule(delay, () => this.send(to, { kind: 'message', from, message }));
   }
 
-  private next(end: number): Happening | undefined {
-    const last = this.agenda.at(-1);
-    return last !== undefined && last.atMs <= end ? this.agenda.pop() : undefined;
+  private next(end: number): ScheduledEvent | undefined {
+    const last = this.queue.at(-1);
+    return last !== undefined && last.atMs <= end ? this.queue.pop() : undefined;
   }
 
-  private at(id: number): Node {
+  private nodeOf(id: number): Node {
     const node = this.nodes.get(id);
     if (node === undefined) throw new Error(`the network has no node ${id}`);
     return node;

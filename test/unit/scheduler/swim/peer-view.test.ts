@@ -3,7 +3,7 @@ import {
   admitPeer,
   createPeerView,
   DEFAULT_PEER_VIEW,
-  losePeer,
+  removePeer,
   reviewPeers,
   type Candidates,
   type PeerView,
@@ -36,7 +36,7 @@ test('below 33 nodes there is a stream to all, and none is replaced', () => {
 
 test('above that there are as many as wanted, others may open more up to the bound, and then no more', () => {
   let view = settled(nodes(1_000));
-  expect(view.streams).toHaveLength(DEFAULT_PEER_VIEW.wantedStreams);
+  expect(view.streams).toHaveLength(DEFAULT_PEER_VIEW.targetStreams);
   for (let id = 2_000; id < 2_100; id += 1) view = admitPeer(view, id).view;
   expect(view.streams).toHaveLength(DEFAULT_PEER_VIEW.maxStreams);
   expect(admitPeer(view, 3_000).admitted).toBe(false);
@@ -52,7 +52,7 @@ test('one is replaced every five seconds, and never is one missing or too many',
     expect(step.open).not.toContain(step.close[0]);
     replaced += step.close.length;
     view = step.view;
-    expect(new Set(view.streams).size).toBe(DEFAULT_PEER_VIEW.wantedStreams);
+    expect(new Set(view.streams).size).toBe(DEFAULT_PEER_VIEW.targetStreams);
   }
   expect(replaced).toBeGreaterThanOrEqual(15);
   expect(replaced).toBeLessThanOrEqual(22);
@@ -70,22 +70,22 @@ test('streams to the dead are closed, and those that ended are replaced', () => 
   const view = settled(nodes(100));
   const [first, second] = view.streams;
   const step = reviewPeers(
-    losePeer(view, second ?? 0),
+    removePeer(view, second ?? 0),
     nodes(100, (nodeId) => nodeId !== first),
     20_500,
     rng,
   );
   expect(step.close).toContain(first);
-  expect(step.view.streams).toHaveLength(DEFAULT_PEER_VIEW.wantedStreams);
+  expect(step.view.streams).toHaveLength(DEFAULT_PEER_VIEW.targetStreams);
   expect(step.view.streams).not.toContain(first);
 });
 
 test('where hardly anybody is wanted, the search has an end', () => {
-  let asked = 0;
+  let calls = 0;
   const few = nodes(100_000, () => {
-    asked += 1;
+    calls += 1;
     return false;
   });
   expect(reviewPeers(createPeerView(1), few, 0, rng).open).toEqual([]);
-  expect(asked).toBeLessThanOrEqual(128);
+  expect(calls).toBeLessThanOrEqual(128);
 });

@@ -2,24 +2,24 @@
 // worse word.
 import fc from 'fast-check';
 import type { MemberUpdate } from '../../../../scheduler/swim/contract';
-import { comparePrecedence, isSaneUpdate } from '../../../../scheduler/swim/precedence';
-import { anUpdate, someUpdate, statuses } from './fixtures';
+import { comparePrecedence, isValidUpdate } from '../../../../scheduler/swim/precedence';
+import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
 
-const says = ({ status, incarnation, bootEpoch }: MemberUpdate): string =>
-  `${bootEpoch}.${incarnation} ${status}`;
+const describeUpdate = ({ status, generation, bootEpoch }: MemberUpdate): string =>
+  `${bootEpoch}.${generation} ${status}`;
 
 test('of any two rumours one counts more, or both say the same', () => {
   fc.assert(
-    fc.property(someUpdate, someUpdate, (left, right) => {
+    fc.property(arbitraryUpdate, arbitraryUpdate, (left, right) => {
       expect(Math.sign(comparePrecedence(left, right))).toBe(-Math.sign(comparePrecedence(right, left)) + 0);
-      expect(comparePrecedence(left, right) === 0).toBe(says(left) === says(right));
+      expect(comparePrecedence(left, right) === 0).toBe(describeUpdate(left) === describeUpdate(right));
     }),
   );
 });
 
 test('what counts more than the middle counts more than the least', () => {
   fc.assert(
-    fc.property(someUpdate, someUpdate, someUpdate, (a, b, c) => {
+    fc.property(arbitraryUpdate, arbitraryUpdate, arbitraryUpdate, (a, b, c) => {
       if (comparePrecedence(a, b) >= 0 && comparePrecedence(b, c) >= 0)
         expect(comparePrecedence(a, c)).toBeGreaterThanOrEqual(0);
     }),
@@ -29,8 +29,8 @@ test('what counts more than the middle counts more than the least', () => {
 test('a new start outdoes every incarnation, a new incarnation every word, and a worse word a better one', () => {
   const ordered = [
     ...statuses.map((status) => anUpdate(2, { status })),
-    anUpdate(2, { incarnation: 1 }),
-    anUpdate(2, { incarnation: 1, status: 'dead' }),
+    anUpdate(2, { generation: 1 }),
+    anUpdate(2, { generation: 1, status: 'dead' }),
     anUpdate(2, { bootEpoch: 2 }),
   ];
   expect([...ordered].reverse().sort(comparePrecedence)).toEqual(ordered);
@@ -41,12 +41,12 @@ test.each<Partial<MemberUpdate>>([
   { nodeId: 1.5 },
   { nodeId: 65_536 },
   { nodeId: Number.NaN },
-  { incarnation: -1 },
-  { incarnation: Infinity },
+  { generation: -1 },
+  { generation: Infinity },
   { bootEpoch: Number.NaN },
   { status: 'gone' as MemberUpdate['status'] },
   { bootId: undefined },
-])('%j is nonsense', (nonsense) => {
-  expect(isSaneUpdate({ ...anUpdate(2), ...nonsense })).toBe(false);
-  expect(isSaneUpdate(anUpdate(2))).toBe(true);
+])('%j is nonsense', (invalid) => {
+  expect(isValidUpdate({ ...anUpdate(2), ...invalid })).toBe(false);
+  expect(isValidUpdate(anUpdate(2))).toBe(true);
 });

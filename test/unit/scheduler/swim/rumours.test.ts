@@ -2,13 +2,13 @@
 import fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP } from '../../../../scheduler/swim/config';
 import type { MemberUpdate } from '../../../../scheduler/swim/contract';
-import { takeRumours, withRumour, type Rumour } from '../../../../scheduler/swim/rumours';
+import { takeRumors, enqueueRumor, type Rumor } from '../../../../scheduler/swim/rumours';
 import { anUpdate, deepFreeze } from './fixtures';
 
-const config = { ...DEFAULT_MEMBERSHIP, maxRumours: 20 };
-const queueOf = (updates: readonly MemberUpdate[]): readonly Rumour[] =>
-  updates.reduce<readonly Rumour[]>((queue, update) => deepFreeze(withRumour(queue, update, config)), []);
-const some = (count: number): MemberUpdate[] =>
+const config = { ...DEFAULT_MEMBERSHIP, maxRumors: 20 };
+const queueOf = (updates: readonly MemberUpdate[]): readonly Rumor[] =>
+  updates.reduce<readonly Rumor[]>((queue, update) => deepFreeze(enqueueRumor(queue, update, config)), []);
+const makeUpdates = (count: number): MemberUpdate[] =>
   Array.from({ length: count }, (_, index) => anUpdate(index + 2));
 
 test('every rumour is told exactly as often as the limit says, however many there are', () => {
@@ -18,15 +18,15 @@ test('every rumour is told exactly as often as the limit says, however many ther
       fc.integer({ min: 1, max: 9 }),
       fc.integer({ min: 1, max: 6 }),
       (count, perMessage, retransmits) => {
-        let queue = queueOf(some(count));
-        const told = new Map<number, number>();
+        let queue = queueOf(makeUpdates(count));
+        const sent = new Map<number, number>();
         for (let message = 0; message < count * retransmits && queue.length > 0; message += 1) {
-          const taken = takeRumours(queue, undefined, { count: perMessage, retransmits });
+          const taken = takeRumors(queue, undefined, { count: perMessage, retransmits });
           expect(taken.updates.length).toBeLessThanOrEqual(perMessage);
-          for (const { nodeId } of taken.updates) told.set(nodeId, (told.get(nodeId) ?? 0) + 1);
-          queue = deepFreeze(taken.rumours);
+          for (const { nodeId } of taken.updates) sent.set(nodeId, (sent.get(nodeId) ?? 0) + 1);
+          queue = deepFreeze(taken.rumors);
         }
-        expect([...told.values()]).toEqual(Array.from({ length: count }, () => retransmits));
+        expect([...sent.values()]).toEqual(Array.from({ length: count }, () => retransmits));
         expect(queue).toEqual([]);
       },
     ),
@@ -34,11 +34,11 @@ test('every rumour is told exactly as often as the limit says, however many ther
 });
 
 test('new ones go first, and the most told are dropped when there are too many', () => {
-  const told = takeRumours(queueOf(some(20)), undefined, { count: 1, retransmits: 9 });
-  const queue = withRumour(told.rumours, anUpdate(99), config);
+  const sent = takeRumors(queueOf(makeUpdates(20)), undefined, { count: 1, retransmits: 9 });
+  const queue = enqueueRumor(sent.rumors, anUpdate(99), config);
   expect(queue).toHaveLength(20);
   expect(queue[0]?.update.nodeId).toBe(99);
-  expect(queue.map(({ update }) => update)).not.toContain(told.updates[0]);
+  expect(queue.map(({ update }) => update)).not.toContain(sent.updates[0]);
 });
 
 test('a newer rumour about a node replaces the older; suspicions of different nodes stand side by side', () => {
@@ -55,8 +55,8 @@ test('what concerns the receiver goes first, within the bound, and whether or no
   const urgent = anUpdate(2, { status: 'suspect' });
   const limits = { count: 3, retransmits: 9 };
   expect(
-    takeRumours(queueOf([...some(5), urgent]), urgent, limits).updates.map(({ nodeId }) => nodeId),
+    takeRumors(queueOf([...makeUpdates(5), urgent]), urgent, limits).updates.map(({ nodeId }) => nodeId),
   ).toEqual([2, 6, 5]);
-  expect(takeRumours([], urgent, limits).updates).toEqual([urgent]);
-  expect(takeRumours([], undefined, limits).updates).toEqual([]);
+  expect(takeRumors([], urgent, limits).updates).toEqual([urgent]);
+  expect(takeRumors([], undefined, limits).updates).toEqual([]);
 });

@@ -4,10 +4,10 @@ import { DEFAULT_MEMBERSHIP } from '../../../../scheduler/swim/config';
 import { retransmitLimit } from '../../../../scheduler/swim/rumours';
 import { syncIntervalMs } from '../../../../scheduler/swim/spreading';
 import {
-  confirmed,
+  withConfirmation,
   newSuspicion,
-  suspicionMs,
-  wantedConfirmations,
+  suspicionTimeoutMs,
+  requiredConfirmations,
 } from '../../../../scheduler/swim/suspicion';
 
 const ours = DEFAULT_MEMBERSHIP;
@@ -26,22 +26,22 @@ test.each([
   [100, 8, 48, 3, 12],
   [1_000, 12, 72, 4.5, 18],
   [10_000, 16, 96, 6, 24],
-])('N=%d', (size, leastTheirs, mostTheirs, leastOurs, mostOurs) => {
-  expect(suspicionMs(2, size, memberlist) / 1_000).toBeCloseTo(leastTheirs, 6);
-  expect(suspicionMs(0, size, memberlist) / 1_000).toBeCloseTo(mostTheirs, 6);
-  expect(suspicionMs(3, size, noGrace) / 1_000).toBeCloseTo(leastOurs, 6);
-  expect(suspicionMs(0, size, noGrace) / 1_000).toBeCloseTo(mostOurs, 6);
+])('N=%d', (size, minMemberlist, maxMemberlist, minOurs, maxOurs) => {
+  expect(suspicionTimeoutMs(2, size, memberlist) / 1_000).toBeCloseTo(minMemberlist, 6);
+  expect(suspicionTimeoutMs(0, size, memberlist) / 1_000).toBeCloseTo(maxMemberlist, 6);
+  expect(suspicionTimeoutMs(3, size, noGrace) / 1_000).toBeCloseTo(minOurs, 6);
+  expect(suspicionTimeoutMs(0, size, noGrace) / 1_000).toBeCloseTo(maxOurs, 6);
 });
 
 test('where too few are left to confirm, the shortest time counts at once', () => {
-  expect([2, 3, 4, 5, 100].map((size) => wantedConfirmations(size, ours))).toEqual([0, 0, 0, 3, 3]);
-  expect(suspicionMs(0, 3, noGrace)).toBe(1_500);
-  expect(suspicionMs(0, 3, ours)).toBe(1_500 + ours.suspicionGraceMs);
-  expect(suspicionMs(3, 100, ours)).toBe(3_000); // long enough without it
+  expect([2, 3, 4, 5, 100].map((size) => requiredConfirmations(size, ours))).toEqual([0, 0, 0, 3, 3]);
+  expect(suspicionTimeoutMs(0, 3, noGrace)).toBe(1_500);
+  expect(suspicionTimeoutMs(0, 3, ours)).toBe(1_500 + ours.suspicionGraceMs);
+  expect(suspicionTimeoutMs(3, 100, ours)).toBe(3_000); // long enough without it
 });
 
 test('each confirmation shortens it, the first most of all, and by the logarithm', () => {
-  const times = [0, 1, 2, 3, 4].map((count) => suspicionMs(count, 100, noGrace));
+  const times = [0, 1, 2, 3, 4].map((count) => suspicionTimeoutMs(count, 100, noGrace));
   expect(times[1]).toBeCloseTo(12_000 - 9_000 * (Math.log(2) / Math.log(4)), 6);
   expect(times[2]).toBeCloseTo(12_000 - 9_000 * (Math.log(3) / Math.log(4)), 6);
   expect(times[4]).toBe(3_000);
@@ -49,10 +49,13 @@ test('each confirmation shortens it, the first most of all, and by the logarithm
 
 test('the same node does not confirm itself, and more than are wanted change nothing', () => {
   const suspicion = newSuspicion(9, 1, 100, 0, ours);
-  expect(confirmed(suspicion, 1, 100, ours)).toBeUndefined();
-  const full = [2, 3, 4].reduce((so, by) => confirmed(so, by, 100, ours) ?? so, suspicion);
-  expect(full).toMatchObject({ by: [1, 2, 3, 4], deadAtMs: 3_000 });
-  expect(confirmed(full, 5, 100, ours)).toBeUndefined();
+  expect(withConfirmation(suspicion, 1, 100, ours)).toBeUndefined();
+  const full = [2, 3, 4].reduce(
+    (current, by) => withConfirmation(current, by, 100, ours) ?? current,
+    suspicion,
+  );
+  expect(full).toMatchObject({ suspectedBy: [1, 2, 3, 4], deadAtMs: 3_000 });
+  expect(withConfirmation(full, 5, 100, ours)).toBeUndefined();
 });
 
 test('rumours are told 4 times ceil(log10(N + 1)), and everything is exchanged every 30, 90, 180 and 300 s', () => {

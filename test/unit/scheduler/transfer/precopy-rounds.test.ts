@@ -1,11 +1,16 @@
 // When pre-copy goes on, ends, or is given up.
 import fc from 'fast-check';
-import { AHEAD_LIMIT_MS } from '../../../../scheduler/transfer/move-mode';
-import { dirtyRate, MOST_ROUNDS, nextRound, type Round } from '../../../../scheduler/transfer/precopy-rounds';
+import { MAX_PRECOPY_MS } from '../../../../scheduler/transfer/move-mode';
+import {
+  dirtyRate,
+  MAX_ROUNDS,
+  decideNextRound,
+  type Round,
+} from '../../../../scheduler/transfer/precopy-rounds';
 
 const MIB = 1 << 20;
 // 10 MiB are little enough
-const QUESTION = { bandwidthBytesPerS: 500 * MIB, copyWithinMs: 20, elapsedMs: 0 };
+const INPUT = { bandwidthBytesPerS: 500 * MIB, copyWithinMs: 20, elapsedMs: 0 };
 const rounds = (...mebibytes: number[]): Round[] =>
   mebibytes.map((size) => ({ bytes: size * MIB, intervalMs: 1000 }));
 
@@ -23,12 +28,12 @@ test.each<[Round[], string, string]>([
     'give-up',
     'round 5 sent 500 MiB, which is no less than before: it writes 500 MiB/s',
   ],
-])('%j: %s', (done, kind, reason) => {
-  expect(nextRound(done, QUESTION)).toEqual({ kind, reason });
+])('%j: %s', (completed, kind, reason) => {
+  expect(decideNextRound(completed, INPUT)).toEqual({ kind, reason });
 });
 
 test('it does not take for ever', () => {
-  expect(nextRound(rounds(1000, 600), { ...QUESTION, elapsedMs: AHEAD_LIMIT_MS })).toEqual({
+  expect(decideNextRound(rounds(1000, 600), { ...INPUT, elapsedMs: MAX_PRECOPY_MS })).toEqual({
     kind: 'give-up',
     reason: 'round 2 sent 600 MiB, and 90 s have passed: it writes 600 MiB/s',
   });
@@ -44,20 +49,18 @@ test('how fast it writes is known from the second round on', () => {
   ).toBeUndefined();
 });
 
-const someRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat() }), {
-  maxLength: 2 * MOST_ROUNDS,
+const arbitraryRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat() }), {
+  maxLength: 2 * MAX_ROUNDS,
 });
 
 test('however a program writes, the rounds end, and the move itself begins only with little or much less than at first', () => {
   fc.assert(
-    fc.property(someRounds, fc.integer({ min: 1 }), (done, bandwidthBytesPerS) => {
-      const next = nextRound(done, { ...QUESTION, bandwidthBytesPerS });
-      const [first, last] = [done[0]?.bytes ?? 0, done.at(-1)?.bytes ?? 0];
-      if (done.length >= MOST_ROUNDS && next.kind === 'round') return false;
+    fc.property(arbitraryRounds, fc.integer({ min: 1 }), (completed, bandwidthBytesPerS) => {
+      const next = decideNextRound(completed, { ...INPUT, bandwidthBytesPerS });
+      const [first, last] = [completed[0]?.bytes ?? 0, completed.at(-1)?.bytes ?? 0];
+      if (completed.length >= MAX_ROUNDS && next.kind === 'round') return false;
       return (
-        next.kind !== 'final' ||
-        (1000 * last) / bandwidthBytesPerS <= QUESTION.copyWithinMs ||
-        last <= first / 2
+        next.kind !== 'final' || (1000 * last) / bandwidthBytesPerS <= INPUT.copyWithinMs || last <= first / 2
       );
     }),
   );

@@ -5,8 +5,8 @@ import type { ProcessRow } from '../../../../web/wire';
 const row = (pid: number, ppid: number): ProcessRow => ({ pid, ppid }) as ProcessRow;
 
 test('ancestors come first, the oldest at the top, then children', () => {
-  const told = [row(4, 3), row(1, 0), row(3, 2), row(2, 1), row(5, 4), row(6, 4), row(7, 3)];
-  expect(familyOf(4, told).map(({ kin, process }) => `${process.pid} ${kin}`)).toEqual([
+  const rows = [row(4, 3), row(1, 0), row(3, 2), row(2, 1), row(5, 4), row(6, 4), row(7, 3)];
+  expect(familyOf(4, rows).map(({ relation, process }) => `${process.pid} ${relation}`)).toEqual([
     '1 ancestor',
     '2 ancestor',
     '3 parent',

@@ -4,8 +4,8 @@ import { request } from 'node:http';
 import { join } from 'node:path';
 import { PAGE_KEY, SERVER_KEY, type FeedMessage, type Keys } from '../../../../web/wire';
 import { ViewServer } from '../../../../web/server/view-server';
-import { Running } from '../../../helpers/running';
-import { MadeUpCluster } from '../../../view/made-up-cluster';
+import { TestProcess } from '../../../helpers/running';
+import { FakeCluster } from '../../../view/made-up-cluster';
 
 interface Reply {
   readonly status: number;
@@ -16,41 +16,41 @@ interface Reply {
 type Headers = Readonly<Record<string, string>>;
 
 const ownUid = process.getuid?.() ?? 0;
-const agent = new MadeUpCluster({ nodes: 2 });
+const agent = new FakeCluster({ nodes: 2 });
 const server = new ViewServer(agent, {
   files: join(__dirname, '../../../../web/page'),
   proc: '/nonexistent',
   uids: [ownUid],
 });
 let keys: Keys;
-let own: Headers;
+let validHeaders: Headers;
 
 const call = (path: string, headers: Headers = {}, body?: string): Promise<Reply> =>
   new Promise((resolve, reject) => {
     const method = body === undefined ? 'GET' : 'POST';
-    const asking = request({ host: '127.0.0.1', port: server.port, path, method, headers }, (response) => {
+    const outgoing = request({ host: '127.0.0.1', port: server.port, path, method, headers }, (response) => {
       let text = '';
       response.setEncoding('latin1').on('data', (chunk: string) => (text += chunk));
       response.on('end', () =>
         resolve({ status: response.statusCode ?? 0, text, headers: response.headers }),
       );
     });
-    asking.on('error', reject).end(body);
+    outgoing.on('error', reject).end(body);
   });
 const post = (path: string, body: object, headers: Headers = {}): Promise<Reply> =>
-  call(path, { ...own, 'content-type': 'application/json', ...headers }, JSON.stringify(body));
-const wordOf = (address: string): string => address.split('#')[1] ?? '';
+  call(path, { ...validHeaders, 'content-type': 'application/json', ...headers }, JSON.stringify(body));
+const tokenOf = (address: string): string => address.split('#')[1] ?? '';
 
 beforeAll(async () => {
   await server.listen();
-  own = { host: `127.0.0.1:${server.port}`, origin: `http://127.0.0.1:${server.port}` };
+  validHeaders = { host: `127.0.0.1:${server.port}`, origin: `http://127.0.0.1:${server.port}` };
   const response = await fetch(`http://127.0.0.1:${server.port}/enter`, {
     method: 'POST',
-    headers: { ...own, 'content-type': 'application/json' },
-    body: JSON.stringify({ word: wordOf(server.invite()) }),
+    headers: { ...validHeaders, 'content-type': 'application/json' },
+    body: JSON.stringify({ word: tokenOf(server.invite()) }),
   });
   keys = (await response.json()) as Keys;
-  own = { ...own, [PAGE_KEY]: keys.page };
+  validHeaders = { ...validHeaders, [PAGE_KEY]: keys.page };
 });
 
 afterAll(() => {
@@ -67,13 +67,13 @@ test('the page is there for its user, may run nothing but itself, and sets no co
 });
 
 test('an address opens once', async () => {
-  const word = wordOf(server.invite());
+  const word = tokenOf(server.invite());
   expect((await post('/enter', { word })).status).toBe(200);
   expect((await post('/enter', { word })).status).toBe(401);
 });
 
 test('the keys open what is asked, and the answer proves that it is the same server', async () => {
-  const { status, headers } = await call('/api/loads', own);
+  const { status, headers } = await call('/api/loads', validHeaders);
   expect(status).toBe(200);
   expect(headers[SERVER_KEY]).toBe(keys.server);
 });
@@ -86,8 +86,8 @@ test.each<[string, number, Headers]>([
   ['from another page', 403, { origin: 'http://127.0.0.1:1' }],
   ['from another port, which browsers take for the same site', 403, { 'sec-fetch-site': 'same-site' }],
   ['by a link', 403, { 'sec-fetch-site': 'none' }],
-])('nothing is told %s', async (_name, status, wrong) => {
-  const reply = await call('/api/loads', { ...own, ...wrong });
+])('nothing is told %s', async (_name, status, overrides) => {
+  const reply = await call('/api/loads', { ...validHeaders, ...overrides });
   expect(reply.status).toBe(status);
   expect(reply.headers).not.toHaveProperty(SERVER_KEY);
 });
@@ -95,8 +95,8 @@ test.each<[string, number, Headers]>([
 test.each<[string, Headers]>([
   ['of another kind', { 'content-type': 'text/plain' }],
   ['from another page', { origin: 'null' }],
-])('nothing is done for a request %s', async (_name, wrong) => {
-  expect((await post('/do/balance', { on: false }, wrong)).status).toBe(403);
+])('nothing is done for a request %s', async (_name, overrides) => {
+  expect((await post('/do/balance', { on: false }, overrides)).status).toBe(403);
 });
 
 test('nothing is done without a word of where the request comes from', async () => {
@@ -109,17 +109,17 @@ test.each([
   ['other words than it needs', '{"on":"perhaps"}'],
   ['too many words', JSON.stringify({ on: 'x'.repeat(20_000) })],
 ])('%s are refused', async (_name, body) => {
-  const headers = { ...own, 'content-type': 'application/json' };
+  const headers = { ...validHeaders, 'content-type': 'application/json' };
   expect((await call('/do/balance', headers, body)).status).toBe(400);
 });
 
 // With the right key, as if he had found it on a screen.
 test('another user of the machine gets nothing', async () => {
   const script = `fetch('http://127.0.0.1:${server.port}/api/loads', { headers: ${JSON.stringify({ [PAGE_KEY]: keys.page })} }).then((reply) => console.log(reply.status))`;
-  const other = spawn(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
+  const otherUser = spawn(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
   let printed = '';
-  other.stdout.on('data', (text) => (printed += String(text)));
-  await new Promise((resolve) => other.on('close', resolve));
+  otherUser.stdout.on('data', (text) => (printed += String(text)));
+  await new Promise((resolve) => otherUser.on('close', resolve));
   expect(printed).toBe('403\n');
 });
 
@@ -129,22 +129,24 @@ test('another user cannot fill it with connections', async () => {
     for (let at = 0; at < 40; at++)
       require('net').connect(${server.port}, '127.0.0.1').on('error', () => undefined).on('close', () => --open === 16 && setTimeout(end, 100));
     setTimeout(end, 3000);`;
-  const other = new Running(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
-  expect((await other.result()).stdout).toBe('16\n');
+  const otherUser = new TestProcess(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
+  expect((await otherUser.result()).stdout).toBe('16\n');
 });
 
 test('a page hears the whole cluster at first, and then what is newer than what it has seen', async () => {
-  const hear = async (seen: number): Promise<FeedMessage> => {
-    const response = await fetch(`http://127.0.0.1:${server.port}/api/feed?seen=${seen}`, { headers: own });
+  const fetchFeed = async (seenVersion: number): Promise<FeedMessage> => {
+    const response = await fetch(`http://127.0.0.1:${server.port}/api/feed?seen=${seenVersion}`, {
+      headers: validHeaders,
+    });
     return (await response.json()) as FeedMessage;
   };
-  let first = await hear(0);
-  if (first.nodes.length === 0) first = await hear(first.version);
-  expect(first).toMatchObject({ isWhole: true, trouble: '', viewer: { name: 'anna' } });
+  let first = await fetchFeed(0);
+  if (first.nodes.length === 0) first = await fetchFeed(first.version);
+  expect(first).toMatchObject({ isSnapshot: true, agentError: '', viewer: { name: 'anna' } });
   expect(first.nodes.map(({ name }) => name)).toEqual(['ada', 'grace']);
   const [process] = first.processes;
   expect((await post('/do/move', { pid: process?.pid, target: 'grace' })).status).toBe(200);
-  const next = await hear(first.version);
-  expect(next.isWhole).toBe(false);
+  const next = await fetchFeed(first.version);
+  expect(next.isSnapshot).toBe(false);
   expect(next.version).toBeGreaterThan(first.version);
 });

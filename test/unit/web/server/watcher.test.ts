@@ -6,22 +6,22 @@ afterEach(() => jest.useRealTimers());
 
 test('it listens for as long as a page asks again and again, and some seconds more', () => {
   jest.useFakeTimers();
-  const ended: unknown[] = [];
-  const watch = (_hear: unknown, stop: AbortSignal): Promise<ReturnType<typeof ok<undefined>>> =>
+  const aborted: unknown[] = [];
+  const watch = (_listener: unknown, stop: AbortSignal): Promise<ReturnType<typeof ok<undefined>>> =>
     new Promise((resolve) =>
       stop.addEventListener('abort', () => {
-        ended.push(1);
+        aborted.push(1);
         resolve(ok(undefined));
       }),
     );
   const watcher = new Watcher({ watch } as never);
-  for (let question = 0; question < 20; question += 1) {
-    const leave = watcher.listen(() => undefined);
+  for (let poll = 0; poll < 20; poll += 1) {
+    const unsubscribe = watcher.listen(() => undefined);
     jest.advanceTimersByTime(5_000);
-    leave();
-    leave(); // the answer was sent, and its connection closed
+    unsubscribe();
+    unsubscribe(); // the answer was sent, and its connection closed
   }
-  expect(ended).toHaveLength(0);
+  expect(aborted).toHaveLength(0);
   jest.advanceTimersByTime(11_000);
-  expect(ended).toHaveLength(1);
+  expect(aborted).toHaveLength(1);
 });

@@ -1,7 +1,7 @@
 // The system call in which a thread is.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readCallArguments } from '../../../../../agent/linux/proc/threads';
+import { readThreadSyscall } from '../../../../../agent/linux/proc/threads';
 
 test('the call of a thread is known as soon as it has left its CPU, however long that takes', async () => {
   const program =
@@ -10,7 +10,7 @@ test('the call of a thread is known as soon as it has left its CPU, however long
   try {
     await once(child.stdout, 'data');
     const pid = child.pid ?? 0;
-    expect(readCallArguments(pid, pid)?.number).toBe(34); // pause(2)
+    expect(readThreadSyscall(pid, pid)?.number).toBe(34); // pause(2)
   } finally {
     child.kill();
   }

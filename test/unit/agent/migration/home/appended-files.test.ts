@@ -4,93 +4,112 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../../../../agent/criu/image-format';
-import { appendedLengths, cutBack } from '../../../../../agent/migration/home/appended-files';
-import { cuttingLines, findAppendedAway } from '../../../../../agent/survival/appended-files';
-import { writeUnitFiles } from '../../../../../agent/migration/unit-manifest';
+import {
+  readAppendedLengths,
+  truncateAppendedFiles,
+} from '../../../../../agent/migration/home/appended-files';
+import { truncationArguments, findAppendedFilesRemote } from '../../../../../agent/survival/appended-files';
+import { writeManifest } from '../../../../../agent/migration/unit-manifest';
 import { UserFiles } from '../../../../../agent/native/user-files';
-import { identify } from '../../../../../agent/preflight/file-identity';
+import { identifyFiles } from '../../../../../agent/preflight/file-identity';
 import type { FileIdentity } from '../../../../../proto';
 
-const APPENDING = 0o2001; // O_APPEND | O_WRONLY
-let base: string;
+const APPEND_FLAGS = 0o2001; // O_APPEND | O_WRONLY
+let tempDir: string;
 let images: string;
 const files = new UserFiles(join(__dirname, '../../../../../native/build'));
-const inBase = (name: string): string => join(base, name);
+const tempPath = (name: string): string => join(tempDir, name);
 
 beforeEach(() => {
-  base = mkdtempSync(join(tmpdir(), 'krg-appended-'));
-  images = inBase('images');
-  for (const name of ['images', 'secret']) mkdirSync(inBase(name));
-  for (const name of ['log', 'thesis', 'secret/keys']) writeFileSync(inBase(name), 'some text');
-  symlinkSync('secret', inBase('link'));
+  tempDir = mkdtempSync(join(tmpdir(), 'krg-appended-'));
+  images = tempPath('images');
+  for (const name of ['images', 'secret']) mkdirSync(tempPath(name));
+  for (const name of ['log', 'thesis', 'secret/keys']) writeFileSync(tempPath(name), 'some text');
+  symlinkSync('secret', tempPath('link'));
 });
-afterEach(() => rmSync(base, { recursive: true }));
+afterEach(() => rmSync(tempDir, { recursive: true }));
 afterAll(() => files.close());
 
 // file_entry with a reg_file_entry, as CRIU writes it: flags, position, name.
 function entryOf(name: string): Buffer {
-  const file = Writer.create().uint32(16).uint32(APPENDING).uint32(24).uint32(4).uint32(50).string(name);
+  const file = Writer.create().uint32(16).uint32(APPEND_FLAGS).uint32(24).uint32(4).uint32(50).string(name);
   return Buffer.from(Writer.create().uint32(26).bytes(file.finish()).finish());
 }
 
-type Agent = Parameters<typeof findAppendedAway>[0];
+type Context = Parameters<typeof findAppendedFilesRemote>[0];
 
 /** A home to which the host has said that the program appended to these files. */
-function agentTold(
+function createContext(
   names: string[],
-  told: FileIdentity[],
+  reportedFiles: FileIdentity[],
   fileServer?: number,
-  lent = (): boolean => true,
-): Agent {
-  const entries = names.map((name) => ({ message: entryOf(inBase(name)), raw: Buffer.alloc(0) }));
+  isExported = (): boolean => true,
+): Context {
+  const entries = names.map((name) => ({ message: entryOf(tempPath(name)), raw: Buffer.alloc(0) }));
   writeFileSync(join(images, 'files.img'), imageOf(Buffer.alloc(8), entries));
-  writeUnitFiles(images, { files: told, user: null }, { mode: 'copy', lazy: [], ahead: 0 }, undefined);
+  writeManifest(
+    images,
+    { files: reportedFiles, user: null },
+    { mode: 'copy', lazy: [], precopyRounds: 0 },
+    undefined,
+  );
   const fileServers = {
-    hidden: () => Promise.resolve([inBase('secret')]),
-    judgeWriting: () => Promise.resolve(lent),
+    hidden: () => Promise.resolve([tempPath('secret')]),
+    createWriteCheck: () => Promise.resolve(isExported),
   };
-  const awayUnits = { withMember: () => ({ record: { fileServer } }) };
-  return { files, fileServers, awayUnits, table: { all: () => [] } } as unknown as Agent;
+  const remoteTrees = { findByProcess: () => ({ record: { fileServer } }) };
+  return { files, fileServers, remoteTrees, table: { all: () => [] } } as unknown as Context;
 }
 
 /** Which of them are cut back. */
-async function believed(...[names, told, fileServer, lent]: Parameters<typeof agentTold>): Promise<string[]> {
-  const lengths = await appendedLengths(agentTold(names, told, fileServer, lent), images, fileServer);
-  return lengths.map(({ path }) => path.slice(base.length + 1));
+async function truncatedFiles(
+  ...[names, reportedFiles, fileServer, isExported]: Parameters<typeof createContext>
+): Promise<string[]> {
+  const lengths = await readAppendedLengths(
+    createContext(names, reportedFiles, fileServer, isExported),
+    images,
+    fileServer,
+  );
+  return lengths.map(({ path }) => path.slice(tempDir.length + 1));
 }
 
 test('without files of its home only what is the same file on both nodes', async () => {
-  const identities = await identify(
+  const identities = await identifyFiles(
     files,
     (names) => files.follow(names),
     'self',
     ['log', 'thesis'].map((name) => ({
-      ...{ path: inBase(name), use: 'appended', at: inBase(name), inode: statSync(inBase(name)).ino },
+      ...{
+        path: tempPath(name),
+        use: 'appended',
+        procPath: tempPath(name),
+        inode: statSync(tempPath(name)).ino,
+      },
     })),
   );
-  const told = identities.map((file) =>
-    file.path === inBase('thesis') ? { ...file, fileSystem: 'of that host' } : file,
+  const reportedFiles = identities.map((file) =>
+    file.path === tempPath('thesis') ? { ...file, fileSystem: 'of that host' } : file,
   );
-  expect(await believed(['log', 'thesis', 'secret/keys'], told)).toEqual(['log']);
+  expect(await truncatedFiles(['log', 'thesis', 'secret/keys'], reportedFiles)).toEqual(['log']);
 });
 
 test('of a host with files of its own nothing, and that is said', async () => {
-  expect(await cutBack(agentTold(['log'], []), images)).toEqual([
+  expect(await truncateAppendedFiles(createContext(['log'], []), images)).toEqual([
     expect.stringContaining('may be there twice'),
   ]);
 });
 
 test('with them all but what is served to no node, whichever way it is named', async () => {
-  expect(await believed(['log', 'secret/keys', 'link/keys'], [], 1)).toEqual(['log']);
+  expect(await truncatedFiles(['log', 'secret/keys', 'link/keys'], [], 1)).toEqual(['log']);
 });
 
 test('what came after its home was started is left, for its home served the job no more', async () => {
-  const found = await findAppendedAway(agentTold(['log'], [], 1), 7, images);
-  const { ino } = statSync(inBase('log'));
-  expect(cuttingLines(images, found, 5000)).toEqual([`cut=${ino}:4:5000:${inBase('log')}`]);
+  const found = await findAppendedFilesRemote(createContext(['log'], [], 1), 7, images);
+  const { ino } = statSync(tempPath('log'));
+  expect(truncationArguments(images, found, 5000)).toEqual([`cut=${ino}:4:5000:${tempPath('log')}`]);
 });
 
 test('of a host only what that was lent', async () => {
-  const lent = (path?: string): boolean => path === inBase('log');
-  expect(await believed(['log', 'thesis'], [], 1, lent)).toEqual(['log']);
+  const isExported = (path?: string): boolean => path === tempPath('log');
+  expect(await truncatedFiles(['log', 'thesis'], [], 1, isExported)).toEqual(['log']);
 });

@@ -1,20 +1,20 @@
 // The order in which a home moves a unit, and what it undoes when something fails.
 import { tmpdir } from 'node:os';
-import type { DumpReply__Output, Outcome__Output, UnitDescription__Output } from '../../../../../proto';
+import type { DumpReply__Output, Outcome__Output, TreeDescription__Output } from '../../../../../proto';
 import { refusal } from '../../../../../proto/errors';
-import { RunningUnit } from '../../../../../agent/migration/home/move-source';
-import { UnitMove } from '../../../../../agent/migration/home/unit-move';
-import type { Machine } from '../../../../../agent/units/machine';
+import { RunningTreeSource } from '../../../../../agent/migration/home/move-source';
+import { TreeMigration } from '../../../../../agent/migration/home/unit-move';
+import type { AgentContext } from '../../../../../agent/units/machine';
 import type { HomeRecord } from '../../../../../agent/daemon/record-store';
-import { planMove } from '../../../../../scheduler/handoff/home-record';
-import { nextAct, type MoveAct } from '../../../../sim/handoff/model/coordination';
+import { planMigration } from '../../../../../scheduler/handoff/home-record';
+import { nextStep, type MigrationStep } from '../../../../sim/handoff/model/coordination';
 
 const PID = 65_602;
-const DONE: Outcome__Output = { refusal: null, steps: [] };
+const SUCCESS: Outcome__Output = { refusal: null, steps: [] };
 const MEMBERS = [{ pid: PID, ppid: 1, comm: 'awk', args: [], capabilities: '', uid: 0, userName: '' }];
-const DUMPED: DumpReply__Output = {
+const DUMP_REPLY: DumpReply__Output = {
   refusal: null,
-  members: MEMBERS,
+  processes: MEMBERS,
   channels: [],
   ppid: 1,
   steps: [],
@@ -25,41 +25,41 @@ const DUMPED: DumpReply__Output = {
 const REPLIES: Readonly<Record<string, object>> = {
   Describe: {
     refusal: null,
-    description: { members: MEMBERS, sockets: [] } as unknown as UnitDescription__Output,
+    description: { processes: MEMBERS, sockets: [] } as unknown as TreeDescription__Output,
   },
   Prepare: { refusal: null, data: null },
-  Dump: DUMPED,
+  Dump: DUMP_REPLY,
 };
-const AWAY: HomeRecord = {
+const REMOTE_RECORD: HomeRecord = {
   pid: PID,
   comm: 'awk',
-  incarnation: 3,
-  move: 1,
+  generation: 3,
+  migrationId: 1,
   node: 2,
   nmigs: 3,
   ppid: 1,
-  members: [PID],
-  untold: [],
+  pids: [PID],
+  unreportedKills: [],
   visited: [1, 2],
   channels: [],
 };
 
-const SLOW_MS = 5; // from which on the target's word is too old
+const STALE_AFTER_MS = 5; // from which on the target's word is too old
 let nowMs = 0; // time stands still, unless a test lets it pass
 beforeEach(() => jest.spyOn(performance, 'now').mockImplementation(() => nowMs));
 afterEach(() => jest.restoreAllMocks());
 
-interface Wrong {
+interface Faults {
   /** The call that is refused. */
-  readonly refused?: string;
+  readonly refusedCall?: string;
   readonly isKilled?: boolean;
   /** At which failpoint time passes, or an exception is thrown. */
-  readonly slow?: string;
-  readonly throws?: string;
+  readonly slowAt?: string;
+  readonly throwsAt?: string;
 }
 
 /** The calls behind the acts of the model that the simulator puts storms on. */
-const CALLS: Readonly<Record<MoveAct, readonly string[]>> = {
+const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
   describe: ['Describe 1'],
   prepare: ['Prepare 3'],
   dump: ['Dump 1'],
@@ -73,78 +73,101 @@ const CALLS: Readonly<Record<MoveAct, readonly string[]>> = {
 };
 
 /** What a home does in a move to node 3, in order, and what came of it. */
-async function movesOf(
-  old: HomeRecord | undefined,
-  wrong: Wrong = {},
-): Promise<{ did: string[]; end: string }> {
-  const did: string[] = [];
-  const record = old === undefined || wrong.isKilled !== true ? old : { ...old, members: [] };
-  const away = record && { record, suspend: () => did.push('suspend'), resume: () => did.push('resume') };
+async function runMigration(
+  oldRecord: HomeRecord | undefined,
+  faults: Faults = {},
+): Promise<{ actions: string[]; outcome: string }> {
+  const actions: string[] = [];
+  const record = oldRecord === undefined || faults.isKilled !== true ? oldRecord : { ...oldRecord, pids: [] };
+  const remoteTree = record && {
+    record,
+    suspend: () => actions.push('suspend'),
+    resume: () => actions.push('resume'),
+  };
   const agent = {
     config: { paths: { run: tmpdir(), state: tmpdir() } },
     peers: {
       self: { id: 1, name: 'n1' },
       name: (id: number) => `n${id}`,
-      isBelieved: () => true,
-      ask: (id: number, call: string) => {
-        did.push(`${call} ${id}`);
-        const refusal = { kind: 'failed', sentence: `no ${call}`, runnable: 0 };
+      isTrusted: () => true,
+      call: (id: number, call: string) => {
+        actions.push(`${call} ${id}`);
+        const refusal = { kind: 'failed', message: `no ${call}`, runnable: 0 };
         return Promise.resolve({
           ok: true,
-          value: wrong.refused === call ? { ...DONE, refusal } : (REPLIES[call] ?? DONE),
+          value: faults.refusedCall === call ? { ...SUCCESS, refusal } : (REPLIES[call] ?? SUCCESS),
         });
       },
     },
     failpoints: {
-      pass: (name: string) => {
-        if (wrong.slow === name) nowMs += SLOW_MS;
-        return wrong.throws === name ? Promise.reject(new Error(name)) : Promise.resolve();
+      trigger: (name: string) => {
+        if (faults.slowAt === name) nowMs += STALE_AFTER_MS;
+        return faults.throwsAt === name ? Promise.reject(new Error(name)) : Promise.resolve();
       },
     },
-    awayUnits: {
-      get: () => away,
-      commitMove: () => {
-        did.push('commit');
-        if (wrong.refused === 'commit') throw new Error('no commit');
+    remoteTrees: {
+      get: () => remoteTree,
+      commitMigration: () => {
+        actions.push('commit');
+        if (faults.refusedCall === 'commit') throw new Error('no commit');
       },
-      join: () => Promise.resolve(did.push('join')),
+      join: () => Promise.resolve(actions.push('join')),
     },
     fileServers: {
       describe: () => Promise.resolve({}),
       find: () => Promise.resolve(undefined),
-      mark: async () => (did.push('mark'), []),
+      setSavepoint: async () => (actions.push('mark'), []),
     },
     homeLocks: { settle: () => undefined },
     homeSockets: { settle: () => Promise.resolve() },
     table: { byPid: () => undefined },
     log: { error: () => undefined, warn: () => undefined },
     journal: { add: () => undefined },
-  } as unknown as Machine;
+  } as unknown as AgentContext;
   const originals = {
-    killedMember: () => (wrong.isKilled === true ? PID : undefined),
-    becomeDeputies: () => Promise.resolve(did.push('deputies') > 0),
+    findKilledProcess: () => (faults.isKilled === true ? PID : undefined),
+    becomeDeputies: () => Promise.resolve(actions.push('deputies') > 0),
   };
-  const plan = planMove(1, old, { pid: PID, target: 3, move: 40 });
+  const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });
   const target = { id: 3, name: 'n3', address: '', port: 0 };
-  const move = new UnitMove(agent, originals, plan, new RunningUnit(agent, plan), target, old, {
-    limitRunnable: 0,
-    mode: '',
-    nodeFiles: false,
-    nodeNetwork: false,
-  });
-  const end = await move.run().then(
+  const move = new TreeMigration(
+    agent,
+    originals,
+    plan,
+    new RunningTreeSource(agent, plan),
+    target,
+    oldRecord,
+    {
+      limitRunnable: 0,
+      mode: '',
+      nodeFiles: false,
+      nodeNetwork: false,
+    },
+  );
+  const outcome = await move.run().then(
     ({ node }) => `runs on ${node}`,
     (error: unknown) => (error as Error).message,
   );
-  return { did, end };
+  return { actions, outcome };
 }
 
-const FIRST = ['Describe 1', 'ExpectDump 1', 'Prepare 3', 'Dump 1', 'AwaitHeld 3', 'commit', 'Go 3'];
+const FIRST_MIGRATION_CALLS = [
+  'Describe 1',
+  'ExpectDump 1',
+  'Prepare 3',
+  'Dump 1',
+  'AwaitHeld 3',
+  'commit',
+  'Go 3',
+];
 
 test('from its home a unit leaves deputies, from elsewhere nothing', async () => {
-  expect(await movesOf(undefined)).toEqual({ did: [...FIRST, 'deputies', 'join'], end: 'runs on 3' });
-  expect(await movesOf(AWAY)).toEqual({
-    did: [
+  expect(await runMigration(undefined)).toEqual({
+    actions: [...FIRST_MIGRATION_CALLS, 'deputies', 'join'],
+    outcome: 'runs on 3',
+  });
+  expect(await runMigration(REMOTE_RECORD)).toEqual({
+    actions: [
       'Describe 2',
       'ExpectDump 2',
       'Prepare 3',
@@ -156,37 +179,37 @@ test('from its home a unit leaves deputies, from elsewhere nothing', async () =>
       'Discard 2',
       'join',
     ],
-    end: 'runs on 3',
+    outcome: 'runs on 3',
   });
 });
 
 test('the changes that a job makes there count from when it runs nowhere', async () => {
-  const saved = { directory: '', version: 1, survives: true, streams: [], served: [] };
-  const { did } = await movesOf({ ...AWAY, saved });
-  expect(did.slice(4, 8)).toEqual(['Dump 2', 'AwaitHeld 3', 'mark', 'commit']);
+  const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
+  const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
+  expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitHeld 3', 'mark', 'commit']);
 });
 
 test('a target that said long ago that it holds the unit is asked again before the commit', async () => {
-  const { did } = await movesOf(undefined, { slow: 'home-restored' });
-  expect(did.slice(4, 7)).toEqual(['AwaitHeld 3', 'StillHeld 3', 'commit']);
+  const { actions } = await runMigration(undefined, { slowAt: 'home-restored' });
+  expect(actions.slice(4, 7)).toEqual(['AwaitHeld 3', 'StillHeld 3', 'commit']);
 });
 
-test.each<[string, Wrong, string]>([
-  ['the dump fails', { refused: 'Dump' }, 'no Dump'],
-  ['it cannot be restored', { refused: 'AwaitHeld' }, 'no AwaitHeld'],
-  ['the target has lost it', { refused: 'StillHeld', slow: 'home-restored' }, 'no StillHeld'],
-  ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).sentence],
-  ['the home fails', { throws: 'home-dumped' }, 'home-dumped'],
-])('when %s the target gives it up and it goes on where it was', async (_name, wrong, why) => {
-  const { did, end } = await movesOf(AWAY, wrong);
-  expect(did.slice(-3)).toEqual(['Abort 3', 'Thaw 2', 'resume']);
-  expect([did.includes('commit'), end]).toEqual([false, why]);
-  expect((await movesOf(undefined, wrong)).did.slice(-2)).toEqual(['Abort 3', 'Thaw 1']);
+test.each<[string, Faults, string]>([
+  ['the dump fails', { refusedCall: 'Dump' }, 'no Dump'],
+  ['it cannot be restored', { refusedCall: 'AwaitPaused' }, 'no AwaitHeld'],
+  ['the target has lost it', { refusedCall: 'StillPaused', slowAt: 'home-restored' }, 'no StillHeld'],
+  ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).message],
+  ['the home fails', { throwsAt: 'home-dumped' }, 'home-dumped'],
+])('when %s the target gives it up and it goes on where it was', async (_name, faults, reason) => {
+  const { actions, outcome } = await runMigration(REMOTE_RECORD, faults);
+  expect(actions.slice(-3)).toEqual(['Abort 3', 'Thaw 2', 'resume']);
+  expect([actions.includes('commit'), outcome]).toEqual([false, reason]);
+  expect((await runMigration(undefined, faults)).actions.slice(-2)).toEqual(['Abort 3', 'Thaw 1']);
 });
 
-test.each(['home-committed', 'home-done'])('nothing undoes a commit: failing at %s', async (throws) => {
-  const { did, end } = await movesOf(undefined, { throws });
-  expect([did.includes('Abort 3'), did.includes('Thaw 1'), did.at(-1), end]).toEqual([
+test.each(['home-committed', 'home-done'])('nothing undoes a commit: failing at %s', async (throwsAt) => {
+  const { actions, outcome } = await runMigration(undefined, { throwsAt });
+  expect([actions.includes('Abort 3'), actions.includes('Thaw 1'), actions.at(-1), outcome]).toEqual([
     false,
     false,
     'join',
@@ -194,22 +217,22 @@ test.each(['home-committed', 'home-done'])('nothing undoes a commit: failing at 
   ]);
 });
 
-test.each<[MoveAct | 'nothing', Wrong]>([
+test.each<[MigrationStep | 'nothing', Faults]>([
   ['nothing', {}],
-  ['describe', { refused: 'Describe' }],
-  ['prepare', { refused: 'Prepare' }],
-  ['dump', { refused: 'Dump' }],
-  ['hold', { refused: 'AwaitHeld' }],
-  ['hold-again', { refused: 'StillHeld' }],
+  ['describe', { refusedCall: 'Describe' }],
+  ['prepare', { refusedCall: 'Prepare' }],
+  ['dump', { refusedCall: 'Dump' }],
+  ['hold', { refusedCall: 'AwaitPaused' }],
+  ['hold-again', { refusedCall: 'StillPaused' }],
   ['look-home', { isKilled: true }],
-  ['commit', { refused: 'commit' }],
-])('the home does what its model does when %s fails', async (fails, wrong) => {
+  ['commit', { refusedCall: 'commit' }],
+])('the home does what its model does when %s fails', async (failingAction, faults) => {
   const expected: string[] = [];
-  let act: MoveAct | undefined = 'describe';
-  while (act !== undefined) {
-    expected.push(...CALLS[act]);
-    act = nextAct(act, { ok: act !== fails, ageMs: SLOW_MS }, SLOW_MS);
+  let action: MigrationStep | undefined = 'describe';
+  while (action !== undefined) {
+    expected.push(...CALLS_BY_ACTION[action]);
+    action = nextStep(action, { ok: action !== failingAction, ageMs: STALE_AFTER_MS }, STALE_AFTER_MS);
   }
-  const { did } = await movesOf(undefined, { ...wrong, slow: 'home-restored' });
-  expect(did.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);
+  const { actions } = await runMigration(undefined, { ...faults, slowAt: 'home-restored' });
+  expect(actions.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);
 });

@@ -1,19 +1,19 @@
 // What becomes of a held unit whose memory stops coming.
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { fillMemory } from '../../../../../agent/migration/incoming/receive-images';
+import { fetchLazyMemory } from '../../../../../agent/migration/incoming/receive-images';
 import { encodeFrame, FRAME } from '../../../../../agent/native/frames';
 import { NativeLink } from '../../../../../agent/native/native-link';
-import { Pages } from '../../../../../agent/native/pages-link';
+import { PagesLink } from '../../../../../agent/native/pages-link';
 
 // A krg-pages that says what a test wants.
 const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
 
-const MISSING = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
-const COMPLETE = encodeFrame(FRAME.complete, Buffer.alloc(17));
+const POSTCOPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
+const COMPLETE_FRAME = encodeFrame(FRAME.complete, Buffer.alloc(17));
 let server: Server;
 let worker: Socket;
-let pages: Pages;
+let pages: PagesLink;
 
 beforeEach(async () => {
   server = createServer((socket) => (worker = socket.on('error', () => undefined)));
@@ -22,27 +22,27 @@ beforeEach(async () => {
   const accepting = once(server, 'connection');
   const nativeSockets = { open: () => accepting.then(() => link) } as never;
   const link = new NativeLink(connect(PATH));
-  pages = (await Pages.find({ nativeSockets }, 'fetch', '')) as Pages;
-  await says(FRAME.linked);
+  pages = (await PagesLink.find({ nativeSockets }, 'fetch', '')) as PagesLink;
+  await sendFrame(FRAME.connected);
 });
 
 afterEach(() => {
   jest.useRealTimers();
-  pages.leave();
+  pages.detach();
   worker.destroy();
   server.close();
 });
 
-async function says(type: number): Promise<void> {
-  const heard = once(pages as never, 'changed');
+async function sendFrame(type: number): Promise<void> {
+  const changed = once(pages as never, 'changed');
   worker.write(encodeFrame(type));
-  await heard;
+  await changed;
 }
 
-const fill = (): Promise<void> => fillMemory(pages, MISSING);
+const fill = (): Promise<void> => fetchLazyMemory(pages, POSTCOPY_PLAN);
 
 test('a held unit is given up when the connection for its memory stays broken', async () => {
-  await says(FRAME.broken);
+  await sendFrame(FRAME.disconnected);
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   const filled = expect(fill()).rejects.toThrow(
     'the connection for its memory broke and was not made again within 10 s',
@@ -54,10 +54,10 @@ test('a held unit is given up when the connection for its memory stays broken', 
 });
 
 test('one that is made again is waited for, and what ends the waiting is the last page', async () => {
-  await says(FRAME.broken);
+  await sendFrame(FRAME.disconnected);
   const filled = fill();
-  await says(FRAME.linked);
-  worker.write(COMPLETE);
+  await sendFrame(FRAME.connected);
+  worker.write(COMPLETE_FRAME);
   await expect(filled).resolves.toBeUndefined();
 });
 

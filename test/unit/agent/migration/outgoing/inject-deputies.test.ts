@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Cgroups } from '../../../../../agent/linux/cgroups';
 import { readStat } from '../../../../../agent/linux/proc/proc';
-import { FrozenUnits } from '../../../../../agent/migration/outgoing/frozen-units';
+import { FrozenTrees } from '../../../../../agent/migration/outgoing/frozen-units';
 import {
-  channelsVariable,
+  formatChannelsVariable,
   injectArguments,
   injectDeputies,
 } from '../../../../../agent/migration/outgoing/inject-deputies';
 import { NativeSockets } from '../../../../../agent/native/native-sockets';
-import type { Machine } from '../../../../../agent/units/machine';
+import type { AgentContext } from '../../../../../agent/units/machine';
 import type { ChannelPlan } from '../../../../../agent/native/channel';
 
 test('each deputy keeps the channels of its own descriptors and looks like the original in ps', () => {
@@ -28,20 +28,20 @@ test('each deputy keeps the channels of its own descriptors and looks like the o
     shared: id === 2,
   });
   const channels = [channel(0, 65602), channel(1, 65603), channel(2, 65603)];
-  expect(channelsVariable(channels, 65603)).toBe('1:pipe:out:2,2:pipe:out:3:s');
+  expect(formatChannelsVariable(channels, 65603)).toBe('1:pipe:out:2,2:pipe:out:3:s');
   const member = {
     pid: 65602,
-    hostPid: 65602,
+    outerPid: 65602,
     comm: 'a (b) c',
     args: ['awk', '1'],
-    seen: [2, 15],
+    dumpedSignals: [2, 15],
     wasStopped: true,
-    kept: [3, 9],
-    own: ['IPC' as const],
+    keptFds: [3, 9],
+    privateResources: ['IPC' as const],
   };
   const deputy = { program: '/n/krg-deputy', address: 'krg-deputy-1' };
   expect(
-    injectArguments(member, { procs: '/c/cgroup.procs', stay: '/d/cgroup.procs' }, deputy, channels),
+    injectArguments(member, { procs: '/c/cgroup.procs', finalProcs: '/d/cgroup.procs' }, deputy, channels),
   ).toEqual([
     '--pid',
     '65602',
@@ -75,40 +75,42 @@ test('each deputy keeps the channels of its own descriptors and looks like the o
 test('who holds the memory of a member is known to the next agent', async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'krg-inject-'));
   const original = spawn('sleep', ['60']);
-  const hostPid = original.pid ?? 0;
+  const outerPid = original.pid ?? 0;
   try {
     // what it injects into is no original any more, and its holder is this test
     writeFileSync(join(scratch, 'injector'), `#!/bin/sh\nkill -9 $2; echo ${process.pid}\n`, { mode: 0o755 });
     const cgroups = {
       path: (name: string) => join(scratch, name),
       make: () => undefined,
-      isUsers: () => false,
-      isHeld: () => false,
+      isUserControlled: () => false,
+      isFrozenOrUnderFrozen: () => false,
     } as unknown as Cgroups;
     const paths = { run: scratch, state: scratch };
-    const frozen = new FrozenUnits(paths, cgroups);
-    const member = { pid: 7, hostPid, startTicks: readStat(hostPid)?.startTicks ?? 0, comm: 'sleep' };
-    const unit = frozen.begin({
+    const frozen = new FrozenTrees(paths, cgroups);
+    const member = { pid: 7, outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, comm: 'sleep' };
+    const tree = frozen.register({
       pid: 7,
       comm: 'sleep',
-      incarnation: 0,
-      move: 1,
+      generation: 0,
+      migrationId: 1,
       target: 2,
-      native: true,
-      members: [{ ...member, args: [], seen: [], kept: [], own: [], isLazy: true }],
+      isOriginal: true,
+      processes: [
+        { ...member, args: [], dumpedSignals: [], keptFds: [], privateResources: [], isLazy: true },
+      ],
       channels: [],
       data: { id: '', target: 2, port: 0, token: '' },
-      follows: true,
+      isPostcopy: true,
       origins: {},
     });
     const failpoints = { command: () => [join(scratch, 'injector')] };
     const nativeSockets = new NativeSockets(scratch, scratch);
-    const agent = { cgroups, nativeDirectory: scratch, nativeSockets, failpoints } as unknown as Machine;
-    expect(await injectDeputies(agent, frozen, unit, true)).toBeUndefined();
-    const next = new FrozenUnits(paths, cgroups);
-    next.adopt();
+    const agent = { cgroups, nativeDirectory: scratch, nativeSockets, failpoints } as unknown as AgentContext;
+    expect(await injectDeputies(agent, frozen, tree, true)).toBeUndefined();
+    const restarted = new FrozenTrees(paths, cgroups);
+    restarted.adopt();
     const startTicks = readStat(process.pid)?.startTicks;
-    expect(next.get(7)?.record.keepers).toEqual([{ pid: 7, host: process.pid, startTicks }]);
+    expect(restarted.get(7)?.record.memoryHolders).toEqual([{ pid: 7, outerPid: process.pid, startTicks }]);
   } finally {
     original.kill('SIGKILL');
     rmSync(scratch, { recursive: true });

@@ -4,29 +4,32 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Cgroups } from '../../../../../agent/linux/cgroups';
-import { FrozenUnits, type FrozenUnit } from '../../../../../agent/migration/outgoing/frozen-units';
-import { PostcopyServer, type KeptRecord } from '../../../../../agent/migration/outgoing/postcopy-server';
-import type { Pages } from '../../../../../agent/native/pages-link';
-import type { Machine } from '../../../../../agent/units/machine';
+import { FrozenTrees, type FrozenTree } from '../../../../../agent/migration/outgoing/frozen-units';
+import {
+  PostcopyServer,
+  type RetainedMemoryRecord,
+} from '../../../../../agent/migration/outgoing/postcopy-server';
+import type { PagesLink } from '../../../../../agent/native/pages-link';
+import type { AgentContext } from '../../../../../agent/units/machine';
 import { readStat } from '../../../../../agent/linux/proc/proc';
-import { homeNode, nativeRange } from '../../../../../proto';
+import { homeNode, localRange } from '../../../../../proto';
 
 const TARGET = 2;
-const PID = nativeRange(1).low;
+const PID = localRange(1).low;
 const DATA = { id: `none-${process.pid}`, target: TARGET, port: 1, token: '' };
 const scratch = mkdtempSync(join(tmpdir(), 'krg-test-'));
 let cleared: string[];
-let frozen: FrozenUnits;
+let frozen: FrozenTrees;
 let postcopyServer: PostcopyServer;
 
 beforeEach(() => {
   cleared = [];
   const cgroups = {
     path: (name: string) => join(scratch, name),
-    membersBelow: () => [],
-    clear: (name: string) => void cleared.push(name),
+    pidsBelow: () => [],
+    killAndRemove: (name: string) => void cleared.push(name),
   } as unknown as Cgroups;
-  frozen = new FrozenUnits({ run: scratch, state: scratch }, cgroups);
+  frozen = new FrozenTrees({ run: scratch, state: scratch }, cgroups);
   postcopyServer = new PostcopyServer(
     {
       config: { paths: { state: scratch } },
@@ -37,15 +40,15 @@ beforeEach(() => {
         nodes: [{ id: TARGET, address: '127.0.0.1' }],
         name: String,
       },
-      awayUnits: { locate: () => ({ node: TARGET, incarnation: 1, moving: false }) },
-      bodies: { get: () => undefined, forget: () => undefined, leaveShim: () => undefined },
-      bandwidth: { note: () => undefined },
-      files: { forgetLocks: () => Promise.resolve() },
+      remoteTrees: { locate: () => ({ node: TARGET, generation: 1, migrating: false }) },
+      guests: { get: () => undefined, forget: () => undefined, dismissShim: () => undefined },
+      bandwidth: { record: () => undefined },
+      files: { clearRobustLists: () => Promise.resolve() },
       cgroups,
       journal: { add: () => undefined },
-      table: { setKept: () => undefined },
+      table: { setMemoryHolders: () => undefined },
       log: { error: () => undefined },
-    } as unknown as Machine,
+    } as unknown as AgentContext,
     frozen,
   );
 });
@@ -53,31 +56,35 @@ beforeEach(() => {
 afterAll(() => rmSync(scratch, { recursive: true }));
 
 test('a krg-pages that does not start is tried again three times before the memory is given up', async () => {
-  const tries = join(scratch, 'tries');
+  const attemptsFile = join(scratch, 'tries');
   writeFileSync(
     join(scratch, 'krg-pages'),
-    `#!/bin/sh\necho one >>${tries}\necho there is one already >&2\nexit 1\n`,
+    `#!/bin/sh\necho one >>${attemptsFile}\necho there is one already >&2\nexit 1\n`,
     { mode: 0o755 },
   );
-  const keeper = { pid: PID, host: process.pid, startTicks: readStat(process.pid)?.startTicks ?? 0 };
-  const record: KeptRecord = {
+  const memoryHolder = {
+    pid: PID,
+    outerPid: process.pid,
+    startTicks: readStat(process.pid)?.startTicks ?? 0,
+  };
+  const record: RetainedMemoryRecord = {
     pid: PID,
     comm: 'lazy',
-    incarnation: 0,
+    generation: 0,
     cgroup: 'none',
-    native: true,
-    broughtBy: 0,
+    isOriginal: true,
+    arrivalMigrationId: 0,
     data: DATA,
-    keepers: [keeper],
+    memoryHolders: [memoryHolder],
   };
   writeFileSync(join(scratch, 'following', `${PID}.json`), JSON.stringify(record));
   await postcopyServer.adopt();
-  for (let tried = 1; tried <= 3; tried++) {
+  for (let attempt = 1; attempt <= 3; attempt++) {
     await postcopyServer.check();
-    expect([postcopyServer.get(PID), cleared, readFileSync(tries, 'utf8')]).toEqual([
+    expect([postcopyServer.get(PID), cleared, readFileSync(attemptsFile, 'utf8')]).toEqual([
       record,
       [],
-      'one\n'.repeat(tried),
+      'one\n'.repeat(attempt),
     ]);
   }
   await postcopyServer.check();
@@ -88,24 +95,24 @@ test('a krg-pages that does not start is tried again three times before the memo
   ]);
 });
 
-function freezeBody(): FrozenUnit {
-  return frozen.begin({
+function freezeGuest(): FrozenTree {
+  return frozen.register({
     pid: PID,
     comm: 'lazy',
-    incarnation: 3,
-    move: 1,
+    generation: 3,
+    migrationId: 1,
     target: TARGET,
-    native: false,
-    members: [],
+    isOriginal: false,
+    processes: [],
     channels: [],
     data: DATA,
-    follows: true,
+    isPostcopy: true,
     origins: {},
   });
 }
 
 test('while a unit is frozen its memory is there for the target, though nobody has said that it was committed', () => {
-  freezeBody();
+  freezeGuest();
   expect([postcopyServer.isNeeded(PID, 3), postcopyServer.isNeeded(PID, 1)]).toEqual([true, false]);
   expect([postcopyServer.isServing, postcopyServer.targetOf(PID)]).toEqual([true, TARGET]);
 });
@@ -113,9 +120,9 @@ test('while a unit is frozen its memory is there for the target, though nobody h
 test('the data connection of a frozen unit ends when the memory that was taken over is across, and not before', async () => {
   const end = jest.fn();
   const pages = Object.assign(new EventEmitter(), { completion: undefined as object | undefined, end });
-  const unit = freezeBody();
-  unit.pages = pages as unknown as Pages;
-  await postcopyServer.takeOver(unit, []);
+  const tree = freezeGuest();
+  tree.pages = pages as unknown as PagesLink;
+  await postcopyServer.takeOver(tree, []);
   expect([frozen.get(PID), postcopyServer.isNeeded(PID, 3), end.mock.calls.length]).toEqual([
     undefined,
     true,
@@ -123,6 +130,6 @@ test('the data connection of a frozen unit ends when the memory that was taken o
   ]);
   pages.completion = { bytes: 1, ms: 1 };
   pages.emit('changed');
-  await postcopyServer.gone(PID, 1000);
+  await postcopyServer.waitUntilReleased(PID, 1000);
   expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`bodies/${PID}.3`]]);
 });
