@@ -1,12 +1,12 @@
-// Which tests exist and how long each may take. `jest test/unit`, `test/sim`, `test/host`, `test/cluster`
-// and `test/hostile` pick a folder.
+// Which tests exist and how long each may take. `jest test/unit`, `test/sim`, `test/integration`, `test/cluster`
+// and `test/security` pick a folder.
 
 require('./scripts/jest/python.cjs');
 
 const millisecondsPerTest = {
   unit: 20_000, // pure code and tiny fakes take milliseconds; this only ends what hangs
   sim: 60_000, // thousands of simulated nodes in one process
-  host: 120_000, // real namespaces, cgroups and CRIU; the machine may be busy
+  integration: 120_000, // real namespaces, cgroups and CRIU; the machine may be busy
   cluster: 120_000, // a whole lab has to start and stop
 };
 
@@ -20,7 +20,7 @@ const project = (name, testMatch, more = {}) => ({
   roots: ['<rootDir>/test'],
   globals: { krgTestTimeoutMs: millisecondsPerTest[name] },
   setupFilesAfterEnv: setUp,
-  moduleNameMapper: { '^./client-bundle$': '<rootDir>/cli/client' }, // which the build makes of it
+  moduleNameMapper: { '^./client-bundle$': '<rootDir>/cli/standalone/client' }, // which the build makes of it
   transform: {
     '^.+\\.ts$': [
       '@swc/jest',
@@ -42,8 +42,8 @@ module.exports = {
   projects: [
     project('unit', ['<rootDir>/test/*.test.ts', '<rootDir>/test/unit/**/*.test.ts']),
     project('sim', ['<rootDir>/test/sim/**/*.test.ts']),
-    project('host', ['<rootDir>/test/host/**/*.test.ts']),
-    project('cluster', ['<rootDir>/test/{cluster,hostile,machines}/**/*.test.ts'], {
+    project('integration', ['<rootDir>/test/integration/**/*.test.ts']),
+    project('cluster', ['<rootDir>/test/{cluster,security,machines}/**/*.test.ts'], {
       testEnvironment: '<rootDir>/scripts/jest/cluster-environment.cjs',
     }),
   ],

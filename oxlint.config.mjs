@@ -1,9 +1,17 @@
-// The rules a machine can check. The fences between the parts are here, those between their folders in scripts/lint/floors.mjs; each message says where the thing belongs instead.
+// The rules a machine can check. The fences between the parts are here, those between their folders in scripts/lint/layers.mjs; each message says where the thing belongs instead.
 import { builtinModules } from 'node:module';
-import { layerRestrictions } from './scripts/lint/floors.mjs';
+import { layerRestrictions } from './scripts/lint/layers.mjs';
 
-const product = ['proto', 'text', 'scheduler', 'task', 'agent', 'commands', 'cli', 'lab', 'web'];
-const pure = ['proto', 'text', 'scheduler'];
+const product = ['proto', 'scheduler', 'task', 'agent', 'cli', 'lab', 'web'];
+// These folders make decisions, and the simulator runs them without an agent.
+const decisions = [
+  'scheduler',
+  'agent/cluster/swim',
+  'agent/migration/protocol',
+  'agent/migration/policy',
+  'agent/checkpoint/policy',
+];
+const pure = ['proto', 'cli/format', ...decisions];
 const typescriptIn = (folders) => folders.map((folder) => `${folder}/**/*.ts`);
 
 /** `folder` may not import from `others`; `except` names what may be imported all the same. */
@@ -19,70 +27,62 @@ const fences = [
   ...layerRestrictions,
   ...fence(
     'proto',
-    ['text', 'scheduler', 'task', 'agent', 'commands', 'cli', 'lab'],
-    'the nouns know nobody. Move what both need into proto/.',
+    ['scheduler', 'task', 'agent', 'cli', 'lab'],
+    'proto/ is the lowest layer. Move the shared definition into proto/.',
   ),
   ...fence(
-    'text',
-    ['scheduler', 'task', 'agent', 'commands', 'cli', 'lab'],
-    'messages become text without asking anybody. Pass in what is needed, or move the noun into proto/.',
+    'cli/format',
+    ['task'],
+    'formatters only turn values into text. Pass the value in, or move the definition into proto/.',
   ),
-  ...fence(
-    'scheduler',
-    ['text', 'task', 'agent', 'commands', 'cli', 'lab'],
-    'decisions get everything as arguments. Pass it in, or move the noun into proto/.',
+  ...decisions.flatMap((folder) =>
+    fence(
+      folder,
+      ['task', 'agent', 'cli', 'lab'],
+      'decisions receive all input as arguments. Pass the value in, or move the definition into proto/.',
+      folder === 'scheduler' ? [] : decisions,
+    ),
   ),
   ...fence(
     'task',
-    ['scheduler', 'agent', 'commands', 'cli', 'lab'],
-    'a task knows no agent, so that it runs on any machine with Node.js. Let the agent speak to its runner (task/runner.ts).',
+    ['scheduler', 'agent', 'cli/in-agent', 'cli/standalone', 'lab'],
+    'a task must run without an agent. Let the agent send a message to the runner (task/runner.ts).',
   ),
   ...fence(
-    'commands',
-    ['scheduler', 'task', 'agent', 'cli', 'lab'],
-    'an agent runs them for anybody. Ask the agent with an RPC, and for what takes a process `terminal.ownProcess()`.',
+    'cli/in-agent',
+    ['task'],
+    'the agent runs these commands for any user. Use an RPC, or a standalone feature (cli/in-agent/command.ts).',
   ),
   ...fence(
     'agent',
-    ['cli', 'lab'],
-    'the hands serve the face and the lab, not the other way. Move what both need into proto/.',
+    ['cli/standalone', 'lab'],
+    'these are clients of the agent. Move the shared definition into proto/.',
   ),
+  ...fence('cli', ['scheduler', 'agent', 'lab'], 'commands reach the agent only through RPCs. Add an RPC.'),
+  ...fence('cli', ['task'], 'commands bundle tasks but never run them. Add an RPC.', ['task/bundle']),
   ...fence(
-    'cli',
-    ['scheduler', 'agent', 'lab'],
-    'the face talks to the local agent through proto/ only. Ask the agent with an RPC.',
+    'lab',
+    ['scheduler', 'task', 'cli/in-agent', 'cli/standalone'],
+    'the lab must use krg as a user would. Run the command instead.',
   ),
-  ...fence('cli', ['task'], 'the face makes bundles of programs and runs none. Ask the agent with an RPC.', [
-    'task/bundle',
+  ...fence('lab', ['agent'], 'the lab needs only the configuration and certificates. Add an RPC.', [
+    'agent/platform/config',
+    'agent/cluster/rpc/certificates',
   ]),
-  ...fence(
-    'lab',
-    ['scheduler', 'task', 'commands', 'cli'],
-    'the lab starts the same programs a user would. Run the program instead.',
-  ),
-  ...fence(
-    'lab',
-    ['agent'],
-    'the lab uses only agent/config and agent/certificates. Ask the agent with an RPC.',
-    ['agent/config', 'agent/cluster/certificates'],
-  ),
   ...fence(
     'web',
     ['scheduler', 'task', 'agent'],
-    'the page asks the local agent as whoever started it. Ask the agent with an RPC.',
+    'krgview reaches the agent only through RPCs, as the user who started krgview. Add an RPC.',
   ),
   ...product
     .filter((folder) => folder !== 'web')
-    .flatMap((folder) =>
-      // Completion is made of the options of all commands.
-      fence(folder, ['web'], 'all of krg works without a browser. Start krgview instead.', ['web/krgview']),
-    ),
+    .flatMap((folder) => fence(folder, ['web'], 'krg must work without a browser. Start krgview instead.')),
   ...product.flatMap((folder) =>
-    fence(folder, ['test', 'bench'], 'the product does not need its tests. Move it into the product.'),
+    fence(folder, ['test', 'bench'], 'tests and benchmarks are not shipped. Move the code into the product.'),
   ),
 ];
 
-const impure = 'proto/, text/ and scheduler/ are pure: no I/O, no clock, no randomness. ';
+const impure = 'This code must be pure: no I/O, no clock, no randomness. ';
 const takeArgument = `${impure}Take \`now\` or \`rng\` as an argument, return what is to be done, and let the caller do it.`;
 const impurePackages = ['@grpc/grpc-js', 'commander', 'pino', 'systeminformation'];
 
@@ -91,7 +91,7 @@ const protoTypesAlone = {
   regex: '^(\\.\\./)+proto(/index)?$',
   allowTypeImports: true,
   message:
-    'proto/index.ts costs 30 ms at each start; take types alone from there (`import type`). Take values from the file that defines them, such as proto/errors, proto/node-list or proto/move-mode.',
+    'proto/index.ts costs 30 ms at each start; take types alone from there (`import type`). Take values from the file that defines them, such as proto/errors, proto/node-list or proto/migration-mode.',
 };
 const restrictImports = (patterns, paths = []) => ({
   'no-restricted-imports': ['error', { paths, patterns }],
@@ -104,7 +104,7 @@ const impureModules = [
 ];
 
 const takeProcess =
-  'commands/ run within the agent too. What takes a process goes through `terminal.ownProcess()` (commands/command.ts).';
+  'cli/in-agent/ runs within the agent too. What takes a process goes through `terminal.ownProcess()` (cli/in-agent/command.ts).';
 
 const purity = {
   ...restrictImports([impureNodeModule], impureModules),
@@ -142,31 +142,34 @@ const noWaiting = {
 
 // Root that looks at a user's file by name can be led elsewhere, or made to wait for ever.
 const askOfFiles =
-  'these folders serve users: ask agent/native/user-files.ts, which looks with their rights and never waits. What is in directories of root alone is read below (daemon/, linux/proc/), or by a file that is named in onRootsOwnFiles.';
+  'these folders serve users: ask agent/platform/native/user-files.ts, which looks with their rights and never waits. What is in directories of root alone is read below (daemon/, linux/proc/), or by a file that is named in onRootsOwnFiles.';
 const servingUsers = [
-  ...['preflight', 'remote-exec', 'processes', 'units', 'balancing', 'services', 'native'],
-  ...['tasks', 'migration', 'checkpoint', 'procfs'],
+  'platform/native',
+  ...['trees', 'tasks', 'preflight', 'common', 'source', 'target', 'home', 'recovery'].map(
+    (folder) => `migration/${folder}`,
+  ),
+  ...['scheduling/balancing', 'scheduling/remote-exec', 'api/processes', 'api/procfs', 'api/services'],
 ];
 const onRootsOwnFiles = [
   // images in the agent's own directories
-  'migration/round-transfer',
-  'migration/unit-manifest',
-  'migration/outgoing/precopy',
-  'migration/outgoing/freezer-link',
+  'migration/common/round-transfer',
+  'migration/common/tree-manifest',
+  'migration/source/precopy',
+  'migration/source/freezer-link',
   'migration/recovery/leftovers',
   // only below directories that were found to be root's alone
-  'checkpoint/root-directory',
+  'checkpoint/root-owned-directory',
   'checkpoint/restart-images',
   'checkpoint/store',
-  'checkpoint/earlier-save',
-  'checkpoint/sent-saves',
-  'checkpoint/rewritten-files',
+  'checkpoint/incremental',
+  'checkpoint/sent-checkpoints',
+  'checkpoint/read-write-files',
   'checkpoint/temporary-files',
-  'checkpoint/disk-room',
+  'checkpoint/disk-capacity',
   // of /proc, and looks whose a process is when its files are open
-  'procfs/user-namespace',
+  'api/procfs/user-namespace',
   // pipes of krg-spawn, the agent's own child
-  'native/spawner',
+  'platform/native/spawner',
 ];
 const noOwnLook = restrictImports(
   [],
@@ -241,23 +244,23 @@ const typescriptCraft = {
 
 export default {
   plugins: ['typescript', 'import'],
-  jsPlugins: ['./scripts/lint/house-rules.mjs'],
+  jsPlugins: ['./scripts/lint/custom-rules.mjs'],
   categories: { correctness: 'off' },
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
-  ignorePatterns: ['dist/', 'native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/victims/'],
+  ignorePatterns: ['dist/', 'native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/fixtures/'],
   rules: { ...craft, 'import/no-cycle': ['error', { ignoreTypes: false }], 'import/no-self-import': 'error' },
   overrides: [
     { files: ['**/*.ts', '**/*.tsx'], rules: typescriptCraft },
-    { files: typescriptIn(pure), rules: purity },
-    { files: typescriptIn(['scheduler']), rules: noWaiting },
+    { files: [...typescriptIn(pure), 'agent/platform/daemon/awake-time.ts'], rules: purity },
+    { files: typescriptIn(decisions), rules: noWaiting },
     {
-      files: typescriptIn(['text']),
+      files: typescriptIn(['cli/format']),
       rules: restrictImports([impureNodeModule, protoTypesAlone], impureModules),
     },
     {
       // Root's agent runs these with the words of any user: they may look at nothing, start nothing and wait for nothing.
-      files: typescriptIn(['commands']),
-      excludeFiles: ['commands/agent-client.ts'], // it says until when it waits
+      files: typescriptIn(['cli/in-agent']),
+      excludeFiles: ['cli/in-agent/agent-client.ts'], // it says until when it waits
       rules: {
         ...purity,
         ...restrictImports(
@@ -270,12 +273,12 @@ export default {
       },
     },
     {
-      files: typescriptIn(['cli']),
-      excludeFiles: ['cli/client.ts', 'cli/task/task-client.ts'], // they open a connection
+      files: typescriptIn(['cli/standalone']),
+      excludeFiles: ['cli/standalone/client.ts', 'cli/standalone/task/task-client.ts'], // they open a connection
       rules: restrictImports([protoTypesAlone]),
     },
     {
-      files: typescriptIn(servingUsers.map((folder) => `agent/${folder}`)),
+      files: [...typescriptIn(servingUsers.map((folder) => `agent/${folder}`)), 'agent/checkpoint/*.ts'],
       excludeFiles: onRootsOwnFiles.map((file) => `agent/${file}.ts`),
       rules: noOwnLook,
     },

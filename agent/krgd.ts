@@ -3,12 +3,12 @@
 import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { startRootAgent } from './machine-agent';
-import { LiveConfig } from './config/live-config';
-import { systemPaths, rootlessPaths } from './membership/node-files';
-import { SystemdNotify, takeServiceEnvironment } from './linux/systemd-notify';
-import { startRootlessAgent } from './user-agent';
-import { withUserPaths } from './config/config';
+import { startRootAgent } from './root-agent';
+import { LiveConfig } from './platform/config/live-config';
+import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
+import { SystemdNotify, takeServiceEnvironment } from './platform/linux/systemd-notify';
+import { startRootlessAgent } from './rootless-agent';
+import { withUserPaths } from './platform/config/config';
 
 const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // beside dist/ in the package
 

@@ -1,10 +1,14 @@
 // What makes a node's agent run: its krg.toml, its certificates, and the wait until all see each other.
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { createAuthority, issueNodeCertificate, type KeyedCertificate } from '../agent/cluster/certificates';
-import { renderConfig, type Config } from '../agent/config/config';
-import { defaults } from '../agent/config/defaults';
-import type { RequestedMode } from '../proto/move-mode';
+import {
+  createAuthority,
+  issueNodeCertificate,
+  type KeyedCertificate,
+} from '../agent/cluster/rpc/certificates';
+import { renderConfig, type Config } from '../agent/platform/config/config';
+import { defaults } from '../agent/platform/config/defaults';
+import type { RequestedMode } from '../proto/migration-mode';
 import { tailOf, writeText } from './files';
 import { criuCommand, nodeFiles, nodeLog, treeFile } from './layout';
 import { legacyLabRefusal } from './refusal';

@@ -2,7 +2,7 @@
 import { Command } from 'commander';
 import { readFileSync } from 'node:fs';
 import { readClusterSize } from '../proto/pid';
-import { parseRequestedMode, type RequestedMode } from '../proto/move-mode';
+import { parseRequestedMode, type RequestedMode } from '../proto/migration-mode';
 import { execInNode } from './exec';
 import { interruptible } from './interruption';
 import { checkLabName, treeFile } from './layout';

@@ -1,4 +1,4 @@
-// krglab exec: runs a command inside a node through krg-enter, as if it had been typed there.
+// krglab exec: runs a command inside a node through krg-lab-enter, as if it had been typed there.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -23,16 +23,18 @@ const FORWARDED_SIGNALS = [
  * Runs a command in a node; the exit status to end with: the command's own, 128 + N when signal N ended it.
  */
 export async function execInNode(lab: Lab, nodeName: string, command: readonly string[]): Promise<number> {
-  const child = spawn(treeFile('native/build/krg-enter'), enterArguments(lab, nodeName, command), {
+  const child = spawn(treeFile('native/build/krg-lab-enter'), enterArguments(lab, nodeName, command), {
     stdio: 'inherit',
     // In a session of its own it gets Ctrl-C once, from us, and not from the terminal as well. With a
-    // terminal on stdin krg-enter reads Ctrl-C as a byte, and that terminal must be its own.
+    // terminal on stdin krg-lab-enter reads Ctrl-C as a byte, and that terminal must be its own.
     detached: !isatty(0),
   });
   forwardSignals(child);
   return new Promise((resolve, reject) => {
     child.on('error', () => {
-      reject(legacyLabRefusal('failed', 'native/build/krg-enter could not be started: run "npm run build"'));
+      reject(
+        legacyLabRefusal('failed', 'native/build/krg-lab-enter could not be started: run "npm run build"'),
+      );
     });
     child.on('exit', (code, signal) => {
       resolve(code ?? 128 + (signal === null ? 0 : constants.signals[signal]));
@@ -41,7 +43,7 @@ export async function execInNode(lab: Lab, nodeName: string, command: readonly s
 }
 
 /**
- * The arguments of krg-enter for a command in a node, by default in this process's working directory, or in / where the
+ * The arguments of krg-lab-enter for a command in a node, by default in this process's working directory, or in / where the
  * node has none such.
  */
 export function enterArguments(

@@ -1,7 +1,7 @@
 // Where a lab keeps what: its folder under /run, its cgroups, and the parts of this tree it starts.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { defaults } from '../agent/config/defaults';
+import { defaults } from '../agent/platform/config/defaults';
 import { readText } from './files';
 import { legacyLabRefusal } from './refusal';
 

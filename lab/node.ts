@@ -2,7 +2,7 @@
 // network.
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { NODE_FLAGS } from '../agent/config/node-flags';
+import { NODE_FLAGS } from '../agent/platform/config/node-flags';
 import { localRange, pidMax, setClusterSize } from '../proto/pid';
 import { destroyCgroup, makeCgroup } from './cgroups';
 import { nodeEnvironment } from './environment';

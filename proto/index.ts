@@ -229,6 +229,6 @@ export * from './capabilities';
 export * from './capability-cgroup';
 export * from './capability-show';
 export * from './errors';
-export * from './move-mode';
+export * from './migration-mode';
 export * from './node-list';
 export * from './pid';

@@ -2,12 +2,18 @@
 // Time and chance are arguments, so that the simulator runs the same code.
 import { withChanges, withLoadTable, buildSelfEntry, type SchedulerState } from './state/state';
 import { handleReserveRequest } from './rules/admission';
-import { overdueRequests } from './state/questions';
+import { overdueRequests } from './state/pending-requests';
 import { findPendingRequest } from './rules/reservations';
 import { pruneBackoffs } from './state/backoff';
-import { mergeLoadTable, selectEntries, withoutNonMembers } from './gossip/board';
-import type { LoadUpdates } from './gossip/news';
-import { withArrived, withArriving, findReservation, withoutExpired, withoutSampled } from './state/bookings';
+import { mergeLoadTable, selectEntries, withoutNonMembers } from './load-exchange/load-table';
+import type { LoadUpdates } from './load-exchange/types';
+import {
+  withArrived,
+  withArriving,
+  findReservation,
+  withoutExpired,
+  withoutSampled,
+} from './state/reservation-ledger';
 import type {
   ArrivedEvent,
   ArrivingEvent,
@@ -19,18 +25,18 @@ import type {
   SampleEvent,
   SchedulerEvent,
 } from './state/events';
-import { withoutExitedProcess } from './rules/ended-processes';
+import { withoutExitedProcess } from './rules/exited-processes';
 import { evictDisallowed } from './rules/eviction';
 import { returnFileBoundGuests } from './rules/file-waits';
-import { exportAgeMs } from './policies/best-leaver';
+import { exportAgeMs } from './policies/best-candidate';
 import { runnableShareOf, processLoads } from './load/load';
-import { withMigrationFinished, withExternalMigration, expireMigrations } from './rules/moves';
+import { withMigrationFinished, withExternalMigration, expireMigrations } from './rules/migrations';
 import { withoutDecisions, andThen, type Step } from './state/step-outcome';
-import { withNextSeq, withLoadSample, withLoadChanges } from './load/own-load';
-import type { Rng } from './gossip/gossip-peers';
+import { withNextSeq, withLoadSample, withLoadChanges } from './load/local-load';
+import type { Rng } from './load-exchange/gossip-peers';
 import type { ProcessSample } from './load/samples';
 import { placeProgram, handlePlacementReply } from './rules/placement';
-import { getPolicy } from './policies/named';
+import { getPolicy } from './policies/registry';
 import { shedLoad, handleMigrationReply } from './rules/load-shedding';
 import {
   withEarlyStolenArrival,

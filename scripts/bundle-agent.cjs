@@ -10,7 +10,7 @@ const esbuild = require('esbuild');
 const root = path.dirname(__dirname);
 const agent = path.join(root, 'dist/agent');
 const { CODE } = require('../dist/agent/bundle');
-const { NODE_FLAGS } = require('../dist/agent/config/node-flags');
+const { NODE_FLAGS } = require('../dist/agent/platform/config/node-flags');
 
 // Files that look for others beside them find them from where the one file lies.
 const ownFolders = {

@@ -4,8 +4,8 @@ import { format } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import type { TaskContext } from './define';
 import type { DirectOutput } from './output';
-import { HEADER_BYTES } from './sealed';
-import type { SharedControl } from './shared';
+import { HEADER_BYTES } from './signed-checkpoint';
+import type { SharedControl } from './shared-control';
 import type { StateFormat } from './state';
 import type { FromWorker, ToWorker } from './worker-messages';
 

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { legacyRefuse, type Result } from '../proto/errors';
 import type { CheckpointReason, FromRunner, Message, ToRunner } from './messages';
-import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from './change';
-import { verifyCheckpoint, signCheckpoint, type VerifiedCheckpoint } from './sealed';
-import { SharedControl } from './shared';
+import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from './delta';
+import { verifyCheckpoint, signCheckpoint, type VerifiedCheckpoint } from './signed-checkpoint';
+import { SharedControl } from './shared-control';
 import type { FromWorker, ToWorker, WorkerTask } from './worker-messages';
 
 const POLL_INTERVAL_MS = 250; // how old what is told of progress may be

@@ -1,8 +1,8 @@
 // Takes instances with a codec out of a state before it is written, and puts them in again after it was read.
 // The state given is never changed.
 import { types } from 'node:util';
-import type { ValueClassifier, NamedCodec } from './kinds';
-import { StateError } from './survey';
+import type { ValueClassifier, NamedCodec } from './value-kinds';
+import { StateError } from './validate-state';
 
 /**
  * An instance apart from the state: the empty object that stands for it there, the name of its codec, what

@@ -3,7 +3,7 @@
 import { fstatSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { TaskExecution } from './execution';
-import { removeHugePageTunable } from './large-pages';
+import { removeHugePageTunable } from './huge-pages';
 import {
   encodeMessage,
   MessageReader,

@@ -4,7 +4,7 @@ import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process'
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
-import { withHugePages } from './large-pages';
+import { withHugePages } from './huge-pages';
 import {
   encodeMessage,
   isValidRunnerMessage,

@@ -3,8 +3,8 @@
 import { Deserializer, Serializer } from 'node:v8';
 import type { AnyCodec } from './define';
 import { restoreInstances, extractInstances, type ExtractedInstance } from './instances';
-import { ValueClassifier, resolveCodecs, type NamedCodec } from './kinds';
-import { StateError, validateState, type Fixups } from './survey';
+import { ValueClassifier, resolveCodecs, type NamedCodec } from './value-kinds';
+import { StateError, validateState, type Fixups } from './validate-state';
 
 type SerializedState = readonly [
   state: unknown,

@@ -1,6 +1,6 @@
 // What a runner and the thread in which its task runs say to each other.
 
-import type { VerifiedCheckpoint } from './sealed';
+import type { VerifiedCheckpoint } from './signed-checkpoint';
 
 /** What the main thread hands over. */
 export interface WorkerTask {

@@ -57,5 +57,5 @@ function stopLabOnExit(name: string): void {
 function startPrograms(lab: Lab): void {
   const args = enterArguments(lab, lab.nodes[0]?.name ?? '', ['sh', '-c', PROGRAMS], '/');
   const stdio = ['ignore', 'ignore', 'inherit'] as const;
-  spawn(treeFile('native/build/krg-enter'), args, { stdio: [...stdio], detached: true }).unref();
+  spawn(treeFile('native/build/krg-lab-enter'), args, { stdio: [...stdio], detached: true }).unref();
 }

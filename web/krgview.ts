@@ -2,9 +2,10 @@
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { socketPath } from '../cli/connection';
-import { newCommand, parseArguments } from '../commands/command-line';
-import { reportRefusal, type Terminal } from '../commands/command';
+import { socketPath } from '../cli/standalone/connection';
+import { krgviewCommand } from '../cli/standalone/krgview-command';
+import { parseArguments } from '../cli/in-agent/command-line';
+import { reportRefusal, type Terminal } from '../cli/in-agent/command';
 import { Interrupted, interruptible } from '../lab/interruption';
 import { LabRefusal } from '../lab/refusal';
 import { hasDisplay, openBrowser } from './browser';
@@ -22,10 +23,7 @@ const PAGE = join(__dirname, 'page');
 
 /** Serves the page until it is interrupted. Exit status 1 when that is not possible, 2 for bad arguments. */
 export async function krgview(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const command = newCommand('krgview', 'See the cluster in a browser, and move programs by hand.', terminal)
-    .option('--demo', 'start three nodes on this machine with busy programs first; they end with krgview')
-    .option('-p, --port <port>', 'port of this machine; 0: any that is free', '0')
-    .option('--no-browser', 'print the address and open nothing');
+  const command = krgviewCommand(terminal);
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const { demo = false, port, browser } = command.opts<Options>();

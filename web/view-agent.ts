@@ -1,5 +1,5 @@
 // What the page needs of the agent.
-import type { LocalAgent } from '../commands/agent-client';
+import type { LocalAgent } from '../cli/in-agent/agent-client';
 
 export type ViewAgent = Pick<
   LocalAgent,

@@ -10,20 +10,24 @@ import {
   type CheckpointRequest__Output,
   type Result,
 } from '../../proto';
-import type { AgentContext } from '../units/machine';
-import { readDiskCapacity, type DiskCapacity } from './disk-room';
+import type { AgentContext } from '../context';
+import { readDiskCapacity, type DiskCapacity } from './disk-capacity';
 import { allocateCheckpointPaths, userCheckpointBytes, removeUnfinished } from './store';
-import { checkSignalPermission } from '../native/may-signal';
-import type { NodeProcess } from '../linux/process-table';
-import { treeProcessesAtHome } from '../processes/migration-requests';
-import { toRefusalMessage } from '../cluster/peer-client';
+import { checkSignalPermission } from '../platform/native/may-signal';
+import type { NodeProcess } from '../platform/linux/process-table';
+import { treeProcessesAtHome } from '../migration/trees/processes-at-home';
+import { toRefusalMessage } from '../cluster/rpc/peer-client';
 import { legacyRefusal, failure } from '../../proto/errors';
-import { KeyedMutex } from '../daemon/keyed-mutex';
-import { diskFullReason, makePrivateDirectory, removePrivateDirectory } from '../daemon/own-directory';
-import { fetchRemoteCheckpoint, requestFileSavepoint, sendCheckpoint } from './away-saves';
-import { isJobCheckpoint, collectJobFileNames } from './rewritten-files';
-import { SentCheckpoints } from './sent-saves';
-import { CheckpointWriter, checkCapacity, type CheckpointWriterDeps } from './unit-writer';
+import { KeyedMutex } from '../platform/daemon/keyed-mutex';
+import {
+  diskFullReason,
+  makePrivateDirectory,
+  removePrivateDirectory,
+} from '../platform/daemon/private-directory';
+import { fetchRemoteCheckpoint, requestFileSavepoint, sendCheckpoint } from './remote-checkpoints';
+import { isJobCheckpoint, collectJobFileNames } from './read-write-files';
+import { SentCheckpoints } from './sent-checkpoints';
+import { CheckpointWriter, checkCapacity, type CheckpointWriterDeps } from './checkpoint-writer';
 
 const CHECKPOINT_TIMEOUT_MS = 600_000; // a disk may be slow; the program stands still for a part of it only
 

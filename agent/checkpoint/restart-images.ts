@@ -2,11 +2,11 @@
 // and names in it are good for one time only.
 import { readdirSync } from 'node:fs';
 import { ok, legacyRefuse, type Result, type UserCredentials__Output } from '../../proto';
-import { PSTREE_FIELD } from '../criu/image-families';
-import { renameGhosts } from '../criu/image-ghosts';
-import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../criu/image-format';
-import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../criu/packed-memory';
-import { prepareImagesForUser } from '../criu/user-images';
+import { PSTREE_FIELD } from '../platform/criu/image-sessions';
+import { renameGhosts } from '../platform/criu/image-ghosts';
+import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../platform/criu/image-format';
+import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../platform/criu/compressed-memory';
+import { prepareImagesForUser } from '../platform/criu/unprivileged-images';
 
 const FIRST_EXTERNAL_ID = 2; // nobody's who is restored
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;

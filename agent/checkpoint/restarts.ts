@@ -15,12 +15,15 @@ import {
   type RestartRequest__Output,
   type Result,
   type UserCredentials__Output,
+  type ListRequest__Output,
+  type NodeList,
+  type ProcessList,
 } from '../../proto';
 import { legacyRefusal } from '../../proto/errors';
-import type { AgentContext } from '../units/machine';
-import { describeDamage, findDamaged } from '../criu/checksums';
-import { verifyRootOpenedFiles } from './entrusted-files';
-import { removeCopyOnError, removeCopy } from '../criu/packed-memory';
+import type { AgentContext } from '../context';
+import { describeDamage, findDamaged } from '../platform/criu/checksums';
+import { verifyRootOpenedFiles } from './root-opened-files';
+import { removeCopyOnError, removeCopy } from '../platform/criu/compressed-memory';
 import { copyImages, highestPid } from './restart-images';
 import {
   listAllCheckpoints,
@@ -33,27 +36,30 @@ import {
   type StoredCheckpoint,
   type Manifest,
 } from './store';
-import { checkCallerMayRestart } from './user-rights';
-import type { RunClient } from '../remote-exec/run-client';
-import type { Caller } from '../native/peer-credentials';
-import type { NodeProcess } from '../linux/process-table';
-import { spawn } from '../linux/child-process';
+import { checkCallerMayRestart } from './restart-permissions';
+import type { RunClient } from '../scheduling/remote-exec/run-client';
+import type { Caller } from '../platform/native/peer-credentials';
+import type { NodeProcess } from '../platform/linux/process-table';
+import { spawn } from '../platform/linux/child-process';
 import { defaultCheckpointDirectory } from './checkpoints';
-import { criuVersion, isOlderVersion, restoreRequest } from '../criu/criu';
+import { criuVersion, isOlderVersion, restoreRequest } from '../platform/criu/criu';
 import {
   prepareInheritedFiles,
   inheritFdEntries,
   rootOpenArguments,
   type InheritedFile,
-} from '../criu/image-entrusted';
-import { ptraceRefusalReason } from '../criu/kernel-settings';
-import { NO_CONFIG_ARGUMENT, schedulingAttributeLines, userPlanLines } from '../criu/user-images';
-import { offsetsFrom } from '../linux/proc/clocks';
-import { hasPerNamespacePidMax } from '../linux/pid-cursor';
-import { readStat } from '../linux/proc/proc';
-import { userMismatchReason } from '../linux/user-names';
-import type { ClusterRequests } from '../processes/cluster-requests';
-import { toRefusalMessage } from '../cluster/peer-client';
+} from '../platform/criu/image-root-opened';
+import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
+import {
+  NO_CONFIG_ARGUMENT,
+  schedulingAttributeLines,
+  userPlanLines,
+} from '../platform/criu/unprivileged-images';
+import { offsetsFrom } from '../platform/linux/proc/clocks';
+import { hasPerNamespacePidMax } from '../platform/linux/pid-cursor';
+import { readStat } from '../platform/linux/proc/proc';
+import { userMismatchReason } from '../platform/linux/user-names';
+import { toRefusalMessage } from '../cluster/rpc/peer-client';
 
 const CALLER_FD = 3; // descriptor of the connection to whoever has asked
 const FIRST_DESCRIPTOR = 200; // as the shim has it: out of the way of CRIU's own
@@ -67,6 +73,12 @@ export interface PreparedRestart {
   readonly args: readonly string[];
 }
 
+/** Lists the processes and nodes of the whole cluster. */
+interface ClusterListing {
+  clusterProcesses(request: ListRequest__Output): Promise<ProcessList>;
+  nodes(): NodeList;
+}
+
 export class Restarts {
   /** Users for whom a copy is there: each has one at a time, since he can stop the CRIU that reads it. */
   private readonly restartingUids = new Set<number>();
@@ -76,7 +88,7 @@ export class Restarts {
       AgentContext,
       'config' | 'peers' | 'cgroups' | 'failpoints' | 'files' | 'nativeDirectory'
     >,
-    private readonly processes: Pick<ClusterRequests, 'clusterProcesses' | 'nodes'>,
+    private readonly processes: ClusterListing,
   ) {}
 
   async list(

@@ -4,15 +4,15 @@ import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ok, legacyRefuse, type Checkpoint, type Result, type UserCredentials__Output } from '../../proto';
-import type { RootOpenedFile } from '../criu/image-entrusted';
-import type { ClocksUs } from '../linux/proc/clocks';
-import type { ChannelPlan } from '../native/channel';
-import { writeChecksums } from '../criu/checksums';
-import { compressMemory, removeOldCopies } from '../criu/packed-memory';
-import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-directory';
+import type { RootOpenedFile } from '../platform/criu/image-root-opened';
+import type { ClocksUs } from '../platform/linux/proc/clocks';
+import type { ChannelPlan } from '../platform/native/channel';
+import { writeChecksums } from '../platform/criu/checksums';
+import { compressMemory, removeOldCopies } from '../platform/criu/compressed-memory';
+import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
 
 const MANIFEST_FILE = 'checkpoint.json';
-const HOME_ONLY_FILE_PATTERN = /\.zst$|^open-\d+$|^(rewritten|temporary)$/; // packed-memory.ts, native/files/keep.c, and below
+const HOME_ONLY_FILE_PATTERN = /\.zst$|^open-\d+$|^(rewritten|temporary)$/; // packed-memory.ts, native/user-files/file-backups.c, and below
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
 /** The directory in a job's save with copies of what it reads and writes (rewritten-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';

@@ -3,11 +3,11 @@
 import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ok, legacyRefuse, type Result } from '../../proto';
-import type { FileUser } from '../linux/proc/user-rights';
-import type { NodeProcess } from '../linux/process-table';
-import { formatUserArg } from '../migration/home/open-files';
-import type { AgentContext } from '../units/machine';
-import type { DiskCapacity } from './disk-room';
+import type { FileUser } from '../platform/linux/proc/credentials';
+import type { NodeProcess } from '../platform/linux/process-table';
+import { formatUserArg } from '../migration/home/open-file-backups';
+import type { AgentContext } from '../context';
+import type { DiskCapacity } from './disk-capacity';
 import { unsharedBytes, TEMPORARY_DIRECTORY, temporaryArchivePath, type CheckpointPaths } from './store';
 
 const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp']; // not /dev/shm: what is put there is meant to be on no disk

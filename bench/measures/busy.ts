@@ -1,12 +1,12 @@
-// The gap of a program that works all the time and has much memory (bench/victims/busy.py), beside plain CRIU.
+// The gap of a program that works all the time and has much memory (bench/fixtures/busy.py), beside plain CRIU.
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
-import type { PauseSummary } from '../report/holes';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
+import type { PauseSummary } from '../report/pauses';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
-import { DowntimeFixture } from './gap-victim';
+import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab, fixturePath } from './lab';
-import { migrateAlternating, repeatUntil, sizeSkipReason, warmUpMemory } from './moves';
+import { migrateAlternating, repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
 
 const PROGRAM = `/usr/bin/python3 ${fixturePath('busy.py')}`;
 

@@ -1,8 +1,8 @@
 // The gap of a program that writes to its memory all the time, beside the same one idle, in turns.
-import { formatSpread, spreadOf } from '../report/figures';
-import { DowntimeFixture } from './gap-victim';
+import { formatSpread, spreadOf } from '../report/format';
+import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
-import { migrateAlternating, repeatUntil, warmUpMemory } from './moves';
+import { migrateAlternating, repeatUntil, warmUpMemory } from './migrations';
 import { describeConditions, publish } from '../report/results';
 import { ratios, type Row } from '../report/rows';
 

@@ -1,6 +1,6 @@
 // What the agents' talk about loads and life costs, with three nodes: while all idle, and while one is busy
 // and news are in a hurry.
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { BenchLab } from './lab';
 import { measureAgentCost, type AgentCost } from './agent-cost';
 import { describeConditions, publish } from '../report/results';

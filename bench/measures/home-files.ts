@@ -1,10 +1,10 @@
 // What programs away pay for having their home's files: the same work on n1, whose disk it is, and on n2, which has
 // another; without a wire between them and with one. And how much longer they stand still in a move.
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { formatDifference, type Row, type Target } from '../report/rows';
 import { BenchLab, pollUntil, fixturePath } from './lab';
-import { repeatUntil } from './moves';
+import { repeatUntil } from './migrations';
 
 const WORK_DIR = '/root/home-files';
 const FILE_COUNT = 100_000;

@@ -1,6 +1,6 @@
 // What an agent costs that has nothing to do, in a cluster of three, beside a Node.js that only wakes up.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { ROUNDS, type Row } from '../report/rows';
 import { measureAgentCost, measureProcessCost, type AgentCost } from './agent-cost';

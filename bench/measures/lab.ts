@@ -13,9 +13,9 @@ const TIMEOUT_MS = 600_000;
 const POLL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 20;
 
-/** A file of bench/victims. All nodes have krg's own files, also those with a disk of their own. */
+/** A file of bench/fixtures. All nodes have krg's own files, also those with a disk of their own. */
 export function fixturePath(name: string): string {
-  return join(REPO_ROOT, 'bench', 'victims', name);
+  return join(REPO_ROOT, 'bench', 'fixtures', name);
 }
 
 export class BenchLab {
@@ -44,7 +44,7 @@ export class BenchLab {
     });
   }
 
-  /** Compiles one of bench/victims, with `flags`, and returns the program's path. */
+  /** Compiles one of bench/fixtures, with `flags`, and returns the program's path. */
   compile(name: string, ...flags: readonly string[]): string {
     const program = join(this.directory, [name, ...flags].join(''));
     execFileSync('gcc', [

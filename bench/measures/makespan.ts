@@ -1,7 +1,7 @@
 // Makespan of the demo's six loops on two nodes with a CPU and a disk each: started on n1 and balanced, beside
 // all on one node, and beside three started on each by hand, which is what the two CPUs are worth.
 import { calibrate, expectedOutput, loopProgram, LOOPS } from '../../lab/demo/loops';
-import { formatNumber, spreadOf, formatTable } from '../report/figures';
+import { formatNumber, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { ratios, type Row } from '../report/rows';
 import { BenchLab } from './lab';

@@ -1,9 +1,9 @@
 // What krg costs besides the gap: running elsewhere, and emptying a node.
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { BenchLab } from './lab';
-import { repeatUntil } from './moves';
-import { measureGuestSpeed } from './overhead-body';
-import { measureDrainTimes, type DrainTimes } from './overhead-empty';
+import { repeatUntil } from './migrations';
+import { measureGuestSpeed } from './overhead-guest';
+import { measureDrainTimes, type DrainTimes } from './overhead-drain';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 

@@ -1,7 +1,7 @@
 // What it costs to look at the whole cluster: krgps -ef beside a plain ps -ef over as many processes of one
 // machine, in turns; top and pstree, too.
 import { spawn, type ChildProcess } from 'node:child_process';
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab } from './lab';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';

@@ -2,7 +2,7 @@
 // TLS socket that does the same, and a `cat` that was not moved.
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab, pollUntil } from './lab';
 import { describeConditions, publish } from '../report/results';
 import { ROUNDS, type Row } from '../report/rows';

@@ -2,7 +2,7 @@
 // project on one node and, in the same lab, on two.
 import { join } from 'node:path';
 import { fetchDebianSource } from '../peers/debian-source';
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { BenchLab, pollUntil } from './lab';
 import { describeConditions, publish } from '../report/results';
 import { formatFailure, type Baseline, type Row } from '../report/rows';

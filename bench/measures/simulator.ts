@@ -1,5 +1,5 @@
 // What a simulated minute of 10,000 nodes costs, beside one of 1,000.
-import { spreadOf, type Spread } from '../report/figures';
+import { spreadOf, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { speedCells } from '../scheduler/speed';

@@ -1,10 +1,10 @@
 // The move of a small program: how long `migrate` takes and for how long the program stands still, on idle
 // nodes and on busy ones; beside it plain CRIU.
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
-import { spreadOf } from '../report/figures';
+import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
-import { DowntimeFixture } from './gap-victim';
+import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
 import { timeCommand } from './start-times';
 

@@ -1,9 +1,9 @@
 // What crosses the wire of a program most of whose memory is zeros, over what it has resident; beside it what
 // plain CRIU writes.
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
-import { DowntimeFixture } from './gap-victim';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
+import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
-import { migrateAlternating, repeatUntil } from './moves';
+import { migrateAlternating, repeatUntil } from './migrations';
 import { criuCommandOf, imageBytes } from '../peers/plain-criu';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';

@@ -1,10 +1,10 @@
 // Longest later stall: while the memory of a moved program follows, how long one touch of it takes at worst.
 // Sequentially and at random.
-import { formatSpread, spreadOf } from '../report/figures';
-import { DowntimeFixture } from './gap-victim';
-import type { PauseSummary } from '../report/holes';
+import { formatSpread, spreadOf } from '../report/format';
+import { DowntimeFixture } from './downtime-fixture';
+import type { PauseSummary } from '../report/pauses';
 import { BenchLab } from './lab';
-import { migrateAlternating, repeatUntil, warmUpMemory } from './moves';
+import { migrateAlternating, repeatUntil, warmUpMemory } from './migrations';
 import { describeConditions, publish } from '../report/results';
 import type { Baseline, Row } from '../report/rows';
 

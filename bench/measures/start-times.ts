@@ -1,4 +1,4 @@
-// How long commands take in n1, from before the fork to after the wait (bench/victims/spawn.c).
+// How long commands take in n1, from before the fork to after the wait (bench/fixtures/spawn.c).
 import type { BenchLab } from './lab';
 
 const COUNT = 50;

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { bundleTask, type Bundle } from '../../task/bundle';
 import type { FromRunner } from '../../task/messages';
 import { TaskRunner } from '../../task/runner';
-import { verifyCheckpoint } from '../../task/sealed';
-import { formatTable } from '../report/figures';
+import { verifyCheckpoint } from '../../task/signed-checkpoint';
+import { formatTable } from '../report/format';
 
-const TASK = join(__dirname, '../../../test/victims/tasks/wide.ts');
+const TASK = join(__dirname, '../../../test/fixtures/tasks/wide.ts');
 const key = Buffer.alloc(32, 1);
 
 interface StopResult {

@@ -1,12 +1,18 @@
 // What tasks cost: asking ctx.due() in a loop, writing and reading states, and whether each Node.js there is
 // reads what the others write.
-import { SharedControl } from '../../task/shared';
-import { HEADER_BYTES, deriveKey, verifyCheckpoint, readState, signCheckpoint } from '../../task/sealed';
+import { SharedControl } from '../../task/shared-control';
+import {
+  HEADER_BYTES,
+  deriveKey,
+  verifyCheckpoint,
+  readState,
+  signCheckpoint,
+} from '../../task/signed-checkpoint';
 import { StateFormat } from '../../task/state';
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
-import { taskMigrationTargetRows, measureTaskMigrations } from './task-hops';
+import { taskMigrationTargetRows, measureTaskMigrations } from './task-migrations';
 import { versionsTable } from './task-versions';
 
 const CALL_COUNT = 50_000_000;

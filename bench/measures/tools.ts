@@ -1,6 +1,6 @@
 // What people type many times a day, from Enter to the prompt: tools that only ask, and programs that krgrun
 // begins, each beside what one machine has for it.
-import { spreadOf } from '../report/figures';
+import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { BenchLab } from './lab';

@@ -1,10 +1,10 @@
 // The whole transfer: 1 GiB from the request until the source has given its memory up, over what one TLS
 // socket carries in the same round.
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
-import { DowntimeFixture } from './gap-victim';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
+import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
 import { TlsLinks } from '../peers/links';
-import { migrateAlternating, repeatUntil, warmUpMemory } from './moves';
+import { migrateAlternating, repeatUntil, warmUpMemory } from './migrations';
 import { describeConditions, publish } from '../report/results';
 import { ratios, type Row } from '../report/rows';
 

@@ -2,9 +2,9 @@
 import type { Page } from 'playwright-core';
 import { join } from 'node:path';
 import { skipReason, openBrowser } from '../../test/view/browser';
-import { FakeCluster } from '../../test/view/made-up-cluster';
+import { FakeCluster } from '../../test/view/fake-cluster';
 import { ViewServer } from '../../web/server/view-server';
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 

@@ -1,6 +1,6 @@
 // What it costs the agents that somebody watches the cluster all day, and that nobody does.
-import { connect } from '../../cli/client';
-import { formatSpread, spreadOf, formatTable, type Spread } from '../report/figures';
+import { connect } from '../../cli/standalone/client';
+import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { BenchLab, pollUntil } from './lab';

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createInterface, type Interface } from 'node:readline';
 import { join } from 'node:path';
-import { DowntimeFixture, fixtureArguments, type MemoryProfile } from '../measures/gap-victim';
+import { DowntimeFixture, fixtureArguments, type MemoryProfile } from '../measures/downtime-fixture';
 import type { BenchLab } from '../measures/lab';
 
 const SESSION = join(__dirname, '../../../bench/peers/podman-session.sh');

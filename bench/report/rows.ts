@@ -1,6 +1,6 @@
 // The rows of the one table: what was measured, what it should be, whether it is, and what stands beside it.
 // Pure.
-import { formatNumber, formatSpread, formatTable, type Spread } from './figures';
+import { formatNumber, formatSpread, formatTable, type Spread } from './format';
 
 /** Fewer rounds than this make no median; the verdict says how many there were. */
 export const ROUNDS = 7;

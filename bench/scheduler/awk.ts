@@ -2,7 +2,7 @@
 // the bound, and when they are level.
 import type { ClusterWatch } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
-import { awk } from '../../test/sim/workloads/catalogue';
+import { awk } from '../../test/sim/workloads/catalog';
 import { lowerBoundMs } from '../../test/sim/workloads/oracle';
 import { nodeShapes, placed } from '../../test/sim/workloads/workload';
 import type { Cell, Measurements } from './cell';

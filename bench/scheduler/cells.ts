@@ -6,9 +6,9 @@ import { detectionCells } from './detection';
 import { falseDeathCells } from './false-deaths';
 import { slowdownCells } from './slowdown';
 import { speedCells } from './speed';
-import { disseminationCells } from './spread';
+import { disseminationCells } from './dissemination';
 import { sweepCells } from './sweeps';
-import { comparisonCells } from './tour';
+import { comparisonCells } from './workload-comparison';
 
 export const SIZES = [3, 100, 1_000, 10_000] as const;
 export const SEEDS = 20;

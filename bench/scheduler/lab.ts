@@ -1,6 +1,6 @@
 // The real thing: two lab nodes of one CPU each, real processes, CRIU and gossip. Twelve loops against static
 // spreading, and what an idle agent costs.
-import { formatSpread, spreadOf, formatTable } from '../report/figures';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab } from '../measures/lab';
 import { measureAgentCost, type AgentCost } from '../measures/agent-cost';
 import { describeConditions } from '../report/results';

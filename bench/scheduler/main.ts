@@ -5,7 +5,7 @@ import { keyOf, type Cell } from './cell';
 import { benchLab } from './lab';
 import { publishAll } from './publish';
 import { runCells } from './run-cells';
-import { findChangedCells } from './same';
+import { findChangedCells } from './recheck';
 import { codeHash, ResultStore } from './store';
 import { countVerdicts } from './table';
 

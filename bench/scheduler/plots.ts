@@ -1,7 +1,7 @@
 // The plots of docs/scheduling.md, from the results of cells. Pure.
 import { meanAgeOfTable, youngerInTable } from '../../test/sim/theory/closed-forms';
 import { metricColumn, selectResults, type CellResult } from './cell';
-import { COLORS, renderLinePlot, type Line } from './lines-plot';
+import { COLORS, renderLinePlot, type Line } from './line-plot';
 import { meanOfMetric } from './measures';
 import { POLICIES, RHOS, settingOf } from './slowdown';
 import { estimate, percentile } from './statistics';

@@ -1,7 +1,7 @@
 // Figure slowdown: mean slowdown over the oracle by policy, load and size. Its cells; table.ts says what
 // should come out.
 import { HBD } from '../../test/sim/workloads/lifetimes';
-import { hbd } from '../../test/sim/workloads/catalogue';
+import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes } from '../../test/sim/workloads/workload';
 import type { Cell } from './cell';
 import { runSteadyWorkload } from './slowdown-run';

@@ -1,6 +1,6 @@
 // Figure speed: how long it takes to simulate 10,000 nodes for a minute, gossip and failure detection
 // included, and what that says of an agent.
-import { hbd } from '../../test/sim/workloads/catalogue';
+import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes, placed } from '../../test/sim/workloads/workload';
 import { simulate } from '../../test/sim/engine/simulate';
 import type { Cell } from './cell';

@@ -1,15 +1,15 @@
 // What one step of the pure state machines costs, in microseconds of CPU: `node dist/bench/scheduler/steps.js
 // [seconds]`.
-import { formatTable } from '../report/figures';
+import { formatTable } from '../report/format';
 import { mulberry32 } from '../../test/helpers/random';
-import { mergeLoadTable, selectEntries } from '../../scheduler/gossip/board';
-import { type LoadTable, type LoadEntry } from '../../scheduler/gossip/news';
+import { mergeLoadTable, selectEntries } from '../../scheduler/load-exchange/load-table';
+import { type LoadTable, type LoadEntry } from '../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP } from '../../scheduler/config/config';
-import { DEFAULT_MEMBERSHIP } from '../../scheduler/swim/config';
-import type { MembershipEvent, MemberUpdate } from '../../scheduler/swim/contract';
-import { createMemberBase } from '../../scheduler/swim/member-table';
-import { membershipStep } from '../../scheduler/swim/failure-detector';
-import { createMembership, type MembershipState } from '../../scheduler/swim/state';
+import { DEFAULT_MEMBERSHIP } from '../../agent/cluster/swim/config';
+import type { MembershipEvent, MemberUpdate } from '../../agent/cluster/swim/messages';
+import { createMemberBase } from '../../agent/cluster/swim/member-table';
+import { membershipStep } from '../../agent/cluster/swim/failure-detector';
+import { createMembership, type MembershipState } from '../../agent/cluster/swim/state';
 
 const NODES = 10_000;
 /** So many nodes hold a state of their own, so that memory is not always at hand, as in a simulation. */

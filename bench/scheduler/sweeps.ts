@@ -1,6 +1,6 @@
 // Figures herd, sampling, freeze and rules: how the outcome depends on the freshness of news and of a node's
 // own figures, on what a move costs, and on each rule by itself. 100 nodes.
-import { hbd } from '../../test/sim/workloads/catalogue';
+import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes } from '../../test/sim/workloads/workload';
 import type { Cell } from './cell';
 import { DOWNTIME_MS } from './slowdown';

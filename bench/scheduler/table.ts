@@ -1,6 +1,6 @@
 // All that is published of the simulations, as Markdown: the table of targets, policies side by side, the
 // grid of detection, sweeps, workloads. Pure.
-import { formatTable } from '../report/figures';
+import { formatTable } from '../report/format';
 import { metricColumn, selectResults, type CellResult } from './cell';
 import { AWK_SETTINGS } from './awk';
 import { FAULT_PROFILES } from './detection';
@@ -10,7 +10,7 @@ import { POLICIES, RHOS, settingOf } from './slowdown';
 import { pairedRatio, percentile, ruleOfThree } from './statistics';
 import { DOWNTIMES_MS, GOSSIP_INTERVALS_MS, NODES, RULES, SAMPLE_INTERVALS_MS } from './sweeps';
 import { METRICS } from './targets';
-import { BATCH_WORKLOADS, STEADY_WORKLOADS, COMPARISON_NODES } from './tour';
+import { BATCH_WORKLOADS, STEADY_WORKLOADS, COMPARISON_NODES } from './workload-comparison';
 
 /** `yes`, `no` and what was not measured, counted. */
 export function countVerdicts(

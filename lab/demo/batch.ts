@@ -68,7 +68,7 @@ export async function runBatch(
 function startShell(lab: Lab, rounds: number, folder: string): ChildProcess {
   const name = lab.nodes[0]?.name ?? '';
   const args = enterArguments(lab, name, ['sh', '-c', launchScript(rounds)], folder);
-  return spawn(treeFile('native/build/krg-enter'), args, {
+  return spawn(treeFile('native/build/krg-lab-enter'), args, {
     stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   });

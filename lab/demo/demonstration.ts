@@ -10,7 +10,7 @@ import { runBatch, type Batch } from './batch';
 import { openPoller } from './cluster-view';
 import { calibrate, LOOPS, readOutput } from './loops';
 import { servePage } from './page';
-import { drawComparison, drawFrame, drawLine, drawOutcome, isCorrect, type Outcome } from './picture';
+import { drawComparison, drawFrame, drawLine, drawOutcome, isCorrect, type Outcome } from './render';
 import type { Screen } from './screen';
 
 export interface DemoOptions {

@@ -1,4 +1,4 @@
-/* Asks this node's agent for views and single files (agent/procfs/server.ts). */
+/* Asks this node's agent for views and single files (agent/api/procfs/server.ts). */
 #pragma once
 #include <stddef.h>
 

@@ -1,4 +1,5 @@
-/* The cluster's processes as the agent sends them (agent/procfs/row-format.ts, sections.ts), found by PID. */
+/* The cluster's processes as the agent sends them (agent/api/procfs/row-format.ts, sections.ts), found by
+ * PID. */
 #include "cluster-proc/rows.h"
 
 #include "lib/frames.h"

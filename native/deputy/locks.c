@@ -1,10 +1,10 @@
 /* krg-locks: keeps the POSIX locks that a program had when it left home. They belong to its table of
  * descriptors and can be given to nobody, so this process keeps that table when the deputy takes another one.
- * It does what is asked by the krg-room that serves the program its files, and ends when nobody can ask any
+ * It does what is asked by the krg-homefs that serves the program its files, and ends when nobody can ask any
  * more, whatever becomes of the deputy. */
 #include "deputy/locks.h"
 
-#include "deputy/witness.h"
+#include "deputy/group-sentinel.h"
 #include "lib/linux-calls.h"
 #include "lib/lock-copies.h"
 #include "lib/root-socket.h"
@@ -27,7 +27,7 @@ static const struct timespec RETRY_DELAY = {.tv_nsec = 100000000};
 /* The program's descriptors of locked files. */
 static struct locked_file {
     int fd;
-    int homefs_fd; /* where krg-room asks about the file, at the first of each; else -1 */
+    int homefs_fd; /* where krg-homefs asks about the file, at the first of each; else -1 */
     dev_t dev;
     ino_t ino;
 } files[MAX_FILES];
@@ -104,7 +104,7 @@ static int connect_to_homefs(const char *address) {
     return homefs_fd;
 }
 
-/* Tells krg-room where it can ask about this file. One that is not there for so long has ended, with its
+/* Tells krg-homefs where it can ask about this file. One that is not there for so long has ended, with its
  * programs. */
 static void register_with_homefs(struct locked_file *file, const char *address, uint32_t pid) {
     struct lock_copy lock = {.pid = pid, .kind = LOCK_KIND_PROCESS, .dev = file->dev, .ino = file->ino};

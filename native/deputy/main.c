@@ -2,8 +2,8 @@
  * ends as the body ends. It writes no byte of its own: its descriptors are the user's. */
 #include "deputy/main.h"
 
+#include "deputy/checkpoints.h"
 #include "deputy/locks.h"
-#include "deputy/saves.h"
 #include "lib/append-mode.h"
 #include "lib/clock.h"
 #include "lib/daemon.h"

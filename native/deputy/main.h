@@ -1,8 +1,8 @@
 /* The whole of a deputy, for its parts. */
 #pragma once
+#include "deputy/group-sentinel.h"
 #include "deputy/signals.h"
 #include "deputy/terminal.h"
-#include "deputy/witness.h"
 #include "lib/frames.h"
 #include "streams/channel-frames.h"
 #include "streams/relay-loop.h"

@@ -1,10 +1,10 @@
 /* krgrun: asks the agent for capabilities, lock and a place to begin, then becomes the command, or the
  * deputy of one that began elsewhere. There is no parent in between. */
 #include "krgrun/krgrun.h"
-#include "lib/become-command.h"
-#include "lib/call-filter.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/exec-command.h"
+#include "lib/seccomp-filter.h"
 
 #include <sched.h>
 #include <signal.h>
@@ -18,7 +18,7 @@
 
 /* A program this small moves in a fraction of a second. */
 enum { MIGRATION_TIMEOUT_MS = 120000 };
-/* krg-exec makes a program krgrun that was just executed: --distant FILE. Whatever goes wrong it then
+/* krg-exec-watch makes a program krgrun that was just executed: --distant FILE. Whatever goes wrong it then
  * begins here. */
 static const char USAGE[] =
     "krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...";
@@ -95,7 +95,7 @@ static int parse_option(char **next, struct options *options) {
     return 1;
 }
 
-/* A task: cli/task/krgrun-task.ts reads the arguments, for it needs them all. */
+/* A task: cli/standalone/task/krgrun-task.ts reads the arguments, for it needs them all. */
 static bool is_task(char **next) {
     static const char *const value_options[] = {
         "--node", "--files", "--network", "--checkpoint-every", "--checkpoint-dir", "--allow", "--deny"};
@@ -241,7 +241,7 @@ int main(int argc, char **argv) {
     struct launch_origin origin;
     struct deputy_config deputy_config;
     program_name = "krgrun";
-    if (is_task(argv + 1)) exec_package_script("dist/cli/task/krgrun-task-main.js", argv + 1);
+    if (is_task(argv + 1)) exec_package_script("dist/cli/standalone/task/krgrun-task-main.js", argv + 1);
     parse_options(argv, &options);
     check_files_and_network(&options);
     if (options.ipc && unshare(CLONE_NEWIPC) != 0)
@@ -256,7 +256,7 @@ int main(int argc, char **argv) {
     if (outcome == LAUNCH_REMOTE)
         become_deputy(&deputy_config, options.command,
                       options.file == NULL ? *options.command : options.file);
-    /* What krg-exec has sent was to begin here anyway. */
+    /* What krg-exec-watch has sent was to begin here anyway. */
     if (outcome == LAUNCH_REFUSED && options.file == NULL) die(refusal_status, "%s", failure());
     if (is_unregistered && options.file == NULL) register_later(argv, argc, filtered);
     change_signal_mask(origin.mask, SIG_SETMASK);

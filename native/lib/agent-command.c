@@ -1,9 +1,9 @@
-/* Commands that the agent of this node runs for whoever types them (agent/services/command-server.ts). */
+/* Commands that the agent of this node runs for whoever types them (agent/api/services/command-server.ts). */
 #include "lib/agent-command.h"
 
 #include "lib/agent-socket.h"
-#include "lib/become-command.h"
 #include "lib/errors.h"
+#include "lib/exec-command.h"
 #include "lib/frames.h"
 
 #include <errno.h>
@@ -35,7 +35,7 @@ _Noreturn static void exec_standalone(const char *name, char **arguments) {
     if (args == NULL) die(EXIT_REFUSED, "no memory: %m");
     args[0] = (char *)(uintptr_t)name;
     memcpy(args + 1, arguments, count * sizeof *args);
-    exec_package_script("dist/cli/main.js", args);
+    exec_package_script("dist/cli/standalone/main.js", args);
 }
 
 /* The length, then each word with a NUL behind. 0 if they are more than an agent reads. */

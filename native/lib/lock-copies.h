@@ -7,7 +7,7 @@
 enum lock_kind {
     LOCK_KIND_RANGE,
     LOCK_KIND_FLOCK,   /* flock(2) */
-    LOCK_KIND_SANDBOX, /* of a krg-room, for all its programs */
+    LOCK_KIND_SANDBOX, /* of a krg-homefs, for all its programs */
     /* A process's own on one file (fcntl(2)): nobody can have a copy. The descriptor leads to krg-locks
      * (deputy/locks.c), which has them and does to them what it is asked to; it lets go when the last copy is
      * closed. */

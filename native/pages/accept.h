@@ -1,8 +1,8 @@
 /* The target's door: who connects must have the right certificate and then the right token, within a few
  * seconds. Refuses everybody else, and whoever says nothing has to make room. */
 #pragma once
+#include "pages/endpoint.h"
 #include "pages/link.h"
-#include "pages/meeting.h"
 
 #include <poll.h>
 #include <stdbool.h>

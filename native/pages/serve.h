@@ -2,8 +2,8 @@
  * it. */
 #pragma once
 #include "lib/agent-connection.h"
+#include "pages/endpoint.h"
 #include "pages/link.h"
-#include "pages/meeting.h"
 
 #include <poll.h>
 #include <stdbool.h>

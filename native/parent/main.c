@@ -1,7 +1,7 @@
 /* krg-parent COMMAND ARGS...: runs a command as its only child and ends as that does. So a program that looks
  * whose child it is, and ends when that changes, finds the same number on every node. */
+#include "lib/child-proxy.h"
 #include "lib/errors.h"
-#include "lib/stand-in.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -1,6 +1,6 @@
 /* krg-steer.so: preloaded into top and htop by krgtop. Their kill(2), setpriority(2) and getpriority(2)
  * mean processes of the cluster instead of this node's. A tool of krg's asks the agent
- * (cli/processes/steer.ts), started when it is first needed, with the rights of whoever looks. */
+ * (cli/standalone/processes/steer.ts), started when it is first needed, with the rights of whoever looks. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>

@@ -58,7 +58,7 @@ bool next_entry(struct node directory, uint64_t *cookie, char *name, size_t size
 
 /* live-view.c: the newest view this node's agent has given, renewed when somebody looks and it is too old. */
 
-/* Beyond the files of processes: what else a view can hold (agent/procfs/node-view.ts). */
+/* Beyond the files of processes: what else a view can hold (agent/api/procfs/node-view.ts). */
 enum { KIND_THREADS = PART_COUNT, KIND_MACHINE, KIND_COUNT };
 
 /* The view, not older than this unless the agent is silent, and never NULL. Invalid after the next call. */

@@ -12,13 +12,13 @@
  */
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
-#include "lib/entrusted-file.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/pairs.h"
 #include "lib/reset-socket.h"
+#include "lib/root-opened-file.h"
 #include "lib/text-files.h"
-#include "lib/user-rights.h"
+#include "lib/user-credentials.h"
 #include "restart/restart.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* What the files of krg-restart know of each other. */
 #pragma once
-#include "lib/stand-in.h"
+#include "lib/child-proxy.h"
 
 #include <stdbool.h>
 #include <stdint.h>

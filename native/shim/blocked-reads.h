@@ -1,6 +1,6 @@
 /* Whether a thread that waits for many descriptors at once waits for a certain object to read from. */
 #pragma once
-#include "shim/body-proc.h"
+#include "shim/guest-proc.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,10 +1,10 @@
 /* The two ends of every channel: one for the body, by way of CRIU, one for the shim. */
 #include "shim/channel-ends.h"
 
-#include "lib/entrusted-file.h"
 #include "lib/errors.h"
 #include "lib/frames.h"
-#include "shim/body-proc.h"
+#include "lib/root-opened-file.h"
+#include "shim/guest-proc.h"
 #include "shim/socket-ends.h"
 
 #include <errno.h>

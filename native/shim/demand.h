@@ -1,8 +1,8 @@
 /* Whether the body does anything, though it is never seen waiting. */
 #pragma once
 #include "shim/blocked-reads.h"
-#include "shim/body-proc.h"
 #include "shim/channel-ends.h"
+#include "shim/guest-proc.h"
 #include "streams/relay-loop.h"
 
 #include <stdbool.h>

@@ -1,7 +1,7 @@
-/* scheduler/handoff/lease.ts says why these times make sure that a program never runs twice. */
+/* agent/migration/protocol/lease.ts says why these times make sure that a program never runs twice. */
 #include "shim/lease.h"
 
-#include "shim/body-proc.h"
+#include "shim/guest-proc.h"
 
 #include <sys/timerfd.h>
 #include <time.h>

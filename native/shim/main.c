@@ -9,8 +9,8 @@
 #include "lib/linux-calls.h"
 #include "lib/root-socket.h"
 #include "lib/text-files.h"
-#include "shim/body-proc.h"
-#include "shim/body.h"
+#include "shim/guest-proc.h"
+#include "shim/guest.h"
 #include "shim/socket-ends.h"
 
 #include <errno.h>

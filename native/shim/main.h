@@ -1,8 +1,8 @@
 /* The whole of a shim, for its parts. */
 #pragma once
-#include "shim/body.h"
 #include "shim/channel-ends.h"
 #include "shim/demand.h"
+#include "shim/guest.h"
 #include "shim/lease.h"
 #include "shim/plan.h"
 #include "shim/restore.h"

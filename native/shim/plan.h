@@ -1,8 +1,8 @@
 /* PLAN and START frames as a structure. */
 #pragma once
-#include "lib/entrusted-file.h"
 #include "lib/frames.h"
-#include "lib/user-rights.h"
+#include "lib/root-opened-file.h"
+#include "lib/user-credentials.h"
 #include "streams/channel.h"
 #include "streams/terminal-settings.h"
 

@@ -4,11 +4,11 @@
 
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
-#include "lib/entrusted-file.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
+#include "lib/root-opened-file.h"
 #include "lib/text-files.h"
-#include "shim/birth.h"
+#include "shim/launch.h"
 #include "shim/user-criu.h"
 
 #include <errno.h>

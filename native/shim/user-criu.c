@@ -3,7 +3,7 @@
 
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
-#include "lib/user-rights.h"
+#include "lib/user-credentials.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 #pragma once
 #include "lib/byte-queue.h"
 #include "lib/shared-descriptor.h"
-#include "streams/past.h"
+#include "streams/replay-buffer.h"
 
 #include <poll.h>
 #include <stdbool.h>

@@ -16,7 +16,7 @@ const COST_DECAY = 1 / 64;
 const REFUSAL_BACKOFF_MS = 10_000;
 /** A program that computes no longer has ended before anybody could want it back at its home, in ms. */
 const SHORT_LIVED_MS = 60_000;
-const MAX_NAMES = 2_000; // half of what native/exec/agent.c keeps
+const MAX_NAMES = 2_000; // half of what native/exec-watch/agent-pipe.c keeps
 
 /**
  * They start others, which find places of their own; or they are krg's, or look at their own node; or a

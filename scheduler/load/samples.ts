@@ -14,7 +14,7 @@ export interface Capacity {
 export interface NodeSample extends Capacity {
   /**
    * Average number of tasks that ran or waited for a CPU over the last second, the agent's own excluded, of
-   * processes that were here at both ends of it (agent/balancing/sampler.ts).
+   * processes that were here at both ends of it (agent/scheduling/balancing/sampler.ts).
    */
   readonly runnable: number;
   readonly freeMemoryBytes: number;

@@ -6,7 +6,7 @@ export interface Traffic {
   readonly bytes: number;
 }
 
-/** At that rate the way home costs the home a tenth of a CPU (native/network, TLS included). */
+/** At that rate the way home costs the home a tenth of a CPU (native/netproxy, TLS included). */
 const MAX_BYTES_PER_S = 20_000_000;
 
 /** Bytes a second since the last look; 0 where connections were closed since. */

@@ -1,11 +1,11 @@
 // Targets as `balance` weighs them: by what they have and have promised, with the newcomer, per CPU, by
 // speed, and slower where a person sits.
-import type { LoadEntry } from '../gossip/news';
+import type { LoadEntry } from '../load-exchange/types';
 import type { PolicyConfig } from '../config/config';
 import { effectiveCapacity } from './gain';
 import { stretch } from '../load/load';
 import { memoryReserveBytes } from '../load/memory';
-import type { Rng } from '../gossip/gossip-peers';
+import type { Rng } from '../load-exchange/gossip-peers';
 import { findTargets, reportedCurrent, type Target, type TargetInput } from './targets';
 
 /** A gain no larger is one of rounding. */

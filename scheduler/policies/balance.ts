@@ -1,15 +1,15 @@
 // The default policy: the age rule of Harchol-Balter and Downey for nodes of any speed. Of the least loaded
 // nodes one is drawn, and the process that gains most by going there goes, if that is more than it costs.
 import { balanceTargets, leastLoaded, EPSILON, targetStretch } from './balance-targets';
-import { choosePlacement } from './birth-choice';
-import type { NodeReport } from '../gossip/news';
-import { SortedLoadTable } from '../gossip/news-board';
+import { choosePlacement } from './placement-choice';
+import type { NodeReport } from '../load-exchange/types';
+import { SortedLoadTable } from '../load-exchange/sorted-load-table';
 import type { MigrationChoice, Policy } from './policy';
 import type { PolicyConfig } from '../config/config';
 import { residencyMs, effectiveCapacity, effectiveSpeed } from './gain';
-import { findBestCandidate, eligibleProcesses, type ScoredCandidate } from './best-leaver';
+import { findBestCandidate, eligibleProcesses, type ScoredCandidate } from './best-candidate';
 import { stretch } from '../load/load';
-import type { Rng } from '../gossip/gossip-peers';
+import type { Rng } from '../load-exchange/gossip-peers';
 import { gainReason, noGainReason, describeBusiestBlocked, stayReason, type LocalSummary } from './reasons';
 import type { ProcessSample } from '../load/samples';
 import type { Target } from './targets';

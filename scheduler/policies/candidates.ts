@@ -2,7 +2,7 @@
 import { isBackingOff, type Backoffs } from '../state/backoff';
 import type { PolicyConfig } from '../config/config';
 import { fairShare } from '../load/load';
-import { estimateDemand } from '../load/own-load';
+import { estimateDemand } from '../load/local-load';
 import type { NodeSample, ProcessSample } from '../load/samples';
 
 /** A process that may be moved now. */

@@ -3,7 +3,7 @@ import { chooseCandidates, type Candidate } from './candidates';
 import type { MigrationChoice, Policy } from './policy';
 import type { PolicyConfig } from '../config/config';
 import { stretch } from '../load/load';
-import type { Rng } from '../gossip/gossip-peers';
+import type { Rng } from '../load-exchange/gossip-peers';
 import { migrationReason, describeBusiestBlocked, stayReason } from './reasons';
 import { bestOffer, findTargets, type Offer, type Target } from './targets';
 import type { ClusterView, StayCause } from './view';

@@ -2,7 +2,7 @@
 // cluster.
 import type { Candidate } from './candidates';
 import type { PolicyConfig, PolicyName } from '../config/config';
-import type { Rng } from '../gossip/gossip-peers';
+import type { Rng } from '../load-exchange/gossip-peers';
 import type { PlacementSpec } from '../state/requests';
 import type { Offer } from './targets';
 import type { ClusterView, StayCause } from './view';

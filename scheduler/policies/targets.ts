@@ -1,12 +1,12 @@
 // Which nodes could take a process, and which of them best.
 import { mayRunOn } from '../../proto/node-sets';
 import { isBackingOff, type Backoffs } from '../state/backoff';
-import type { LoadTable, LoadEntry } from '../gossip/news';
+import type { LoadTable, LoadEntry } from '../load-exchange/types';
 import type { Candidate } from './candidates';
 import type { PolicyConfig } from '../config/config';
-import { assumedRunnable, type AssumedLoads } from '../state/expectations';
+import { assumedRunnable, type AssumedLoads } from '../state/assumed-load';
 import { stretch } from '../load/load';
-import type { MemberLookup, Rng } from '../gossip/gossip-peers';
+import type { MemberLookup, Rng } from '../load-exchange/gossip-peers';
 
 export interface TargetInput {
   readonly loadTable: LoadTable;

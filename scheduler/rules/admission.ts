@@ -3,15 +3,15 @@
 import { withChanges, localAdmission, buildSelfEntry, type SchedulerState } from '../state/state';
 import { formatRefusal, ok, refusal, refused, type Refusal, type Result } from '../../proto/errors';
 import { homeOf } from '../../proto/pid';
-import type { WireEntry } from '../gossip/news';
-import { findReservation, withReservation, inboundCount, reservedBytes } from '../state/bookings';
+import type { WireEntry } from '../load-exchange/types';
+import { findReservation, withReservation, inboundCount, reservedBytes } from '../state/reservation-ledger';
 import type { PolicyConfig } from '../config/config';
 import type { ReserveRequestEvent } from '../state/events';
 import { memoryReserveBytes, memoryDeficitBytes } from '../load/memory';
 import type { Step } from '../state/step-outcome';
-import { withNextSeq } from '../load/own-load';
-import { formatBytes } from '../state/quantities';
-import { capacityHints } from '../gossip/known-room';
+import { withNextSeq } from '../load/local-load';
+import { formatBytes } from '../state/format';
+import { capacityHints } from '../load-exchange/capacity-hints';
 import { projectLocalRunnable } from './cluster-view';
 
 /**

@@ -1,9 +1,9 @@
 // The view of the cluster that policies decide by, made of the scheduler's state.
-import { reservedRunnable } from '../state/bookings';
+import { reservedRunnable } from '../state/reservation-ledger';
 import { sustainedLoad } from '../load/load';
 import { pinningSwitch, type NodeSwitches } from '../config/node-switches';
 import type { ProcessSample } from '../load/samples';
-import { stayingRunnable } from '../load/own-load';
+import { stayingRunnable } from '../load/local-load';
 import { statusOf, type SchedulerState } from '../state/state';
 import type { ClusterView } from '../policies/view';
 

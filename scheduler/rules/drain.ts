@@ -1,8 +1,8 @@
 // Emptying a node, as a state machine beside the scheduler's own: which move begins next, and where it goes.
 import type { PolicyConfig } from '../config/config';
-import type { DrainCandidate } from './drain-units';
-import type { Rng } from '../gossip/gossip-peers';
-import type { LoadEntry } from '../gossip/news';
+import type { DrainCandidate } from './drain-order';
+import type { Rng } from '../load-exchange/gossip-peers';
+import type { LoadEntry } from '../load-exchange/types';
 import { bestOffer, findTargets, reportedUpper, type Target, type TargetInput } from '../policies/targets';
 
 /** A unit that is on its way, or has arrived so lately that its new node's news does not show it. */

@@ -3,7 +3,7 @@
 import { homeOf } from '../../proto/pid';
 import { mayRunOn } from '../../proto/node-sets';
 import { isFileBound } from '../load/file-waits';
-import { estimateDemand } from '../load/own-load';
+import { estimateDemand } from '../load/local-load';
 import type { ProcessSample } from '../load/samples';
 import type { ClusterView } from '../policies/view';
 import { isBackingOff } from '../state/backoff';

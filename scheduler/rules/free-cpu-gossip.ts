@@ -1,9 +1,9 @@
 // A node that becomes idle, or busy, tells some others at once, in short messages: idle nodes that announce
 // themselves are found without a search (Join-Idle-Queue).
 import { withChanges, buildSelfEntry, type SchedulerState } from '../state/state';
-import { selectEntries } from '../gossip/board';
+import { selectEntries } from '../load-exchange/load-table';
 import { withoutDecisions, type Step } from '../state/step-outcome';
-import { choosePeers, pickDistinct, type Rng } from '../gossip/gossip-peers';
+import { choosePeers, pickDistinct, type Rng } from '../load-exchange/gossip-peers';
 import { projectLocalRunnable } from './cluster-view';
 
 /**

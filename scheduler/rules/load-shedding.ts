@@ -1,7 +1,7 @@
 // A node with more tasks than CPUs sends processes away, several at a time for as long as it pays: the policy
 // chooses, the target is asked for room and decides.
 import { withChanges, type SchedulerState } from '../state/state';
-import type { PendingRequest } from '../state/questions';
+import type { PendingRequest } from '../state/pending-requests';
 import {
   withReservationRefused,
   requestReservation,
@@ -10,10 +10,10 @@ import {
 } from './reservations';
 import type { MigrateChoice } from '../policies/policy';
 import type { ReserveReplyEvent } from '../state/events';
-import { withReportedLoad, withMigrationDecided, withMigrationStarted } from './moves';
+import { withReportedLoad, withMigrationDecided, withMigrationStarted } from './migrations';
 import { logCauseOnce, withoutDecisions, type Step } from '../state/step-outcome';
-import type { Rng } from '../gossip/gossip-peers';
-import { getPolicy } from '../policies/named';
+import type { Rng } from '../load-exchange/gossip-peers';
+import { getPolicy } from '../policies/registry';
 import { buildClusterView } from './cluster-view';
 
 /** Everything that should leave now, as far as may be under way at once; or why nothing does. */

@@ -2,17 +2,17 @@
 // the tries, or without an answer, it is born at home, for somebody waits for it.
 import { withChanges, type SchedulerState } from '../state/state';
 import { mayRunOn } from '../../proto/node-sets';
-import type { PendingRequest } from '../state/questions';
+import type { PendingRequest } from '../state/pending-requests';
 import { withReservationRefused, requestReservation, withoutPendingRequest } from './reservations';
-import { withLocalLaunch } from '../state/bookings';
+import { withLocalLaunch } from '../state/reservation-ledger';
 import type { Policy } from '../policies/policy';
 import type { PlaceEvent, ReserveReplyEvent } from '../state/events';
-import { withReportedLoad } from './moves';
+import { withReportedLoad } from './migrations';
 import type { Step } from '../state/step-outcome';
-import { withNextSeq } from '../load/own-load';
-import type { Rng } from '../gossip/gossip-peers';
+import { withNextSeq } from '../load/local-load';
+import type { Rng } from '../load-exchange/gossip-peers';
 import { BALANCE } from '../policies/balance';
-import { getPolicy } from '../policies/named';
+import { getPolicy } from '../policies/registry';
 import type { PlacementSpec } from '../state/requests';
 import { assumedRunnableOf } from '../policies/targets';
 import { buildClusterView } from './cluster-view';

@@ -1,9 +1,9 @@
 // Questions for room and what becomes of them: granted, refused, or never answered.
 import { withChanges, type SchedulerState } from '../state/state';
-import type { PendingRequest } from '../state/questions';
+import type { PendingRequest } from '../state/pending-requests';
 import type { ReserveReplyEvent } from '../state/events';
-import { expectArrival } from '../state/expectations';
-import { withPlacementDecided, withMigrationDecided, withMigrationStarted, withRefusal } from './moves';
+import { expectArrival } from '../state/assumed-load';
+import { withPlacementDecided, withMigrationDecided, withMigrationStarted, withRefusal } from './migrations';
 import type { Step } from '../state/step-outcome';
 
 /** So much above the limit counts as above it. */

@@ -1,5 +1,5 @@
 // What the scheduler wants done: together with events.ts its whole contract with the agent.
-import type { LoadUpdates, WireEntry } from '../gossip/news';
+import type { LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { ResourceRequest, IdleNodeReport } from './requests';
 
 /** Move this process there; `migration-finished` tells how it went. At most two are under way at once. */

@@ -1,9 +1,9 @@
 // What happens to the scheduler: together with decisions.ts its whole contract with the agent.
 import type { RefusalKind } from '../../proto/errors';
-import type { Admission, LoadUpdates, WireEntry } from '../gossip/news';
+import type { Admission, LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { NodeSwitches } from '../config/node-switches';
 import type { PolicyConfig, PolicyName } from '../config/config';
-import type { MemberStatus } from '../swim/contract';
+import type { MemberStatus } from '../../proto/member-status';
 import type { PlacementSpec, ResourceRequest, IdleNodeReport } from './requests';
 import type { NodeSample, ProcessSample } from '../load/samples';
 

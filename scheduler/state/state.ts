@@ -1,13 +1,13 @@
 // All that the scheduler remembers, as one immutable value.
-import type { PendingRequest, StealState } from './questions';
+import type { PendingRequest, StealState } from './pending-requests';
 import type { Backoffs } from './backoff';
-import type { Admission, LoadTable, LoadEntry } from '../gossip/news';
+import type { Admission, LoadTable, LoadEntry } from '../load-exchange/types';
 import type { PolicyName, SchedulerConfig } from '../config/config';
-import type { AssumedLoads } from './expectations';
-import { createLocalLoad, type LocalLoad } from '../load/own-load';
-import type { Members } from '../gossip/gossip-peers';
-import type { MemberStatus } from '../swim/contract';
-import { EMPTY_LEDGER, reservedRunnable, type ReservationLedger } from './bookings';
+import type { AssumedLoads } from './assumed-load';
+import { createLocalLoad, type LocalLoad } from '../load/local-load';
+import type { Members } from '../load-exchange/gossip-peers';
+import type { MemberStatus } from '../../proto/member-status';
+import { EMPTY_LEDGER, reservedRunnable, type ReservationLedger } from './reservation-ledger';
 import { ALL_OFF, type NodeSwitches } from '../config/node-switches';
 import type { ProcessSample } from '../load/samples';
 

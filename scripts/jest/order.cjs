@@ -5,7 +5,7 @@
 const { default: Sequencer } = require('@jest/test-sequencer');
 
 const MOSTLY_WAITING =
-  /\/(crash-(agents|limits|natives|network|power)|doubt|membership|postcopy-failures|precopy)[.]test/;
+  /\/(crash-(agents|timeouts|helpers|network|power)|in-doubt|membership|postcopy-failures|precopy)[.]test/;
 const SLOWEST = /\/debian-package[.]test/; // jest, which never ran it here, takes few lines for little work
 const INTERLEAVE_SHARE = 0.7; // of the others, among which they are
 

@@ -1,7 +1,7 @@
 # The parts of the tree that are made, not written: node_modules, dist/ and native/build/. Each step does nothing when
 # what it makes is newer than what it is made from.
 
-typescript_sources='agent bench cli commands lab proto scheduler task text web test/sim/engine test/sim/workloads test/view package-lock.json tsconfig.json tsconfig.build.json'
+typescript_sources='agent bench cli lab proto scheduler task web test/sim/engine test/sim/workloads test/view package-lock.json tsconfig.json tsconfig.build.json'
 
 # newer_than STAMP PATH...: whether anything at PATH changed after STAMP was made (a folder changes when a file goes).
 newer_than() {
@@ -55,7 +55,7 @@ build_typescript() {
   touch "$work/looked"
   quietly 'The TypeScript sources do not compile: see above.' node_modules/.bin/tsc -p tsconfig.build.json
   remove_stale_output
-  quietly 'dist/cli/client.js cannot be made one file: see above.' node_modules/.bin/esbuild dist/cli/client.js --bundle --platform=node --log-level=warning --outfile=dist/cli/client-bundle.js
+  quietly 'dist/cli/standalone/client.js cannot be made one file: see above.' node_modules/.bin/esbuild dist/cli/standalone/client.js --bundle --platform=node --log-level=warning --outfile=dist/cli/standalone/client-bundle.js
   quietly 'dist/agent/krgd.js cannot be made one file: see above.' node scripts/bundle-agent.cjs
   quietly 'web/page/ cannot be made one file: see above.' build_page
   touch -r "$work/looked" dist/.stamp

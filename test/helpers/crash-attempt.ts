@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { CrashLab } from './crash-lab';
 import { observe, migrateToSource, type Observation } from './crash-matrix';
 import { nodeOf, type MigrationKind, type Outcome } from './crash-table';
-import { JournalFixture } from './crash-victims';
+import { JournalFixture } from './crash-fixtures';
 
 export interface Attempt {
   readonly move: MigrationKind;

@@ -1,4 +1,4 @@
-// Reads what test/victims/journal.c wrote: whether any count is missing or came twice, and where it ran.
+// Reads what test/fixtures/journal.c wrote: whether any count is missing or came twice, and where it ran.
 // Pure.
 
 export interface JournalReading {

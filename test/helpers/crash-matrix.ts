@@ -13,7 +13,7 @@ import {
   type MigrationKind,
   type Outcome,
 } from './crash-table';
-import { JournalFixture } from './crash-victims';
+import { JournalFixture } from './crash-fixtures';
 import { eventually, migrateTo } from './migration';
 
 const FAILPOINT_TIMEOUT_MS = 30_000;

@@ -1,6 +1,6 @@
 // The table of docs/migration.md as data: what becomes of a program when something dies at a given moment of
 // its move. Pure.
-import type { Failpoint } from '../../agent/daemon/failpoints';
+import type { Failpoint } from '../../agent/platform/daemon/failpoints';
 
 /** The moments of a move in order: the names of the agents' failpoints. */
 export const MIGRATION_FAILPOINTS = [

@@ -12,7 +12,7 @@ import { TestProcess, type CommandResult } from './running';
 const ROOT = join(__dirname, '../..');
 /** The program itself. */
 export const KRGLAB = join(ROOT, 'bin/krglab');
-const KRG_ENTER = join(ROOT, 'native/build/krg-enter');
+const KRG_ENTER = join(ROOT, 'native/build/krg-lab-enter');
 
 /** Starting waits up to 30 s for the agents by itself; on top of that a busy machine. */
 const LIFECYCLE_TIMEOUT_MS = 60_000;

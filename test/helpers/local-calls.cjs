@@ -2,7 +2,7 @@
 // messages that claim to be root, and prints as JSON what became of each; an answer to Await is waited for so long.
 'use strict';
 
-const { connect } = require('../../dist/cli/client');
+const { connect } = require('../../dist/cli/standalone/client');
 
 const [pid, awaitMs] = process.argv.slice(2).map(Number);
 const actor = { uid: 0, gid: 0, pid: 1 };

@@ -76,7 +76,7 @@ export async function pidOf(lab: Lab, comm: string, from = 'n1'): Promise<number
   return found[0] ?? 0;
 }
 
-/** Compiles one of test/victims/*.c and returns the path of the program. */
+/** Compiles one of test/fixtures/*.c and returns the path of the program. */
 export function compileFixture(name: string, directory: string): string {
   const program = join(directory, name);
   execFileSync('gcc', [
@@ -87,7 +87,7 @@ export function compileFixture(name: string, directory: string): string {
     '-pthread',
     '-o',
     program,
-    join(__dirname, '..', 'victims', `${name}.c`),
+    join(__dirname, '..', 'fixtures', `${name}.c`),
   ]);
   return program;
 }

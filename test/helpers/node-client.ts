@@ -1,8 +1,8 @@
 // The tools' own way to the agent of a lab node, from outside the node: many requests without starting a
 // program for each.
 import { join } from 'node:path';
-import { connect } from '../../cli/client';
-import type { LocalAgent } from '../../commands/agent-client';
+import { connect } from '../../cli/standalone/client';
+import type { LocalAgent } from '../../cli/in-agent/agent-client';
 import type { ClusterChange__Output } from '../../proto';
 import type { Lab } from './lab';
 

@@ -7,9 +7,9 @@ import {
   createAuthority,
   issueNodeCertificate,
   type KeyedCertificate,
-} from '../../agent/cluster/certificates';
-import { defaults } from '../../agent/config/defaults';
-import { clearLazyFlags } from '../../agent/criu/image-pagemaps';
+} from '../../agent/cluster/rpc/certificates';
+import { defaults } from '../../agent/platform/config/defaults';
+import { clearLazyFlags } from '../../agent/platform/criu/image-pagemaps';
 import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
@@ -182,7 +182,7 @@ export class Transfer {
     return `${CGROUPS}/pages-${side}-${this.id}`;
   }
 
-  /** Starts test/victims/lazy.c in n1; resolves when its memory is full. */
+  /** Starts test/fixtures/lazy.c in n1; resolves when its memory is full. */
   async startFixture(program: string, mode: string, mib: number, contents: string): Promise<void> {
     const group = this.cgroup('source');
     const script = `echo $$ >${group}/cgroup.procs; echo $$ >${this.directory}/pid; exec ${program} ${mode} ${mib} ${contents}`;

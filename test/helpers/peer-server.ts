@@ -5,9 +5,9 @@ import { connect as connectHttp, constants, type ClientHttp2Session } from 'node
 import { createServer, type AddressInfo } from 'node:net';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { packageDefinition } from '../../proto';
-import { servePeers, type PeerServiceDeps } from '../../agent/services/peer-service';
-import type { PeerListener } from '../../agent/cluster/peer-listener';
-import type { TlsFiles } from '../../agent/cluster/peer-client';
+import { servePeers, type PeerServiceDeps } from '../../agent/api/services/peer-service';
+import type { PeerListener } from '../../agent/cluster/rpc/peer-listener';
+import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
 
 /** How a call ended: gRPC's status and words; or `closed`, without an answer. */
 export interface RpcStatus {

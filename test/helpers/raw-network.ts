@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type TLSSocket } from 'node:tls';
 
-/** As native/network/wire.h has them. */
+/** As native/netproxy/protocol.h has them. */
 export const MESSAGE = {
   hello: 1,
   connect: 2,

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findCgroup2Mount } from '../../agent/linux/proc/proc';
+import { findCgroup2Mount } from '../../agent/platform/linux/proc/proc';
 
 // A test that was killed may have mounted something there. Whoever ends a whole run by SIGTERM does not end this.
 const REMOVE =

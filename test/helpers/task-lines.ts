@@ -1,4 +1,4 @@
-// What the task test/victims/lines.mjs has to write, whatever becomes of it meanwhile: each line once, and in
+// What the task test/fixtures/lines.mjs has to write, whatever becomes of it meanwhile: each line once, and in
 // order.
 
 export function expectAllLines(stdout: string): void {

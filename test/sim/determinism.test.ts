@@ -6,7 +6,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { CHAOS } from './engine/command/command';
 import { simulate } from './engine/simulate';
-import { hbd } from './workloads/catalogue';
+import { hbd } from './workloads/catalog';
 
 const run = (seed: number): string =>
   simulate({

@@ -1,6 +1,6 @@
 // Never two copies: a program is begun again only when its host has it stand still, whatever is cut, late or asleep.
-import { LEASE } from '../../scheduler/handoff/lease';
-import { simulateLease } from './handoff/lease-schedule';
+import { LEASE } from '../../agent/migration/protocol/lease';
+import { simulateLease } from './protocol/lease-schedule';
 
 const SCHEDULES = process.env['KRG_LONG'] === undefined ? 10_000 : 1_000_000;
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runScenario } from './engine/command/expectations';
-import { parseScenario } from './engine/command/scenario-text';
+import { parseScenario } from './engine/command/scenario-parser';
 
 const folder = join(__dirname, '..', 'scenarios');
 const names = readdirSync(folder)

@@ -28,7 +28,7 @@ export interface Task {
   usedSeconds: number;
   runnableSeconds: number;
   /**
-   * It came since the last sample, so the next one does not count it (agent/balancing/sampler.ts compares two
+   * It came since the last sample, so the next one does not count it (agent/scheduling/balancing/sampler.ts compares two
    * readings).
    */
   isNew: boolean;

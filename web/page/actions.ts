@@ -1,7 +1,7 @@
 // What one can have done, by hand, key or menu, and what is said of it. Instead of questions there is a way back.
 import type { Reply, MigrateResponse } from '../wire';
 import type { Cluster } from './model/cluster';
-import { pluralize, formatSentence } from './model/words';
+import { pluralize, formatSentence } from './model/format';
 import { perform, drain } from './server';
 
 /** Something that was said at the foot of the page. */

@@ -11,11 +11,11 @@ import {
   type Curve,
   type ClusterHistory,
   type Snapshot,
-} from './model/hour';
-import { formatClock } from './model/words';
+} from './model/history';
+import { formatClock } from './model/format';
 import type { Selection } from './selection';
 import { query } from './server';
-import { HistoryChart } from './strip';
+import { HistoryChart } from './history-chart';
 
 interface FooterProps {
   readonly cluster: Cluster;

@@ -5,7 +5,7 @@ import type { DestinationsResponse, ProcessRow } from '../wire';
 import type { Actions } from './actions';
 import { Legend } from './header';
 import { MIN_BUSY_DEMAND, matchesQuery, type Cluster } from './model/cluster';
-import type { Snapshot } from './model/hour';
+import type { Snapshot } from './model/history';
 import type { Selection } from './selection';
 import { query, type ConnectionState } from './server';
 import { DragController, type Hover } from './stage/drag';

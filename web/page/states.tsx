@@ -1,6 +1,6 @@
 // What stands where there is nothing to see, or nothing new: one sentence that helps.
 import type { ComponentChildren, JSX } from 'preact';
-import { formatSentence } from './model/words';
+import { formatSentence } from './model/format';
 import type { ConnectionState } from './server';
 
 interface EmptyProps {

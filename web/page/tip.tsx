@@ -1,7 +1,7 @@
 // What is said of a brick one points at.
 import type { JSX } from 'preact';
 import type { Cluster } from './model/cluster';
-import { formatMemory } from './model/words';
+import { formatMemory } from './model/format';
 import type { Hover } from './stage/drag';
 
 export function Tip({

@@ -7,11 +7,11 @@ import { gzipSync } from 'node:zlib';
 import { object, parse, string, ValiError } from 'valibot';
 import { SERVER_KEY } from '../wire';
 import type { ViewAgent } from '../view-agent';
-import { ACTIONS, drain } from './acts';
+import { ACTIONS, drain } from './actions';
 import { connectionOwner } from './connection-owner';
-import { AccessControl, HEADERS, needsKey, type Rejection } from './door';
+import { AccessControl, HEADERS, needsKey, type Rejection } from './access-control';
 import { awaitUpdate } from './feed';
-import { QUERIES } from './questions';
+import { QUERIES } from './queries';
 import { Watcher } from './watcher';
 
 const MAX_BODY_LENGTH = 10_000;

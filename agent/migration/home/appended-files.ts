@@ -1,15 +1,15 @@
 // Files that a program appended to after it was saved: begun again it appends that once more, so they are cut back to
 // the length that they had. What others write to as well is left.
 import type { FileIdentity__Output } from '../../../proto';
-import { appendedFiles } from '../../criu/images';
-import { TimeSlice } from '../../daemon/turn';
-import { readFdAccess, readFdLinks } from '../../linux/proc/proc';
-import type { FileUser } from '../../linux/proc/user-rights';
-import type { NodeProcess } from '../../linux/process-table';
-import { compareFiles } from '../../preflight/file-identity';
-import type { AgentContext } from '../../units/machine';
-import { readManifest } from '../unit-manifest';
-import { createWriteCheck, formatUserArg } from './open-files';
+import { appendedFiles } from '../../platform/criu/images';
+import { TimeSlice } from '../../platform/daemon/time-slice';
+import { readFdAccess, readFdLinks } from '../../platform/linux/proc/proc';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { compareFiles } from '../preflight/file-identity';
+import type { AgentContext } from '../../context';
+import { readManifest } from '../common/tree-manifest';
+import { createWriteCheck, formatUserArg } from './open-file-backups';
 
 const MAX_FILES = 256; // its host could name any number of them
 

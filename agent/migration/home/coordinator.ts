@@ -2,17 +2,17 @@
 // move at a time, and writes down what came of it.
 import { homeNode, ok, type MigrateRequest__Output, type ActiveMigration, type Result } from '../../../proto';
 import { failure, formatRefusal, refuse } from '../../../proto/errors';
-import { nextMigrationId, planMigration, type MigrationPlan } from '../../../scheduler/handoff/home-record';
-import type { ClusterNode } from '../../cluster/member-names';
-import { formatMigrationId } from '../../daemon/log';
-import type { HomeRecord, CheckpointRecord } from '../../daemon/record-store';
-import { StepTimer } from '../../daemon/step-timer';
-import { SYSTEM_ACTOR } from '../../native/may-signal';
-import type { AgentContext } from '../../units/machine';
-import { formatJournalLine, alreadyThereResult, type MigrationResult } from '../../units/move-metrics';
-import { RunningTreeSource } from './move-source';
-import { CheckpointSource } from './saved-unit';
-import { TreeMigration, type FrozenOriginals } from './unit-move';
+import { nextMigrationId, planMigration, type MigrationPlan } from '../protocol/home-record';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { formatMigrationId } from '../../platform/daemon/log';
+import type { HomeRecord, CheckpointRecord } from '../../platform/daemon/record-store';
+import { StepTimer } from '../../platform/daemon/step-timer';
+import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
+import type { AgentContext } from '../../context';
+import { formatJournalLine, alreadyThereResult, type MigrationResult } from '../trees/migration-metrics';
+import { RunningTreeSource } from './migration-source';
+import { CheckpointSource } from './checkpoint-source';
+import { TreeMigration, type FrozenOriginals } from './tree-migration';
 
 const MEMORY_TIMEOUT_MS = 300_000;
 const SYSTEM_REQUEST_DEFAULTS = {

@@ -1,11 +1,11 @@
 // Where a unit of this home could go: what a move asks before it freezes anything, asked of all nodes at once.
 import type { Destination, DestinationsReply, TreeDescription__Output } from '../../../proto';
 import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
-import type { ClusterNode } from '../../cluster/member-names';
-import { checkAffinity } from '../../preflight/node-affinity';
-import type { AgentContext } from '../../units/machine';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { checkAffinity } from '../preflight/node-affinity';
+import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
-import { readDescription } from './move-source';
+import { readDescription } from './migration-source';
 
 const DESCRIBE_TIMEOUT_MS = 5_000;
 

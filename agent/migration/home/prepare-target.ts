@@ -8,18 +8,18 @@ import type {
   TreeDescription__Output,
 } from '../../../proto';
 import { cannotMigrate, decodeRefusal, refusal, RefusalError, withContext } from '../../../proto/errors';
-import type { ClusterNode } from '../../cluster/member-names';
-import { untrustedTargetRefusal } from '../../cluster/hosts';
-import { unwrapReply } from '../../cluster/peer-client';
-import { diskFullReason } from '../../daemon/own-directory';
-import type { NodeLocalResources } from '../../daemon/record-store';
-import { describeSocket } from '../../linux/sockets';
-import type { FileUser } from '../../linux/proc/user-rights';
-import type { UserFiles } from '../../native/user-files';
-import { restrictedFileMessage, findRestrictedFile, describeFile } from '../../preflight/file-identity';
-import type { BorrowedServer } from '../../rooms/file-servers';
-import { PREPARE_TIMEOUT_MS } from '../../rooms/room-end';
-import type { AgentContext } from '../../units/machine';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
+import { unwrapReply } from '../../cluster/rpc/peer-client';
+import { diskFullReason } from '../../platform/daemon/private-directory';
+import type { NodeLocalResources } from '../../platform/daemon/record-store';
+import { describeSocket } from '../../platform/linux/sockets';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import type { UserFiles } from '../../platform/native/user-files';
+import { restrictedFileMessage, findRestrictedFile, describeFile } from '../preflight/file-identity';
+import type { BorrowedServer } from '../sandbox/file-servers';
+import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
+import type { AgentContext } from '../../context';
 
 const CONSIDER_TIMEOUT_MS = 5_000; // within the patience of who asks where a program can go
 // A room has its host's; only krg's own part of it is there.

@@ -1,12 +1,12 @@
 // What an agent that died left behind and no record speaks of: the next one removes it before it serves.
 import { readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { removeDumpDirectory } from '../../criu/user-images';
-import { Cgroups } from '../../linux/cgroups';
-import { readArgs } from '../../linux/proc/proc';
-import type { AgentContext } from '../../units/machine';
-import type { FrozenTrees } from '../outgoing/frozen-units';
-import type { PostcopyServer } from '../outgoing/postcopy-server';
+import { removeDumpDirectory } from '../../platform/criu/unprivileged-images';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { readArgs } from '../../platform/linux/proc/proc';
+import type { AgentContext } from '../../context';
+import type { FrozenTrees } from '../source/frozen-trees';
+import type { PostcopyServer } from '../source/postcopy-server';
 
 /** What an earlier agent has left records of, besides bodies. */
 interface AdoptedState {
@@ -52,7 +52,7 @@ function killStrayHelpers(
     const isStray =
       (program === 'krg-shim' && Number(first) > 0 && !recordedGuests.has(`${first}.${second}`)) ||
       (program === 'krg-pages' && !links.has(second)) ||
-      ((program === 'krg-room' || program === 'krg-network') && !sandboxIds.has(second));
+      ((program === 'krg-homefs' || program === 'krg-netproxy') && !sandboxIds.has(second));
     if (isStray) process.kill(outerPid, 'SIGKILL');
   }
 }

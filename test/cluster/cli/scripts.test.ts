@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { scratchDirectory } from '../../helpers/migration';
-import { runWithAndWithoutMigrations } from '../../helpers/mover';
+import { runWithAndWithoutMigrations } from '../../helpers/random-migrations';
 import { sample } from '../../helpers/sample';
 import { sharedLab } from '../../helpers/shared-lab';
 

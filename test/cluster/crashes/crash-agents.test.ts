@@ -4,7 +4,7 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
-import { testEachFailpoint } from '../../helpers/crash-play';
+import { testEachFailpoint } from '../../helpers/crash-suite';
 import { AGENT_KILLED } from '../../helpers/crash-rows';
 import { cellsOf, nodeOf } from '../../helpers/crash-table';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';

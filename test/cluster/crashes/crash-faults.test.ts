@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { defaults } from '../../../agent/config/defaults';
+import { defaults } from '../../../agent/platform/config/defaults';
 import { CrashLab } from '../../helpers/crash-lab';
 import { attemptMigration } from '../../helpers/crash-attempt';
 import { expectOutcome } from '../../helpers/crash-matrix';

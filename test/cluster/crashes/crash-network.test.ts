@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
-import { testEachFailpoint } from '../../helpers/crash-play';
+import { testEachFailpoint } from '../../helpers/crash-suite';
 import { TEMPORARY_PARTITION } from '../../helpers/crash-rows';
 import {
   cellsOf,

@@ -1,7 +1,7 @@
 // Power loss of a node at every moment of a move. The others go on at once; then it boots again, empty.
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
-import { testEachFailpoint } from '../../helpers/crash-play';
+import { testEachFailpoint } from '../../helpers/crash-suite';
 import { POWER_LOST } from '../../helpers/crash-rows';
 import { cellsOf, nodeOf } from '../../helpers/crash-table';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';

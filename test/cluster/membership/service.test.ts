@@ -1,10 +1,10 @@
-// The agent as a service of systemd, played by test/victims/service-manager.py: what it tells, and what stays
+// The agent as a service of systemd, played by test/fixtures/service-manager.py: what it tells, and what stays
 // when it stops.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAuthority, issueNodeCertificate } from '../../../agent/cluster/certificates';
+import { createAuthority, issueNodeCertificate } from '../../../agent/cluster/rpc/certificates';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
@@ -44,7 +44,7 @@ beforeAll(async () => {
   const config = await writeConfig();
   manager = lab.spawn('n1', [
     'python3',
-    join(ROOT, 'test/victims/service-manager.py'),
+    join(ROOT, 'test/fixtures/service-manager.py'),
     join(ROOT, 'bin/krgd'),
     '--config',
     config,

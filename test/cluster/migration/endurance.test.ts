@@ -29,7 +29,7 @@ test(
   `${MIGRATION_COUNT} moves in a row leave the program unharmed and the agents as small as they were`,
   async () => {
     const stop = join(scratch.path, 'stop');
-    const script = `python3 ${join(__dirname, '../../victims/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;
+    const script = `python3 ${join(__dirname, '../../fixtures/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;
     const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
     const pid = await pidOf(lab, 'python3');
     const agent = connectTo(lab, 'n1');

@@ -6,7 +6,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, scratchDirectory } from '../../helpers/migration';
 
 const INJECT = join(__dirname, '../../../native/build/krg-inject');
-const DRIVER = join(__dirname, '../../victims/holder.py');
+const DRIVER = join(__dirname, '../../fixtures/holder.py');
 const scratch = scratchDirectory();
 let lab: Lab;
 let fixture: string;

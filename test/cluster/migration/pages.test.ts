@@ -6,7 +6,7 @@ import { compileFixture, eventually, scratchDirectory } from '../../helpers/migr
 import { NodeShell } from '../../helpers/node-shell';
 import { PAGES, PagesEndpoint, startPages, Transfer, writeCertificates } from '../../helpers/pages-transfer';
 
-const TRANSFER = join(__dirname, '../../../dist/agent/migration/round-transfer.js');
+const TRANSFER = join(__dirname, '../../../dist/agent/migration/common/round-transfer.js');
 const DISK_FULL_MESSAGE = 'its images would fill the disk';
 let lab: Lab;
 let program: string;

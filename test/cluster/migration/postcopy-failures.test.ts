@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
-import { LazyFixture } from '../../helpers/lazy-victim';
+import { LazyFixture } from '../../helpers/lazy-fixture';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 
 const MIB = 64;

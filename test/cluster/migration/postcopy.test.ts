@@ -1,7 +1,7 @@
 // Post-copy: a program runs at once where it was moved to and its memory follows; every word of it arrives,
 // and nothing is left behind.
 import { startLab, type Lab } from '../../helpers/lab';
-import { LazyFixture } from '../../helpers/lazy-victim';
+import { LazyFixture } from '../../helpers/lazy-fixture';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 
 const MIB = 128;

@@ -1,8 +1,8 @@
 // Memory that is sent ahead: rounds, freezing, images and restore are real, but CRIU is a stand-in that
-// claims to track what is written (test/victims/criu-standin.py).
+// claims to track what is written (test/fixtures/criu-standin.py).
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { defaults } from '../../../agent/config/defaults';
+import { defaults } from '../../../agent/platform/config/defaults';
 import { CrashLab } from '../../helpers/crash-lab';
 import {
   waitForFileLine,
@@ -16,7 +16,7 @@ import type { CommandResult } from '../../helpers/running';
 const CRIU = existsSync('dist/criu-command')
   ? readFileSync('dist/criu-command', 'utf8').trim()
   : defaults.criu.command;
-const FAKE_CRIU = join(__dirname, '../../victims/criu-standin.py');
+const FAKE_CRIU = join(__dirname, '../../fixtures/criu-standin.py');
 
 const scratch = scratchDirectory();
 // From where its home serves its files a program moves on without it: CRIU has the rights of its user there.

@@ -2,8 +2,8 @@
 // client speaks as the firmware of such machines does.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { IMAGE_FILES } from '../../../agent/netboot/boot-files';
-import { DNSMASQ } from '../../../agent/netboot/boot-servers';
+import { IMAGE_FILES } from '../../../agent/cluster/netboot/boot-files';
+import { DNSMASQ } from '../../../agent/cluster/netboot/boot-servers';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 

@@ -3,7 +3,7 @@
 import { chmodSync, rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
-import { killFixture, refusalOf, startFixture } from '../../helpers/refused';
+import { killFixture, refusalOf, startFixture } from '../../helpers/refusals';
 import { sharedLab } from '../../helpers/shared-lab';
 import { refusalText } from '../../helpers/refusal-matchers';
 

@@ -1,10 +1,10 @@
 // What the target lacks: it says so before anything is frozen, and when the obstacle is gone the same process
 // moves. Files are compared where nodes share their disks; one of a node's own is mounted there.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { readBuildId } from '../../../agent/preflight/elf';
+import { readBuildId } from '../../../agent/migration/preflight/elf';
 import { startLab, type Lab } from '../../helpers/lab';
 import { waitForFileLine, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
-import { killFixture, startFixture, targetRefusalOf, type Fixture } from '../../helpers/refused';
+import { killFixture, startFixture, targetRefusalOf, type Fixture } from '../../helpers/refusals';
 import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();

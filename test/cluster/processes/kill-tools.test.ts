@@ -263,7 +263,7 @@ test('krgwait waits from any node for what stayed and what moved, through moves,
   );
   // asleep they have found the process, and wait for its end
   const countWaiters = async (): Promise<string> =>
-    (await shell('n1', 'pgrep -c -r S -x krg-act')).stdout.trim();
+    (await shell('n1', 'pgrep -c -r S -x krg-procctl')).stdout.trim();
   await eventually(countWaiters, (count) => count === '3');
   await migrateTo(lab, pid, 'n2');
   await migrateTo(lab, pid, 'n3');
@@ -281,7 +281,7 @@ test('krgwait waits from any node for what stayed and what moved, through moves,
   );
   const waiter = lab.spawn('n1', ['krgwait', String(other)], { stdin: '' });
   await eventually(
-    async () => (await shell('n2', 'pgrep -c -r S -x krg-act')).stdout.trim(),
+    async () => (await shell('n2', 'pgrep -c -r S -x krg-procctl')).stdout.trim(),
     (count) => count === '1',
   );
   await shell('n3', `krgkill ${other}`);
@@ -354,7 +354,7 @@ test.each([3000, 812_300])(
     }
     const waiter = lab.spawn('n3', ['krgwait', pid], { stdin: '' });
     await eventually(
-      () => shell('n2', 'pgrep -r S -x krg-act'),
+      () => shell('n2', 'pgrep -r S -x krg-procctl'),
       ({ code }) => code === 0,
     );
     await shell('n1', `krgkill -KILL ${pid}`);

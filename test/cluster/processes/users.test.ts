@@ -317,7 +317,7 @@ test('a user with too many connections is told so; nobody else minds', async () 
 });
 
 test('a door or an agent that ends is followed by another', async () => {
-  for (const program of ['krg-door', 'node']) {
+  for (const program of ['krg-listener', 'node']) {
     await lab.exec('n3', [
       'bash',
       '-c',

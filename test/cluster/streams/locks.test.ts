@@ -3,7 +3,7 @@
 import { startLab, type Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { migrateTo, scratchDirectory } from '../../helpers/migration';
-import { killFixture, startFixture } from '../../helpers/refused';
+import { killFixture, startFixture } from '../../helpers/refusals';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();

@@ -8,8 +8,8 @@ import { watchOnce } from '../../helpers/node-client';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { expectAllLines } from '../../helpers/task-lines';
 
-const LINES = join(__dirname, '../../victims/lines.mjs');
-const BUSY = join(__dirname, '../../victims/busy-task.mjs');
+const LINES = join(__dirname, '../../fixtures/lines.mjs');
+const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
 // on the machines; on her laptop, which has users of its own; and somebody else
 const [ALICE, AT_LAPTOP, BOB] = [65534, 51000, 51001];
 const scratch = scratchDirectory();

@@ -6,7 +6,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
 
-const BUSY = join(__dirname, '../../victims/busy-task.mjs');
+const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
 const TIMEOUT_MS = 60_000;
 let lab: Lab;
 let scratch: { path: string; remove: () => void };

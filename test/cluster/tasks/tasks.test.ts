@@ -6,8 +6,8 @@ import { eventually, scratchDirectory, locateProcess } from '../../helpers/migra
 import { expectAllLines } from '../../helpers/task-lines';
 import type { TestProcess } from '../../helpers/running';
 
-const LINES = join(__dirname, '../../victims/lines.mjs');
-const BUSY = join(__dirname, '../../victims/busy-task.mjs');
+const LINES = join(__dirname, '../../fixtures/lines.mjs');
+const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
 const OWNER = '51000';
 const asOwner = ['setpriv', '--reuid', OWNER, '--regid', OWNER, '--clear-groups'];
 let lab: Lab;

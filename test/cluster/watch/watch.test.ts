@@ -1,6 +1,6 @@
 // What whoever watches the cluster is told, on another node than the one where it happens.
 import { join } from 'node:path';
-import type { LocalAgent } from '../../../commands/agent-client';
+import type { LocalAgent } from '../../../cli/in-agent/agent-client';
 import type { ClusterChange__Output, Process__Output, Viewer } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
 import type { Lab } from '../../helpers/lab';

@@ -1,8 +1,8 @@
 // The loop of a simulation: takes the earliest event and hands it to the part that it is for.
 import { Agents } from './agents/agents';
 import type { Arrival, Fault, SimulationOptions } from './api';
-import { InvariantChecker } from './checks/audit';
-import { ProcessLifecycle } from './machines/births';
+import { InvariantChecker } from './checks/invariants';
+import { ProcessLifecycle } from './machines/process-lifecycle';
 import { chaosFaults } from './machines/chaos';
 import { Faults } from './machines/faults';
 import type { Flow } from './machines/flows';
@@ -24,14 +24,14 @@ import {
   WAKE,
   WATCH,
   WORK,
-} from './kinds';
-import type { ProtocolMessage } from '../handoff/model/messages';
+} from './event-kinds';
+import type { ProtocolMessage } from '../protocol/model/messages';
 import type { Agent } from './agents/agent';
 import { Copies } from './moves/copies';
 import type { PendingSend } from './moves/connections';
-import { ProtocolDriver } from './moves/handoffs';
-import type { Job } from './moves/handoff-work';
-import { Migrations } from './moves/moves';
+import { ProtocolDriver } from './moves/protocol-driver';
+import type { Job } from './moves/protocol-work';
+import { Migrations } from './moves/migrations';
 import { World } from './world';
 
 export class Engine {

@@ -10,7 +10,7 @@ import { createProcess, type Process } from './machines/process';
 import { EventQueue } from './queue';
 import { fork } from './random';
 import { takeSample } from './agents/sampling';
-import { Outages } from './checks/silences';
+import { Outages } from './checks/outages';
 
 test('the queue gives events by time, and equal times in the order in which they came', () => {
   fc.assert(

@@ -4,7 +4,7 @@ import type { Counters, SimulationOptions } from './api';
 import { TraceHash } from './hash';
 import { Machine, type MachineShape } from './machines/machine';
 import { Network } from './machines/network';
-import { FINISH } from './kinds';
+import { FINISH } from './event-kinds';
 import type { Process } from './machines/process';
 import { EventQueue } from './queue';
 import { fork, type Rng } from './random';

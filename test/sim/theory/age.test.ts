@@ -1,6 +1,6 @@
 // sim:age: the product's board gives the ages that the closed forms of its inventors say, to a tenth.
 import { mulberry32 } from '../../helpers/random';
-import { GossipRounds } from './board-rounds';
+import { GossipRounds } from './gossip-rounds';
 import {
   meanInWindow,
   meanAgeOfTable,

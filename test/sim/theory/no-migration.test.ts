@@ -1,6 +1,6 @@
 // The harness's own check: without migration each node is a processor-sharing queue, whose mean slowdown is
 // 1/(1-rho) whatever the lifetimes (M/G/1-PS).
-import { poisson } from '../workloads/births';
+import { poisson } from '../workloads/arrivals';
 import { exponential, pareto, type Lifetimes } from '../workloads/lifetimes';
 import { simulate } from '../engine/simulate';
 

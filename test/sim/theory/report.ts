@@ -1,5 +1,5 @@
 // A report of a node that has nothing to say but its id: what theory of gossip is about.
-import type { NodeReport } from '../../../scheduler/gossip/news';
+import type { NodeReport } from '../../../scheduler/load-exchange/types';
 
 export function reportOf(nodeId: number): NodeReport {
   return {

@@ -1,6 +1,6 @@
 // The oracle is right where the answer is known: by hand, by theory, and step by step.
 import { mulberry32 } from '../../helpers/random';
-import { poisson } from './births';
+import { poisson } from './arrivals';
 import { exponential, HBD } from './lifetimes';
 import { lowerBoundMs, oracle } from './oracle';
 import { nodeShapes, DEFAULT_PROCESS, totalSpeed, type Arrival, type NodeShape } from './workload';

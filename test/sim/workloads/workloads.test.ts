@@ -1,6 +1,6 @@
 // The generators give what their names promise, and the same for the same seed.
 import { mulberry32 } from '../../helpers/random';
-import { churn, forkTrees, nodesFor, unequalNodes, WORKLOADS } from './catalogue';
+import { churn, forkTrees, nodesFor, unequalNodes, WORKLOADS } from './catalog';
 import { BORG_ALPHA, HBD, logUniform, pareto, shareOfLongest, type Lifetimes } from './lifetimes';
 import { nodeShapes, totalSpeed, type Arrival } from './workload';
 

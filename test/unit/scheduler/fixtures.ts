@@ -1,7 +1,7 @@
 // Ready-made nodes, processes, news and views for scheduler tests. Every function takes what the test is
 // about.
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type SchedulerConfig } from '../../../scheduler/config/config';
-import type { LoadEntry, WireEntry } from '../../../scheduler/gossip/news';
+import type { LoadEntry, WireEntry } from '../../../scheduler/load-exchange/types';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
 import type { Decision } from '../../../scheduler/state/decisions';
 import type { NodeSample, ProcessSample } from '../../../scheduler/load/samples';

@@ -7,7 +7,7 @@ import {
   truncateTexts,
   type FromRunner,
 } from '../../../task/messages';
-import { parseArgument, formatResult } from '../../../task/printed';
+import { parseArgument, formatResult } from '../../../task/format-result';
 
 test('messages come out whole however their bytes are cut', () => {
   const sent = [

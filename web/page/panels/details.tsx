@@ -1,12 +1,12 @@
 // What stands beside the machines: whatever is picked, else the journal.
 import type { JSX } from 'preact';
-import type { Snapshot } from '../model/hour';
-import { BusyProcesses, SearchResults } from './found';
+import type { Snapshot } from '../model/history';
+import { BusyProcesses, SearchResults } from './search-results';
 import { Journal } from './journal';
 import { NodePanel } from './node';
 import type { PanelProps } from './panel';
 import { ProcessPanel } from './process';
-import { MultiSelectionPanel } from './several';
+import { MultiSelectionPanel } from './multi-selection';
 
 interface DetailsProps extends PanelProps {
   readonly picked: ReadonlySet<number>;

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { EntryRow } from '../../wire';
 import type { Cluster } from '../model/cluster';
 import { selectEntries, reasonOf, TABS, type Tab } from '../model/journal';
-import { formatClock } from '../model/words';
+import { formatClock } from '../model/format';
 import type { Picked } from '../stage/drag';
 
 interface JournalProps {

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { NodeRow, ProcessesResponse, ProcessRow } from '../../wire';
 import { MIN_BUSY_DEMAND, healthOf, isReachable } from '../model/cluster';
-import { capitalize, formatMemory, formatDuration } from '../model/words';
+import { capitalize, formatMemory, formatDuration } from '../model/format';
 import { query } from '../server';
 import { Head, type PanelProps } from './panel';
 import { Rows } from './rows';

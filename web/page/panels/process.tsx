@@ -4,17 +4,17 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Reply, ProcessResponse, ProcessesResponse, ProcessRow, SpanRow } from '../../wire';
 import { MIN_BUSY_DEMAND, sum, type Cluster } from '../model/cluster';
 import { familyOf } from '../model/family';
-import { buildTimeline } from '../model/stays';
+import { buildTimeline } from '../model/timeline';
 import {
   pluralize,
   formatMemory,
   describeOutput as outputWords,
   formatSentence,
   formatDuration,
-} from '../model/words';
+} from '../model/format';
 import { query } from '../server';
 import { Head, type PanelProps } from './panel';
-import { MoreActions } from './more';
+import { MoreActions } from './more-actions';
 
 const POLL_INTERVAL_MS = 10_000;
 

@@ -2,7 +2,7 @@
 // them has changed.
 import type { NodeRow } from '../../wire';
 import { healthOf, isReachable } from '../model/cluster';
-import { pluralize } from '../model/words';
+import { pluralize } from '../model/format';
 import { plateHeight, type Grid, type Seat } from './layout';
 import { element } from './element';
 

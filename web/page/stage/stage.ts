@@ -16,7 +16,7 @@ import {
   type Size,
 } from './layout';
 import { Machine } from './machine';
-import { Hysteresis } from './steady';
+import { Hysteresis } from './hysteresis';
 import { drawTrail, type Trail } from './trail';
 
 /** What is to be shown. */

@@ -1,7 +1,7 @@
 // The agent of one simulated node, as data: its clock, its chance, the states of its scheduler and failure
 // detector.
-import type { MembershipState } from '../../../../scheduler/swim/state';
-import type { PeerView } from '../../../../scheduler/swim/peer-view';
+import type { MembershipState } from '../../../../agent/cluster/swim/state';
+import type { PeerView } from '../../../../agent/cluster/swim/peer-view';
 import type { SchedulerState } from '../../../../scheduler/state/state';
 import type { NodeClock } from '../machines/clock';
 import type { Rng } from '../random';

@@ -1,6 +1,6 @@
 // What agents of simulated nodes are told beside messages, as agents on real nodes are.
 import { Engine } from '../engine';
-import { SAMPLE } from '../kinds';
+import { SAMPLE } from '../event-kinds';
 import { createProcess, type Process } from '../machines/process';
 
 test('who ends on a node away from home is gone there at once, who ends at home with the next sample', () => {

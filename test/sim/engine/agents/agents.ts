@@ -1,7 +1,7 @@
 // All agents of a simulated cluster: their timers, their messages, and what becomes of the decisions of the
 // product's scheduler, which runs here as it is.
 import { withChanges, createScheduler, type SchedulerState } from '../../../../scheduler/state/state';
-import type { LoadUpdates } from '../../../../scheduler/gossip/news';
+import type { LoadUpdates } from '../../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type {
@@ -10,17 +10,17 @@ import type {
   MigrateDecision,
   PlacedDecision,
 } from '../../../../scheduler/state/decisions';
-import { findUnnoticedExits } from '../../../../scheduler/rules/ended-processes';
-import { isClusterIdle } from '../../../../scheduler/state/quiet-cluster';
+import { findUnnoticedExits } from '../../../../scheduler/rules/exited-processes';
+import { isClusterIdle } from '../../../../scheduler/state/idle-cluster';
 import { step } from '../../../../scheduler/scheduler';
 import { Agent } from './agent';
-import { ReportAgeChecker } from '../checks/ages';
-import type { InvariantChecker } from '../checks/audit';
+import { ReportAgeChecker } from '../checks/report-ages';
+import type { InvariantChecker } from '../checks/invariants';
 import { Calls } from './calls';
 import { NodeClock } from '../machines/clock';
-import { CALL, CALL_TIMEOUT, GOSSIP, GOSSIP_DUE, SAMPLE } from '../kinds';
+import { CALL, CALL_TIMEOUT, GOSSIP, GOSSIP_DUE, SAMPLE } from '../event-kinds';
 import { FailureDetectors } from './failure-detectors';
-import { FREEZE_MS } from '../moves/move-times';
+import { FREEZE_MS } from '../moves/migration-times';
 import type { Process } from '../machines/process';
 import type { Rng } from '../random';
 import { takeSample } from './sampling';
@@ -117,7 +117,7 @@ export class Agents {
   }
 
   /**
-   * A process is ending: as in agent/balancing/workload.ts, who ran it for another node hears so at once, of
+   * A process is ending: as in agent/scheduling/balancing/workload.ts, who ran it for another node hears so at once, of
    * its own a node hears by its next sample.
    */
   onProcessExited({ pid, node, home }: Process): void {
@@ -159,7 +159,7 @@ export class Agents {
 
   private sample(agent: Agent): void {
     const { world } = this;
-    // as agent/balancing/balancer.ts does
+    // as agent/scheduling/balancing/balancer.ts does
     const isSlow =
       this.sampleUs < IDLE_SAMPLE_INTERVAL_US &&
       isClusterIdle(agent.scheduler, agent.clock.nowMs(world.nowUs));

@@ -7,10 +7,10 @@ import type {
   StealDecision,
   StealReplyDecision,
 } from '../../../../scheduler/state/decisions';
-import type { LoadUpdates } from '../../../../scheduler/gossip/news';
+import type { LoadUpdates } from '../../../../scheduler/load-exchange/types';
 import type { Agent } from './agent';
-import type { ReportAgeChecker } from '../checks/ages';
-import { CALL, CALL_TIMEOUT } from '../kinds';
+import type { ReportAgeChecker } from '../checks/report-ages';
+import { CALL, CALL_TIMEOUT } from '../event-kinds';
 import { reportBytes } from './wire-size';
 import type { World } from '../world';
 

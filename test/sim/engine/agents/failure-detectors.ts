@@ -1,19 +1,19 @@
 // The failure detectors of all agents, which run here as they are, and the streams between agents.
-import { DEFAULT_MEMBERSHIP } from '../../../../scheduler/swim/config';
+import { DEFAULT_MEMBERSHIP } from '../../../../agent/cluster/swim/config';
 import type {
   MembershipEffect,
   MembershipEvent,
   MembershipMessage,
   MemberStatus,
   MemberUpdate,
-} from '../../../../scheduler/swim/contract';
-import { createMemberBase, type MemberBase } from '../../../../scheduler/swim/member-table';
-import { membershipStep } from '../../../../scheduler/swim/failure-detector';
-import { createMembership, isDegraded } from '../../../../scheduler/swim/state';
+} from '../../../../agent/cluster/swim/messages';
+import { createMemberBase, type MemberBase } from '../../../../agent/cluster/swim/member-table';
+import { membershipStep } from '../../../../agent/cluster/swim/failure-detector';
+import { createMembership, isDegraded } from '../../../../agent/cluster/swim/state';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { Agent } from './agent';
-import type { InvariantChecker } from '../checks/audit';
-import { MEMBERSHIP, MEMBERSHIP_DUE, RESET, ROTATE, STREAM } from '../kinds';
+import type { InvariantChecker } from '../checks/invariants';
+import { MEMBERSHIP, MEMBERSHIP_DUE, RESET, ROTATE, STREAM } from '../event-kinds';
 import { Streams } from './streams';
 import { membershipBytes } from './wire-size';
 import type { World } from '../world';

@@ -7,7 +7,7 @@ import type { Process } from '../machines/process';
 
 /**
  * One sample; reading it starts the next. `moveMs`: what a move costs a process without its memory. Who has
- * ended since the last one counts for nothing, as in agent/balancing/sampler.ts.
+ * ended since the last one counts for nothing, as in agent/scheduling/balancing/sampler.ts.
  */
 export function takeSample(
   node: number,

@@ -1,7 +1,7 @@
 // The long-lived streams between agents: which are open, as the product's peer view wants them.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
-import type { MembershipEvent, MemberStatus } from '../../../../scheduler/swim/contract';
-import { idAt, memberAt, sizeOf } from '../../../../scheduler/swim/member-table';
+import type { MembershipEvent, MemberStatus } from '../../../../agent/cluster/swim/messages';
+import { idAt, memberAt, sizeOf } from '../../../../agent/cluster/swim/member-table';
 import {
   admitPeer,
   createPeerView,
@@ -9,12 +9,12 @@ import {
   reviewPeers,
   type Candidates,
   type PeerView,
-} from '../../../../scheduler/swim/peer-view';
-import type { MembershipState } from '../../../../scheduler/swim/state';
+} from '../../../../agent/cluster/swim/peer-view';
+import type { MembershipState } from '../../../../agent/cluster/swim/state';
 import type { Agent } from './agent';
-import type { InvariantChecker } from '../checks/audit';
+import type { InvariantChecker } from '../checks/invariants';
 import { reliableDelay } from './calls';
-import { RESET, ROTATE, STREAM } from '../kinds';
+import { RESET, ROTATE, STREAM } from '../event-kinds';
 import type { World } from '../world';
 
 type StreamSignal = 'open' | 'refused' | 'close';

@@ -1,11 +1,11 @@
 // The estimates of a simulation against what the agent's own encoder makes of typical messages.
-import { encodeBootId } from '../../../../agent/gossip/boot-id';
-import { encodeSwimMessage } from '../../../../agent/gossip/swim-messages';
-import { LoadReportStore } from '../../../../agent/gossip/load-reports';
-import { packRows } from '../../../../agent/gossip/load-rows';
+import { encodeBootId } from '../../../../agent/cluster/gossip/boot-id';
+import { encodeSwimMessage } from '../../../../agent/cluster/gossip/swim-messages';
+import { LoadReportStore } from '../../../../agent/cluster/gossip/load-reports';
+import { packRows } from '../../../../agent/cluster/gossip/load-rows';
 import { packageDefinition, type GossipMessage, type LoadWindow } from '../../../../proto';
-import type { WireEntry } from '../../../../scheduler/gossip/news';
-import type { MembershipMessage, MemberUpdate } from '../../../../scheduler/swim/contract';
+import type { WireEntry } from '../../../../scheduler/load-exchange/types';
+import type { MembershipMessage, MemberUpdate } from '../../../../agent/cluster/swim/messages';
 import { FRAMING_BYTES, gossipBytes, membershipBytes, reportBytes } from './wire-size';
 
 interface Codec {

@@ -1,8 +1,8 @@
 // How many bytes a message is on the wire, header to header: an estimate, for to encode ten million messages
 // would take too long.
-import type { MembershipMessage } from '../../../../scheduler/swim/contract';
-import type { LoadUpdates } from '../../../../scheduler/gossip/news';
-import { GossipWindow } from '../../../../scheduler/gossip/window';
+import type { MembershipMessage } from '../../../../agent/cluster/swim/messages';
+import type { LoadUpdates } from '../../../../scheduler/load-exchange/types';
+import { GossipWindow } from '../../../../scheduler/load-exchange/window';
 
 /**
  * A gRPC message on an open stream: gRPC's 5, HTTP/2's 9, TLS 1.3's 22, IP and TCP with timestamps 52, and 52

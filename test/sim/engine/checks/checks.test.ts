@@ -1,11 +1,11 @@
 // The checkers can fail: each is shown what it must object to.
 import { createScheduler } from '../../../../scheduler/state/state';
 import { DEFAULT_GOSSIP, DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import type { LoadEntry } from '../../../../scheduler/gossip/news';
-import { DEFAULT_MEMBERSHIP } from '../../../../scheduler/swim/config';
-import { createMembership } from '../../../../scheduler/swim/state';
+import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
+import { DEFAULT_MEMBERSHIP } from '../../../../agent/cluster/swim/config';
+import { createMembership } from '../../../../agent/cluster/swim/state';
 import { Agent } from '../agents/agent';
-import { InvariantChecker, SimulationError } from './audit';
+import { InvariantChecker, SimulationError } from './invariants';
 import { NodeClock } from '../machines/clock';
 import { Copies } from '../moves/copies';
 import { createProcess, type Process } from '../machines/process';

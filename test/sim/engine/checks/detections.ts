@@ -1,5 +1,5 @@
 // How soon crashes are noticed, and what is noticed that never was.
-import type { MemberStatus } from '../../../../scheduler/swim/contract';
+import type { MemberStatus } from '../../../../agent/cluster/swim/messages';
 import type { Detection } from '../api';
 import type { World } from '../world';
 

@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { POLICY_NAMES } from '../../../../scheduler/config/config';
-import { nodesFor, WORKLOADS, type WorkloadOptions } from '../../workloads/catalogue';
+import { nodesFor, WORKLOADS, type WorkloadOptions } from '../../workloads/catalog';
 import { placed, type Workload } from '../../workloads/workload';
 import type { Chaos, SimulationOptions } from '../api';
-import { parseScenario, type Scenario } from './scenario-text';
+import { parseScenario, type Scenario } from './scenario-parser';
 
 /** What is wrong with what was typed, and what would be right, in one sentence. */
 export class BadInput extends Error {

@@ -1,7 +1,7 @@
 // The expectations of a scenario against what came of it.
 import { simulate } from '../simulate';
 import type { ClusterWatch, Result } from '../api';
-import type { Scenario } from './scenario-text';
+import type { Scenario } from './scenario-parser';
 
 export interface Verdict {
   readonly text: string;

@@ -1,9 +1,9 @@
 // npm run sim -- [OPTION]...: one simulation, its figures, and last a line `hash ...`. Exit status 2 for bad
 // input, 1 when a checker found something wrong or an expectation of a scenario did not come true.
-import { SimulationError } from '../checks/audit';
+import { SimulationError } from '../checks/invariants';
 import { BadInput, HELP, readArguments, type SimCommand } from './command';
 import { runScenario, type Verdict } from './expectations';
-import { summaryLines } from './figures';
+import { summaryLines } from './summary';
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 

@@ -1,12 +1,12 @@
 // What goes wrong, and other things that are done to a cluster from outside.
 import type { Agents } from '../agents/agents';
 import type { Fault } from '../api';
-import type { ProcessLifecycle } from './births';
-import type { InvariantChecker } from '../checks/audit';
-import { FAULT, RESET, REVIVE } from '../kinds';
+import type { ProcessLifecycle } from './process-lifecycle';
+import type { InvariantChecker } from '../checks/invariants';
+import { FAULT, RESET, REVIVE } from '../event-kinds';
 import type { Copies } from '../moves/copies';
-import type { ProtocolDriver } from '../moves/handoffs';
-import type { Migrations } from '../moves/moves';
+import type { ProtocolDriver } from '../moves/protocol-driver';
+import type { Migrations } from '../moves/migrations';
 import { between, type Rng } from '../random';
 import type { World } from '../world';
 

@@ -1,10 +1,10 @@
 // The connections that hand-offs speak over: reliable, as gRPC's are. What is lost comes later, what is cut
 // for long is given up, and whoever waits for an answer on it is told.
-import type { ProtocolMessage } from '../../handoff/model/messages';
+import type { ProtocolMessage } from '../../protocol/model/messages';
 import type { Agent } from '../agents/agent';
 import { reliableDelay } from '../agents/calls';
-import type { OpenRequest } from './handoff-node';
-import { PROTOCOL_MESSAGE, RESEND, KEEPALIVE } from '../kinds';
+import type { OpenRequest } from './protocol-node';
+import { PROTOCOL_MESSAGE, RESEND, KEEPALIVE } from '../event-kinds';
 import type { World } from '../world';
 
 /**

@@ -1,9 +1,9 @@
 // Every copy of every process that was ever moved, and the rules that no protocol may break: at most one
 // runs, none after its end, an old one never again, and none is lost unless a node is.
-import type { EndReason, KernelCopy } from '../../handoff/model/messages';
-import type { InvariantChecker } from '../checks/audit';
+import type { EndReason, KernelCopy } from '../../protocol/model/messages';
+import type { InvariantChecker } from '../checks/invariants';
 import type { Process } from '../machines/process';
-import { Outages } from '../checks/silences';
+import { Outages } from '../checks/outages';
 import type { World } from '../world';
 
 export interface Copy {

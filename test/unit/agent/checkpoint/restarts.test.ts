@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Restarts } from '../../../../agent/checkpoint/restarts';
 import { MANIFEST_FORMAT, type Manifest } from '../../../../agent/checkpoint/store';
-import { writeChecksums } from '../../../../agent/criu/checksums';
+import { writeChecksums } from '../../../../agent/platform/criu/checksums';
 
 const PID = 4_194_303; // of nobody
 const manifest: Manifest = {

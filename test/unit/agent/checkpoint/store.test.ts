@@ -29,7 +29,7 @@ import {
   type Manifest,
   type CheckpointPaths,
 } from '../../../../agent/checkpoint/store';
-import { bootTimeMs } from '../../../../agent/linux/proc/clocks';
+import { bootTimeMs } from '../../../../agent/platform/linux/proc/clocks';
 
 let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-checkpoints-'))));

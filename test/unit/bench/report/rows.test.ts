@@ -1,5 +1,5 @@
 // The one table of the bench: what is wanted, whether it is reached, and the page it stands on.
-import { spreadOf } from '../../../../bench/report/figures';
+import { spreadOf } from '../../../../bench/report/format';
 import { report, withSection, type Section } from '../../../../bench/report/results';
 import {
   formatFailure,

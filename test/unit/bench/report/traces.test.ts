@@ -1,7 +1,7 @@
 // The steps of a move, read back from what migrate prints, and as a picture.
 import { stepBars } from '../../../../bench/report/step-bars';
 import { medianOf, readTrace } from '../../../../bench/report/trace';
-import { stepTable } from '../../../../text/step-table';
+import { stepTable } from '../../../../cli/format/step-table';
 
 const steps = [
   { name: 'freeze', node: 1, ms: 2, overlapMs: 0 },

@@ -2,10 +2,10 @@
 import { localRange } from '../../../../proto/pid';
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import { dropInvalidSettings, withSetting, type Settings } from '../../../../scheduler/config/knobs';
+import { dropInvalidSettings, withSetting, type Settings } from '../../../../scheduler/config/tunables';
 import { ALL_OFF, SWITCH_NAMES, type NodeSwitches } from '../../../../scheduler/config/node-switches';
 import { createScheduler } from '../../../../scheduler/state/state';
-import { explainPlacement } from '../../../../scheduler/why';
+import { explainPlacement } from '../../../../scheduler/explain';
 import { aNode, aProcess, CONFIG, SchedulerDriver, kindsOf, findDecision } from '../fixtures';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 

@@ -1,6 +1,6 @@
 // The age rule: who goes, where to, when nobody does, and the sentence for it.
 import fc from 'fast-check';
-import type { LoadEntry } from '../../../../scheduler/gossip/news';
+import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import type { MigrationChoice } from '../../../../scheduler/policies/policy';
 import { DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
 import { chooseMigration } from '../../../../scheduler/policies/balance';

@@ -8,7 +8,7 @@ import {
   effectiveSpeed,
   usedCpuMs,
 } from '../../../../scheduler/policies/gain';
-import { estimateMigrationCostMs } from '../../../../scheduler/load/move-cost';
+import { estimateMigrationCostMs } from '../../../../scheduler/load/migration-cost';
 import { aProcess } from '../fixtures';
 
 const NOW = 100_000;

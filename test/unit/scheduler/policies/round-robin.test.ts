@@ -1,6 +1,6 @@
 // In turn, whatever the load.
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import { getPolicy } from '../../../../scheduler/policies/named';
+import { getPolicy } from '../../../../scheduler/policies/registry';
 import { ROUND_ROBIN } from '../../../../scheduler/policies/round-robin';
 import { aProcess, aView, anEntry } from '../fixtures';
 

@@ -1,8 +1,8 @@
 // Who takes processes, and who takes them best.
 import type { Candidate } from '../../../../scheduler/policies/candidates';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
-import type { LoadEntry } from '../../../../scheduler/gossip/news';
-import type { MemberStatus } from '../../../../scheduler/swim/contract';
+import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
+import type { MemberStatus } from '../../../../agent/cluster/swim/messages';
 import { bestOffer, findTargets, type TargetInput } from '../../../../scheduler/policies/targets';
 import { GIB, aProcess, anEntry } from '../fixtures';
 

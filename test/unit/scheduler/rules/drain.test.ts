@@ -1,5 +1,5 @@
 // Emptying a node: who goes, where to, how many at once, and what happens to those nobody takes.
-import type { LoadEntry } from '../../../../scheduler/gossip/news';
+import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import {
   startDrainMigrations,
@@ -12,7 +12,7 @@ import {
   type DrainMigration,
   type DrainState,
 } from '../../../../scheduler/rules/drain';
-import { treesToDrain, type DrainCandidate } from '../../../../scheduler/rules/drain-units';
+import { treesToDrain, type DrainCandidate } from '../../../../scheduler/rules/drain-order';
 import type { TargetInput } from '../../../../scheduler/policies/targets';
 import { anEntry, GIB } from '../fixtures';
 

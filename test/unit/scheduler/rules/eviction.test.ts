@@ -3,7 +3,7 @@ import type { SchedulerConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import type { ProcessSample } from '../../../../scheduler/load/samples';
 import { createScheduler } from '../../../../scheduler/state/state';
-import { explainPlacement } from '../../../../scheduler/why';
+import { explainPlacement } from '../../../../scheduler/explain';
 import { CONFIG, SchedulerDriver, aNode, aProcess, kindsOf, findDecision } from '../fixtures';
 
 /** n1 with one idle process; n2, n3 and n4 are idle too. */

@@ -1,10 +1,10 @@
 // What the page makes of what it hears.
 import { selectEntries, reasonOf } from '../../../../web/page/model/journal';
 import { Cluster, healthOf, matchesQuery, computeTotals } from '../../../../web/page/model/cluster';
-import { buildCurve, extendCurve, snapshotAt } from '../../../../web/page/model/hour';
-import { buildTimeline } from '../../../../web/page/model/stays';
-import { formatSentence } from '../../../../web/page/model/words';
-import { Hysteresis } from '../../../../web/page/stage/steady';
+import { buildCurve, extendCurve, snapshotAt } from '../../../../web/page/model/history';
+import { buildTimeline } from '../../../../web/page/model/timeline';
+import { formatSentence } from '../../../../web/page/model/format';
+import { Hysteresis } from '../../../../web/page/stage/hysteresis';
 import type { EntryRow, FeedMessage, NodeRow, ProcessRow, SpanRow } from '../../../../web/wire';
 
 const node = (id: number, overrides: Partial<NodeRow> = {}): NodeRow =>

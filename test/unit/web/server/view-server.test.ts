@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { PAGE_KEY, SERVER_KEY, type FeedMessage, type Keys } from '../../../../web/wire';
 import { ViewServer } from '../../../../web/server/view-server';
 import { TestProcess } from '../../../helpers/running';
-import { FakeCluster } from '../../../view/made-up-cluster';
+import { FakeCluster } from '../../../view/fake-cluster';
 
 interface Reply {
   readonly status: number;

@@ -1,0 +1,142 @@
+// What tools and other nodes ask of an agent with root about processes, but for moving and signalling them.
+import {
+  homeNode,
+  parseAlias,
+  legacyRefuse,
+  type CapabilityReply,
+  type CapabilityRequest__Output,
+  type ListRequest__Output,
+  type Process,
+} from '../../../proto';
+import { hasCapability, type CapabilitySets } from '../../../proto/capabilities';
+import { isNestedRoot } from '../../migration/trees/nested-trees';
+import { intersectNodeSets, mayRunOn } from '../../../proto/node-sets';
+import type { Balancer } from '../../scheduling/balancing/balancer';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { checkSignalPermission } from '../../platform/native/may-signal';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import type { AgentContext } from '../../context';
+import { ClusterRequests } from './cluster-requests';
+import type { ProcessListing } from './listing';
+
+const RPC_TIMEOUT_MS = 2000;
+
+/** Looks at what is executed on this node, while capabilities and balancing ask for it. */
+export interface ExecPlacementControl {
+  refresh(): Promise<void>;
+  ensureMonitoring(): Promise<void>;
+}
+
+export class ProcessRequests extends ClusterRequests {
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly listing: ProcessListing,
+    balancer: Balancer,
+    private readonly capabilities: CapabilityStore,
+    private readonly execPlacement: ExecPlacementControl,
+  ) {
+    super(agent, balancer);
+  }
+
+  override localProcesses(request: ListRequest__Output): Promise<Process[]> {
+    return this.listing.list(request);
+  }
+
+  override setLocalBalance(on: boolean): void {
+    super.setLocalBalance(on);
+    void this.execPlacement.refresh();
+  }
+
+  /** Shows or changes the sets of a process, on the node where it runs. */
+  async changeCapabilities(
+    clientRequest: Omit<CapabilityRequest__Output, 'deputy'>,
+  ): Promise<CapabilityReply> {
+    const request = { ...clientRequest, deputy: false };
+    const localReply = await this.localCapabilities(request);
+    // so that what is executed next is seen
+    if (localReply !== undefined && request.changes.length > 0) await this.execPlacement.ensureMonitoring();
+    if (localReply !== undefined) return this.updateDeputyCapabilities(request, localReply);
+    const { processes } = await this.clusterProcesses({
+      pids: [request.pid],
+      withReasons: false,
+      withRelatives: false,
+      node: 0,
+    });
+    const node = processes?.[0]?.node;
+    if (node === undefined)
+      return {
+        refusal: toRefusalMessage(legacyRefuse('not-found', `there is no process ${request.pid}`).error),
+      };
+    const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
+    return answer.ok
+      ? this.updateDeputyCapabilities(request, answer.value)
+      : { refusal: toRefusalMessage(answer.error) };
+  }
+
+  // Which saves what has SURVIVE, wherever that runs: one that has come home has a deputy there all the same.
+  private async updateDeputyCapabilities(
+    request: CapabilityRequest__Output,
+    reply: CapabilityReply,
+  ): Promise<CapabilityReply> {
+    const home = homeNode(request.pid);
+    if (request.changes.length === 0 || reply.refusal || home === undefined) return reply;
+    const deputyRequest = { ...request, deputy: true };
+    if (home === this.agent.peers.self.id) await this.localCapabilities(deputyRequest);
+    else await this.agent.peers.call(home, 'Capabilities', deputyRequest, RPC_TIMEOUT_MS);
+    return reply;
+  }
+
+  /** The same for a process that runs here; undefined when none of that PID does. */
+  async localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
+    const { table, peers } = this.agent;
+    table.refreshChanged();
+    const alias = parseAlias(request.pid);
+    const outerPid = alias?.node === peers.self.id ? alias.pid : request.deputy ? request.pid : undefined;
+    const process = outerPid === undefined ? table.byPid(request.pid) : table.byOuterPid(outerPid);
+    if (process === undefined || (request.deputy && process.kind === 'native')) return undefined;
+    const permissionRefusal =
+      request.changes.length === 0
+        ? undefined
+        : await checkSignalPermission(this.agent, request.actor, [
+            { pid: request.pid, outerPid: process.outerPid },
+          ]);
+    if (permissionRefusal !== undefined) return { refusal: toRefusalMessage(permissionRefusal) };
+    const result = this.capabilities.change(process, request.changes);
+    return result.ok
+      ? {
+          sets: result.value,
+          note: this.surviveWarning(process, request, result.value) ?? this.nodeSetNote(process, request),
+        }
+      : { refusal: toRefusalMessage(result.error) };
+  }
+
+  // Only a process of which its home has a deputy becomes a job there.
+  private surviveWarning(
+    process: NodeProcess,
+    { changes }: CapabilityRequest__Output,
+    { effective }: CapabilitySets,
+  ): string | undefined {
+    const requestsSurvive = changes.some(({ spec }) => /^[^-].*SURVIVE|^SURVIVE/.test(spec));
+    const isJob = hasCapability(effective, 'SURVIVE') && !isNestedRoot(this.agent, process);
+    return requestsSurvive && process.kind === 'guest' && !isJob
+      ? 'what a program starts after it has been moved is saved only with that: give SURVIVE to the program itself'
+      : undefined;
+  }
+
+  // What the change of a node set comes to where the process is now.
+  private nodeSetNote(process: NodeProcess, { changes }: CapabilityRequest__Output): string {
+    const { peers, table } = this.agent;
+    const sets = intersectNodeSets(
+      table.treeOf(process).map((treeProcess) => this.capabilities.nodeSets(treeProcess)),
+    );
+    if (!changes.some(({ set }) => set === 'allow' || set === 'deny') || mayRunOn(sets, peers.self.id))
+      return '';
+    const locationText = `${process.pid} (${process.stat.comm}) is on ${peers.self.name}, where it may not run now`;
+    if (!this.capabilities.mayMigrate(process))
+      return `${locationText}; nothing moves it by itself, since it has not CAN_MIGRATE: migrate it`;
+    return this.balancer.schedulerState.balance
+      ? `${locationText}, and leaves as soon as it can and another node takes it`
+      : `${locationText}; automatic migration is off there: migrate it`;
+  }
+}

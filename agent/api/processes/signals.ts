@@ -1,0 +1,187 @@
+// Signals and priorities for processes anywhere in the cluster, in the name of whoever asks. Each is done at
+// the home of the process, by krg-procctl with that user's rights: the kernel judges, and the deputy passes it on.
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type {
+  ControlReply,
+  ControlRequest__Output,
+  ControlResult,
+  ControlTarget__Output,
+} from '../../../proto';
+import { failure } from '../../../proto/errors';
+import { execFile } from '../../platform/linux/child-process';
+import type { AgentContext } from '../../context';
+import type { PrioritySync } from '../../migration/trees/priority-sync';
+import { outerGroupOf, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
+import { ThreadResolver } from '../../migration/trees/thread-resolver';
+
+const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
+const { ESRCH } = constants.errno;
+const NOBODY_ID = 65534;
+const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
+const KILL_TARGET_KINDS = ['process', 'group'];
+const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
+
+/** What became of each target; one that is not in it was not found. */
+type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
+
+export class Signals {
+  readonly threadResolver: ThreadResolver;
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly priorities: PrioritySync,
+  ) {
+    this.threadResolver = new ThreadResolver(agent);
+  }
+
+  /**
+   * Does it wherever each process has its home; what a user is to be done to, on all nodes. A signal to a
+   * thread is one to its process. What its home does not know any more is looked for.
+   */
+  async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
+    const { targets } = request;
+    const results = await this.dispatch(request, targets, (target) =>
+      responsibleNodeOf(this.agent, target.id),
+    );
+    const missing = targets.filter(
+      (target) => target.kind !== 'user' && resultOf(results, target).errno === ESRCH,
+    );
+    const found = await this.locateTargets(request, missing);
+    const nodes = new Map([...found.values()].map(({ process, node }) => [process, node]));
+    const retryResults = await this.dispatch(request, [...nodes.keys()], (target) => nodes.get(target));
+    return {
+      results: targets.map((target) => {
+        const process = found.get(target)?.process;
+        return process === undefined ? resultOf(results, target) : resultOf(retryResults, process);
+      }),
+    };
+  }
+
+  // Those of the targets that are there, and who is to be asked: the home of a thread's process, or else where it runs.
+  private async locateTargets(
+    { action }: ControlRequest__Output,
+    targets: readonly ControlTarget__Output[],
+  ): Promise<Map<ControlTarget__Output, { process: ControlTarget__Output; node: number | undefined }>> {
+    const found =
+      targets.length === 0 ? [] : await this.threadResolver.resolveInCluster(targets.map(({ id }) => id));
+    return new Map(
+      targets.flatMap((target, index) => {
+        const { pid = 0, node } = found[index] ?? {};
+        if (pid === target.id) return [[target, { process: { ...target }, node }] as const];
+        if (pid === 0 || action !== 'kill' || target.kind !== 'process') return [];
+        return [
+          [target, { process: { ...target, id: pid }, node: responsibleNodeOf(this.agent, pid) }] as const,
+        ];
+      }),
+    );
+  }
+
+  private async dispatch(
+    request: ControlRequest__Output,
+    targets: readonly ControlTarget__Output[],
+    nodeOf: (target: ControlTarget__Output) => number | undefined,
+  ): Promise<ResultsByTarget> {
+    const results = new Map<ControlTarget__Output, ControlResult>();
+    await Promise.all(
+      this.agent.peers.members.map(async ({ id, owner }) => {
+        const nodeTargets = targets.filter((target) =>
+          target.kind === 'user' ? owner === undefined : nodeOf(target) === id,
+        );
+        if (nodeTargets.length === 0) return;
+        for (const [target, result] of await this.actOnNode(id, { ...request, targets: nodeTargets }))
+          results.set(target, mergeResults(resultOf(results, target), result));
+      }),
+    );
+    return results;
+  }
+
+  private async actOnNode(node: number, request: ControlRequest__Output): Promise<ResultsByTarget> {
+    const { peers } = this.agent;
+    const { targets } = request;
+    if (node === peers.self.id) return zipResults(targets, (await this.actLocally(request)).results ?? []);
+    const answer = await peers.call(node, 'Control', request, PROCESS_CONTROL_TIMEOUT_MS);
+    return answer.ok
+      ? zipResults(targets, answer.value.results)
+      : new Map(targets.map((target) => [target, { message: answer.error.message }]));
+  }
+
+  /** The same for processes whose home is this node. */
+  async actLocally(request: ControlRequest__Output): Promise<ControlReply> {
+    const { targets, actor, action } = request;
+    if (actor === null)
+      return { results: targets.map(() => ({ message: 'nobody says in whose name this is asked' })) };
+    const results = new Map<ControlTarget__Output, ControlResult>();
+    for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
+      const kernelIds = new Map<ControlTarget__Output, number>();
+      for (const target of targets) {
+        const kernelId = target.kind === kind ? this.kernelIdOf(target) : undefined;
+        if (kernelId !== undefined) kernelIds.set(target, kernelId);
+      }
+      if (kernelIds.size === 0) continue;
+      const helperResults = await this.runProcessControl(request, kind, [...kernelIds.values()]);
+      for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
+        results.set(target, result);
+    }
+    // bodies follow before anybody is told that it is done
+    if (action === 'renice') await this.priorities.poll();
+    return { results: targets.map((target) => resultOf(results, target)) };
+  }
+
+  private kernelIdOf({ kind, id }: ControlTarget__Output): number | undefined {
+    if (kind === 'user') return id;
+    return kind === 'group' ? outerGroupOf(this.agent, id) : outerPidOf(this.agent, id);
+  }
+
+  // One line of krg-procctl for each number: errno, and of a priority what it was before.
+  private async runProcessControl(
+    { action, value, actor }: ControlRequest__Output,
+    kind: string,
+    kernelIds: readonly number[],
+  ): Promise<readonly ControlResult[]> {
+    const credentials = [actor?.uid ?? NOBODY_ID, actor?.gid ?? NOBODY_ID];
+    const args =
+      action === 'kill'
+        ? [
+            actor?.pid ?? 0,
+            value,
+            ...kernelIds.map((kernelId) => (kind === 'group' ? `-${kernelId}` : kernelId)),
+          ]
+        : [kind, value, ...kernelIds];
+    try {
+      const { stdout } = await execFile(
+        join(this.agent.nativeDirectory, 'krg-procctl'),
+        [action, ...credentials, ...args].map(String),
+        { timeout: PROCESS_CONTROL_TIMEOUT_MS },
+      );
+      return stdout
+        .trim()
+        .split('\n')
+        .map((line) => line.split(' ').map(Number))
+        .map(([errno = ESRCH, oldPriority = 0]) => ({ errno, oldPriority }));
+    } catch (error) {
+      const { message } = failure(`${this.agent.peers.self.name} could not do it`, error);
+      return kernelIds.map(() => ({ message }));
+    }
+  }
+}
+
+function zipResults(
+  targets: readonly ControlTarget__Output[],
+  results: readonly ControlResult[],
+): ResultsByTarget {
+  return new Map(targets.map((target, index) => [target, results[index] ?? NO_SUCH_PROCESS]));
+}
+
+function resultOf(results: ResultsByTarget, target: ControlTarget__Output): ControlResult {
+  return results.get(target) ?? NO_SUCH_PROCESS;
+}
+
+// Of what several nodes say of one user: done anywhere is done, and any other reason says more than that
+// there is nobody.
+function mergeResults(left: ControlResult, right: ControlResult): ControlResult {
+  const isSuccess = (result: ControlResult): boolean =>
+    (result.errno ?? 0) === 0 && (result.message ?? '') === '';
+  if (isSuccess(left) || isSuccess(right)) return isSuccess(left) ? left : right;
+  return left.errno === ESRCH ? right : left;
+}

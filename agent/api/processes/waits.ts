@@ -1,0 +1,130 @@
+// Waiting for the end of processes and tasks on behalf of others than their parents: at the home, where the
+// process, its deputy or its krgrun ends with the status.
+import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type {
+  Actor__Output,
+  AwaitExitReply,
+  AwaitExitReply__Output,
+  AwaitExitRequest__Output,
+} from '../../../proto';
+import type { AgentContext } from '../../context';
+import { startProgram } from '../../platform/linux/child-process';
+import { responsibleNodeOf, outerPidOf } from '../../migration/trees/resolve-pid';
+import { ThreadResolver } from '../../migration/trees/thread-resolver';
+import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
+import { legacyRefusal, failure } from '../../../proto/errors';
+import type { HomeTasks } from '../../migration/tasks/home-tasks';
+import type { Peers } from '../../cluster/rpc/peers';
+
+export type AwaitCall = ServerUnaryCall<AwaitExitRequest__Output, AwaitExitReply>;
+export type AwaitCallback = sendUnaryData<AwaitExitReply>;
+
+export class ProcessWaits {
+  private readonly threadResolver: ThreadResolver;
+
+  constructor(
+    private readonly agent: Pick<
+      AgentContext,
+      'peers' | 'nativeDirectory' | 'remoteTrees' | 'table' | 'guestNamespace'
+    >,
+  ) {
+    this.threadResolver = new ThreadResolver(agent);
+  }
+
+  /** Waits for a process of any node, in the name of a user. */
+  waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
+    const { pid } = call.request;
+    const node = responsibleNodeOf(this.agent, pid);
+    if (node === undefined) return respond(null, notFoundReply(pid));
+    this.waitOnNode(node, call, actor, (error, reply, ...rest) => {
+      if (reply?.refusal?.kind !== 'not-found') return respond(error, reply, ...rest);
+      void this.threadResolver.resolveInCluster([pid]).then(([found]) => {
+        if (found?.pid === pid && found.node !== node) this.waitOnNode(found.node, call, actor, respond);
+        else respond(null, reply);
+      });
+    });
+  }
+
+  private waitOnNode(
+    node: number,
+    call: AwaitCall,
+    actor: Actor__Output | null,
+    respond: AwaitCallback,
+  ): void {
+    const { peers } = this.agent;
+    if (node === peers.self.id) return this.waitLocally(call, actor, respond);
+    awaitOnNode(peers, node, call.request.pid, actor, call, respond);
+  }
+
+  /** Waits for a process whose home is this node. */
+  waitLocally(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
+    const { pid } = call.request;
+    const outerPid = outerPidOf(this.agent, pid);
+    if (outerPid === undefined) return respond(null, notFoundReply(pid));
+    if (actor === null) return respond(null, notPermittedReply(pid));
+    const args = ['wait', actor.uid, actor.gid, outerPid].map(String);
+    startProgram(join(this.agent.nativeDirectory, 'krg-procctl'), args, { streams: ['stdout'] })
+      .then(async ({ stdout, kill }) => {
+        call.on('cancelled', () => kill('SIGTERM'));
+        if (call.cancelled) kill('SIGTERM');
+        respond(null, parseWaitOutput(pid, await text(stdout)));
+      })
+      .catch((error: unknown) =>
+        respond(null, { refusal: toRefusalMessage(failure(`cannot wait for ${pid}`, error)) }),
+      );
+  }
+}
+
+function notFoundReply(pid: number): AwaitExitReply {
+  return { refusal: toRefusalMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
+}
+
+function notPermittedReply(pid: number): AwaitExitReply {
+  return { refusal: toRefusalMessage(legacyRefusal('not-permitted', `(${pid}): Operation not permitted`)) };
+}
+
+/** What krg-procctl said, as an answer. */
+export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
+  const ended = /^ended ?(?<status>\d*)$/m.exec(output)?.groups;
+  if (ended !== undefined) return { statusKnown: ended['status'] !== '', status: Number(ended['status']) };
+  if (output.startsWith('forbidden')) return notPermittedReply(pid);
+  return output === ''
+    ? notFoundReply(pid)
+    : { refusal: toRefusalMessage(legacyRefusal('failed', `who waited for ${pid} was ended`)) };
+}
+
+/** Answers when the task of this home has ended; at once when there is none. */
+export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respond: AwaitCallback): void {
+  const unsubscribe = tasks.onceEnded(pid, (status) =>
+    respond(null, { statusKnown: status !== undefined, status: status ?? 0 }),
+  );
+  if (unsubscribe === undefined)
+    return respond(null, {
+      refusal: toRefusalMessage(legacyRefusal('not-found', `there is no task ${pid}`)),
+    });
+  call.on('cancelled', unsubscribe);
+}
+
+/**
+ * Waits at another node, the home of a process or task. There is no deadline, since a job may take weeks: the
+ * connection's own pings tell when the other end is gone.
+ */
+export function awaitOnNode(
+  peers: Peers,
+  node: number,
+  pid: number,
+  actor: Actor__Output | null,
+  call: AwaitCall,
+  respond: AwaitCallback,
+): void {
+  const upstream = peers
+    .client(node)
+    .awaitExit({ pid, actor }, (error: ServiceError | null, reply?: AwaitExitReply__Output) => {
+      if (error === null && reply !== undefined) return respond(null, { ...reply });
+      const message = `cannot wait for ${pid} any longer: ${describeCallError(error, peers.name(node), 0)}`;
+      respond(null, { refusal: toRefusalMessage(legacyRefusal('unreachable', message)) });
+    });
+  call.on('cancelled', () => upstream.cancel());
+}

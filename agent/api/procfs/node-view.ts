@@ -1,0 +1,384 @@
+// This node's part of the cluster's /proc, made when somebody looks: its processes as rows, single files on
+// demand.
+import { setImmediate as breathe } from 'node:timers/promises';
+import {
+  parseAlias,
+  type ProcFileReply,
+  type ProcFileRequest,
+  type ProcViewReply,
+  type ProcViewRequest__Output,
+} from '../../../proto';
+import type { RootAgentContext } from '../../root-context';
+import { processRelationsOf } from '../../migration/trees/process-relations';
+import { argumentBytesLimit, type MemoryFile } from '../../platform/native/proc-memory-reader';
+import type { ProcessListing } from '../processes/listing';
+import { enclosingGuestOf } from '../../migration/trees/nested-trees';
+import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import {
+  listOtherThreads,
+  MACHINE_FILES,
+  EXTRA_MACHINE_FILES,
+  PRIVATE_FILES,
+  readMachineText,
+  readViewOwner,
+  readViewText,
+} from '../../platform/linux/proc/view-files';
+import { RowDeltaEncoder } from './row-deltas';
+import { hasSingleOwner, includesPrivateFiles, RESTRICTED_KIND } from './access';
+import { encodeRow, partNumberOf, type ViewRow } from './row-format';
+import { ownerOf, rewriteStatus, splitStat, type Relations } from './rewrite';
+
+const BATCH_SIZE = 200; // processes read in one turn of the event loop: about 10 ms
+// what others can change of a process that sleeps (allowed CPUs, pending signals) is not older than this
+const MAX_CACHE_AGE_MS = 2000;
+const CACHE_IDLE_TIMEOUT_MS = 30_000; // nobody looks any more
+const MAX_FILE_BYTES = 65_536;
+const MAX_ENVIRONMENT_BYTES = 8 << 20; // the kernel takes no larger one
+const MAX_TOTAL_FILE_BYTES = 8 << 20; // of one file of all processes
+/** Those of VIEW_FILES for which the kernel waits for the memory of the process. */
+const MEMORY_FILES = ['environ', 'io'] as const;
+const MAX_ACTIVE_SERIES = 8; // different wishes at a time
+const MAX_SERIES_PER_RUN = 2 ** 20; // of one run of the agent; behind the point of its number
+const NO_FILES: ReadonlyMap<string, string> = new Map();
+const ENOENT = 2;
+const ESRCH = 3;
+const EINVAL = 22;
+
+/** What was read of a process that has not run since. */
+interface CachedProcess {
+  readonly counted: string;
+  readonly startTicks: number;
+  readonly readMs: number;
+  readonly status: string;
+  readonly cmdline: string;
+  readonly uid: number;
+  readonly gid: number;
+  /** The status file in the cluster's words, and whom it was related to then. */
+  rewritten?: { readonly relations: Relations; readonly status: string };
+}
+
+/** Texts by the name of the file and the PID here. Undefined: whoever reads it would wait. */
+type MemoryFileTexts = Map<string, ReadonlyMap<number, string | undefined>>;
+
+/** Files that are wanted of each process, and whether also those of which root is the only reader. */
+interface RequestedFiles {
+  readonly names: readonly string[];
+  readonly restricted: boolean;
+}
+
+/** What a node says of itself. */
+export interface NodeView {
+  readonly rows: readonly Buffer[];
+  readonly uptimeMs: number;
+  readonly machine: ReadonlyMap<string, string>;
+}
+
+export class ViewSource {
+  private cache = new Map<number, CachedProcess>();
+  private readonly seriesByKinds = new Map<string, RowDeltaEncoder>();
+  private seriesCount = 0;
+  private expiryTimer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly agent: RootAgentContext,
+    private readonly listing: ProcessListing,
+  ) {}
+
+  /**
+   * All processes of this node. Kinds: names of files that are wanted of each, `threads`, `machine`. About 40
+   * us a process, 20 us for one that sleeps.
+   */
+  async snapshot(kinds: readonly string[]): Promise<NodeView> {
+    this.agent.table.refreshChanged();
+    this.scheduleCacheExpiry();
+    const requested: RequestedFiles = {
+      names: kinds.filter((kind) => partNumberOf(kind) !== undefined),
+      restricted: kinds.includes(RESTRICTED_KIND),
+    };
+    const previousCache = this.cache;
+    this.cache = new Map();
+    const rows: ViewRow[] = [];
+    const uptimeMs = readUptimeMs();
+    const visible = this.listing.visibleProcesses();
+    for (let index = 0; index < visible.length; index += BATCH_SIZE) {
+      const batch = visible.slice(index, index + BATCH_SIZE);
+      const texts = await this.readMemory(batch, requested, previousCache, visible.length);
+      await breathe(); // others are served in between
+      for (const process of batch) {
+        const processRow = this.buildRow(
+          process,
+          requested,
+          previousCache.get(process.outerPid),
+          uptimeMs,
+          texts,
+        );
+        if (processRow === undefined) continue;
+        rows.push(processRow);
+        if (kinds.includes('threads') && process.stat.threads > 1)
+          rows.push(...this.buildThreadRows(process, processRow));
+      }
+    }
+    const files = kinds.includes('machine') ? [...MACHINE_FILES, ...EXTRA_MACHINE_FILES] : MACHINE_FILES;
+    return {
+      rows: rows.map(encodeRow),
+      uptimeMs,
+      machine: new Map(files.map((name) => [name, readMachineText(name)])),
+    };
+  }
+
+  // What is wanted of these that the kernel reads in their memory; arguments of those alone of which they are not
+  // known.
+  private async readMemory(
+    processes: readonly NodeProcess[],
+    { names }: RequestedFiles,
+    previousCache: ReadonlyMap<number, CachedProcess>,
+    count: number,
+  ): Promise<MemoryFileTexts> {
+    const { quota } = this.agent.files;
+    const texts: MemoryFileTexts = new Map();
+    const read = async (name: MemoryFile, batch: readonly NodeProcess[], maxBytes: number): Promise<void> => {
+      const found = batch.length === 0 ? [] : await quota.read(name, batch, maxBytes);
+      texts.set(
+        name,
+        new Map(batch.map(({ outerPid }, index) => [outerPid, found[index]?.toString('latin1')])),
+      );
+    };
+    const uncached = processes.filter(
+      (process) => !isCacheFresh(process, previousCache.get(process.outerPid)),
+    );
+    await read('cmdline', uncached, argumentBytesLimit(count));
+    for (const name of MEMORY_FILES)
+      if (names.includes(name))
+        await read(name, processes, Math.min(MAX_FILE_BYTES, MAX_TOTAL_FILE_BYTES / count));
+    return texts;
+  }
+
+  /** The same for another node, which has heard some of it before. */
+  async snapshotDelta({ kinds, series, generation }: ProcViewRequest__Output): Promise<ProcViewReply> {
+    const name = [...kinds].sort().join(',');
+    const { rows, uptimeMs, machine } = await this.snapshot(kinds);
+    if (this.seriesByKinds.size >= MAX_ACTIVE_SERIES && !this.seriesByKinds.has(name))
+      this.seriesByKinds.clear();
+    const sender =
+      this.seriesByKinds.get(name) ??
+      new RowDeltaEncoder(this.agent.epoch + ++this.seriesCount / MAX_SERIES_PER_RUN);
+    this.seriesByKinds.set(name, sender);
+    const changes = sender.encode(rows, { series, generation });
+    return {
+      ...changes,
+      rows: Buffer.concat(changes.rows),
+      uptimeMs,
+      machine: [...machine].map(([file, text]) => ({ name: file, text: Buffer.from(text, 'latin1') })),
+    };
+  }
+
+  /** One file of one process, whoever owns it: who may read it is the reader's node's to say. */
+  async readFile({ pid, tid, name }: Required<ProcFileRequest>): Promise<ProcFileReply> {
+    const emptyFile = { uid: 0, gid: 0, text: Buffer.alloc(0) };
+    if (name !== 'fd' && partNumberOf(name) === undefined) return { error: EINVAL, ...emptyFile };
+    const process = this.findProcess(pid);
+    if (process === undefined) return { error: ESRCH, ...emptyFile };
+    const owner = readViewOwner(process.outerPid, name);
+    const memoryFile = MEMORY_FILES.find((file) => file === name);
+    const text =
+      memoryFile === undefined
+        ? readViewText(
+            process.outerPid,
+            name,
+            tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid),
+          )
+        : (await this.agent.files.quota.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES))[0]?.toString(
+            'latin1',
+          );
+    return owner === undefined || text === undefined
+      ? { error: ENOENT, ...emptyFile }
+      : { error: 0, uid: owner.uid, gid: owner.gid, text: Buffer.from(text, 'latin1') };
+  }
+
+  private findProcess(pid: number): NodeProcess | undefined {
+    this.agent.table.refreshChanged();
+    const parsedAlias = parseAlias(pid);
+    if (parsedAlias !== undefined)
+      return parsedAlias.node === this.agent.peers.self.id
+        ? this.agent.table.byOuterPid(parsedAlias.pid)
+        : undefined;
+    const found = this.agent.table.byPid(pid);
+    return found !== undefined && this.listing.visibleProcesses().includes(found) ? found : undefined;
+  }
+
+  private outerThreadId(process: NodeProcess, tid: number): number {
+    return (
+      listOtherThreads(process.outerPid).find(
+        (outerPid) =>
+          this.clusterThreadId(
+            process,
+            outerPid,
+            readViewText(process.outerPid, 'status', outerPid) ?? '',
+          ) === tid,
+      ) ?? -1
+    );
+  }
+
+  private buildRow(
+    process: NodeProcess,
+    requested: RequestedFiles,
+    previous: CachedProcess | undefined,
+    uptimeMs: number,
+    texts: MemoryFileTexts,
+  ): ViewRow | undefined {
+    const { outerPid } = process;
+    const stat = readViewText(outerPid, 'stat');
+    const cached = stat === undefined ? undefined : this.readCachedTexts(process, previous, texts);
+    if (stat === undefined || cached === undefined) return undefined;
+    const relations = this.relationsOf(process, uptimeMs);
+    const { uid, gid } = cached;
+    const names = permittedFileNames(outerPid, requested, cached.status);
+    const files =
+      names.length === 0
+        ? NO_FILES
+        : new Map(
+            names
+              .map((name) => [
+                name,
+                texts.has(name) ? texts.get(name)?.get(outerPid) : readViewText(outerPid, name),
+              ])
+              .filter((entry): entry is [string, string] => entry[1] !== undefined),
+          );
+    return {
+      pid: relations.pid,
+      tgid: relations.pid,
+      uid,
+      gid,
+      ...splitStat(stat, relations),
+      status: clusterStatus(cached, relations),
+      cmdline: cached.cmdline,
+      files,
+    };
+  }
+
+  private readCachedTexts(
+    { outerPid, schedstat, stat }: NodeProcess,
+    previous: CachedProcess | undefined,
+    texts: MemoryFileTexts,
+  ): CachedProcess | undefined {
+    const cmdlines = texts.get('cmdline');
+    const isCacheValid = previous !== undefined && cmdlines?.has(outerPid) !== true;
+    const status = isCacheValid ? previous.status : readViewText(outerPid, 'status');
+    if (status === undefined) return undefined;
+    const cached = isCacheValid
+      ? previous
+      : {
+          counted: schedstat,
+          startTicks: stat.startTicks,
+          readMs: performance.now(),
+          status,
+          cmdline: cmdlines?.get(outerPid) ?? '',
+          ...ownerOf(status),
+        };
+    this.cache.set(outerPid, cached);
+    return cached;
+  }
+
+  private buildThreadRows(process: NodeProcess, leader: ViewRow): ViewRow[] {
+    const rows: ViewRow[] = [];
+    for (const outerPid of listOtherThreads(process.outerPid)) {
+      const stat = readViewText(process.outerPid, 'stat', outerPid);
+      const status = readViewText(process.outerPid, 'status', outerPid);
+      if (stat === undefined || status === undefined) continue;
+      const relations = {
+        ...this.relationsOf(process, readUptimeMs()),
+        pid: this.clusterThreadId(process, outerPid, status),
+        priorCpuTicks: 0,
+      };
+      rows.push({
+        ...leader,
+        pid: relations.pid,
+        ...splitStat(stat, relations),
+        status: rewriteStatus(status, relations),
+        files: new Map(),
+      });
+    }
+    return rows;
+  }
+
+  private clusterThreadId(process: NodeProcess, outerPid: number, status: string): number {
+    const innerTid = Number(/^NSpid:.*?(\d+)$/m.exec(status)?.[1] ?? outerPid);
+    return this.listing.clusterPid({ pid: process.kind === 'guest' ? innerTid : outerPid, outerPid });
+  }
+
+  private relationsOf(process: NodeProcess, uptimeMs: number): Relations {
+    const guest = process.kind === 'guest' ? enclosingGuestOf(this.agent, process) : undefined;
+    const pid = this.listing.clusterPid(process);
+    const isRoot = guest?.record.pid === process.pid;
+    const taskMs = this.agent.tasks.cpuMsOf(pid); // its krgrun stands for it
+    const { group, session, ttyNr, foreground } = processRelationsOf(this.agent, process, guest);
+    return {
+      pid,
+      tgid: pid,
+      ppid: this.listing.parentPid(process, guest),
+      pgrp: group,
+      session,
+      ttyNr,
+      tpgid: foreground,
+      state: this.listing.waitReasonOf(process) === undefined ? taskState(taskMs) : 'F',
+      priorCpuTicks: Math.round((isRoot ? guest.record.cpuMsBefore : (taskMs ?? 0)) / TICK_MS),
+      startTicks: isRoot
+        ? Math.round((uptimeMs - (Date.now() - guest.record.startTimeMs)) / TICK_MS)
+        : undefined,
+    };
+  }
+
+  private scheduleCacheExpiry(): void {
+    clearTimeout(this.expiryTimer);
+    this.expiryTimer = setTimeout(() => {
+      this.cache.clear();
+      this.seriesByKinds.clear();
+    }, CACHE_IDLE_TIMEOUT_MS);
+    this.expiryTimer.unref();
+  }
+}
+
+// Of a process that has not been given a CPU since, what only it can change stands.
+function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess | undefined): boolean {
+  return (
+    previous !== undefined &&
+    schedstat !== '' &&
+    previous.counted === schedstat &&
+    previous.startTicks === stat.startTicks &&
+    stat.threads === 1 &&
+    stat.state !== 'R' &&
+    performance.now() - previous.readMs < MAX_CACHE_AGE_MS
+  );
+}
+
+const taskState = (taskMs: number | undefined): string => (taskMs === undefined ? '' : 'R');
+
+// What is private of a process that is no user's alone is root's, whoever its user is just now.
+function permittedFileNames(
+  outerPid: number,
+  { names, restricted }: RequestedFiles,
+  status: string,
+): readonly string[] {
+  if (
+    restricted ||
+    !includesPrivateFiles(names) ||
+    hasSingleOwner(status, readViewOwner(outerPid, 'environ')?.uid)
+  )
+    return names;
+  return names.filter((name) => !PRIVATE_FILES.includes(name));
+}
+
+// Of one that sleeps it is the same as before, unless somebody it is related to has changed.
+function clusterStatus(cached: CachedProcess, relations: Relations): string {
+  const previous = cached.rewritten?.relations;
+  const isSame =
+    previous !== undefined &&
+    previous.pid === relations.pid &&
+    previous.ppid === relations.ppid &&
+    previous.pgrp === relations.pgrp &&
+    previous.session === relations.session &&
+    previous.state === relations.state;
+  if (!isSame) cached.rewritten = { relations, status: rewriteStatus(cached.status, relations) };
+  return cached.rewritten?.status ?? '';
+}

@@ -1,0 +1,104 @@
+// Answers that take long to work out and to write, as a list of all processes does: a user has a few of them worked out
+// at a time, whoever of his programs asks. The others wait for these, and nobody else for him.
+import { status, type MethodDefinition, type UntypedHandleCall } from '@grpc/grpc-js';
+import type { ServiceBinding } from '../../cluster/rpc/handlers';
+import { enqueueFairly } from '../../cluster/rpc/fair-queue';
+
+const EXPENSIVE_METHODS = ['ListProcesses', 'History', 'Log', 'Inventories', 'Why', 'Destinations'];
+const MAX_CONCURRENT_PER_USER = 8; // some may wait for a node that is silent
+
+interface Call {
+  readonly request: object;
+  readonly cancelled: boolean;
+}
+type Callback = (error: object | null, reply?: object) => void;
+type Handler = (call: Call, callback: Callback) => void;
+
+/** One question, and all who have asked it before it was begun. */
+interface CoalescedCall {
+  readonly handle: Handler;
+  readonly waiters: { readonly call: Call; readonly callback: Callback }[];
+}
+
+interface UserQueue {
+  running: number;
+  readonly waiting: Map<string, CoalescedCall>;
+}
+
+const queues = new Map<string, UserQueue>();
+const serializedReplies = new WeakMap<object, Buffer>();
+
+/** A service as this user is offered it. Root need not wait. */
+export function limitExpensiveCalls(
+  { service, createPeerHandlers }: ServiceBinding,
+  uid: number,
+): ServiceBinding {
+  const expensive = EXPENSIVE_METHODS.filter(
+    (name) => createPeerHandlers[name] !== undefined && service[name] !== undefined,
+  );
+  const methods = expensive.map((name) => [
+    name,
+    memoizeSerialization(service[name] as MethodDefinition<object, object>),
+  ]);
+  const limited = (uid === 0 ? [] : expensive).map((name) => [
+    name,
+    queuePerUser(name, createPeerHandlers[name] as Handler, `user ${uid}`),
+  ]);
+  return {
+    service: { ...service, ...(Object.fromEntries(methods) as ServiceBinding['service']) },
+    createPeerHandlers: {
+      ...createPeerHandlers,
+      ...(Object.fromEntries(limited) as ServiceBinding['createPeerHandlers']),
+    },
+  };
+}
+
+// Many may get the same answer, and a long one takes longer to write than to work out.
+function memoizeSerialization(method: MethodDefinition<object, object>): MethodDefinition<object, object> {
+  const responseSerialize = (reply: object): Buffer => {
+    const bytes = serializedReplies.get(reply) ?? method.responseSerialize(reply);
+    serializedReplies.set(reply, bytes);
+    return bytes;
+  };
+  return { ...method, responseSerialize };
+}
+
+function queuePerUser(name: string, handle: Handler, caller: string): UntypedHandleCall {
+  const enqueue: Handler = (call, callback) => {
+    const queue = queues.get(caller) ?? { running: 0, waiting: new Map<string, CoalescedCall>() };
+    queues.set(caller, queue);
+    const requestKey = `${name} ${JSON.stringify(call.request)}`;
+    const coalesced = queue.waiting.get(requestKey) ?? { handle, waiters: [] };
+    coalesced.waiters.push({ call, callback });
+    queue.waiting.set(requestKey, coalesced);
+    dispatchQueue(caller, queue);
+  };
+  return enqueue;
+}
+
+function dispatchQueue(caller: string, queue: UserQueue): void {
+  for (const [requestKey, coalesced] of queue.waiting) {
+    if (queue.running >= MAX_CONCURRENT_PER_USER) return;
+    queue.waiting.delete(requestKey);
+    const waiter = coalesced.waiters.find(({ call }) => !call.cancelled);
+    if (waiter !== undefined) executeCall(caller, queue, coalesced, waiter.call);
+  }
+  if (queue.running === 0) queues.delete(caller);
+}
+
+function executeCall(caller: string, queue: UserQueue, { handle, waiters }: CoalescedCall, call: Call): void {
+  queue.running += 1;
+  const complete: Callback = (error, reply) => {
+    for (const { callback } of waiters) callback(error, reply);
+    // behind the turns in which these are written
+    enqueueFairly(caller, () => {
+      queue.running -= 1;
+      dispatchQueue(caller, queue);
+    });
+  };
+  try {
+    handle(call, complete);
+  } catch (error) {
+    complete({ code: status.INTERNAL, details: String(error) });
+  }
+}

@@ -1,0 +1,84 @@
+// A client of the Local service without a connection, for the commands that the agent runs itself: what they say goes
+// through the same encoding, bounds and checks of rights as what comes over a socket.
+import { EventEmitter } from 'node:events';
+import { status, type ServiceError } from '@grpc/grpc-js';
+import type { LocalClient } from '../../../proto';
+import { validateMessage, requestTypes } from '../../../proto/validate';
+import { enqueueFairly } from '../../cluster/rpc/fair-queue';
+import { guardHandlers, type CallError, type ServiceBinding } from '../../cluster/rpc/handlers';
+
+type Callback = (error: Partial<ServiceError> | null, reply?: unknown) => void;
+type Handler = (call: InProcessCall, callback: Callback) => void;
+
+/** As far as handlers look at a call. */
+class InProcessCall extends EventEmitter {
+  cancelled = false;
+
+  constructor(readonly request: unknown) {
+    super();
+  }
+
+  getPeer(): string {
+    return 'local';
+  }
+
+  cancel(): void {
+    this.cancelled = true;
+    this.emit('cancelled');
+  }
+}
+
+const types = requestTypes('Local');
+
+/**
+ * `caller`: whose turns it takes. `gone` resolves when nobody waits for an answer any more. An answer of so many bytes
+ * that is not affordable never comes.
+ */
+export function createInProcessClient(
+  { service, createPeerHandlers }: ServiceBinding,
+  caller: string,
+  disconnected: Promise<void>,
+  isAffordable: (method: string, bytes: number) => boolean,
+): LocalClient {
+  const guarded = guardHandlers({ service, createPeerHandlers }, caller);
+  const methods = Object.entries(service).map(([name, method]) => {
+    const invoke = (request: unknown, ...rest: readonly unknown[]): void => {
+      const callback = rest.at(-1) as Callback;
+      const { deadline } = (rest.length > 1 ? rest[0] : {}) as { readonly deadline?: number };
+      const call = new InProcessCall(method.requestDeserialize(method.requestSerialize(request)));
+      const finish = onceOnly(callback);
+      const validationError = validateMessage(types[name] ?? '', call.request);
+      if (validationError !== undefined)
+        return finish({ code: status.INVALID_ARGUMENT, details: `${name}: ${validationError}` });
+      const timer =
+        deadline === undefined
+          ? undefined
+          : setTimeout(() => {
+              finish({ code: status.DEADLINE_EXCEEDED, details: 'it took too long' });
+              call.cancel();
+            }, deadline - Date.now());
+      void disconnected.then(() => call.cancel());
+      (guarded[name] as unknown as Handler)(call, (error, reply) => {
+        clearTimeout(timer);
+        if (error !== null) return finish(error);
+        // what the command makes of it is done in its caller's turn, too
+        enqueueFairly(caller, () => {
+          const bytes = method.responseSerialize(reply);
+          if (isAffordable(name, bytes.length)) finish(null, method.responseDeserialize(bytes));
+        });
+      });
+    };
+    return [method.originalName ?? name, invoke];
+  });
+  return Object.fromEntries(methods) as LocalClient;
+}
+
+function onceOnly(
+  callback: Callback,
+): (error: Partial<ServiceError> | CallError | null, reply?: unknown) => void {
+  let isPending = true;
+  return (error, reply) => {
+    if (isPending) callback(error, reply);
+    isPending = false;
+  };
+}

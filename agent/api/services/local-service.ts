@@ -1,0 +1,200 @@
+// The Local service for the tools of this machine. Each connection has a server of its own, for all that is
+// asked on it is asked in the name of its caller, whatever the requests say.
+import type { Socket } from 'node:net';
+import { loadPackageDefinition, Server, ServerCredentials, status } from '@grpc/grpc-js';
+import {
+  packageDefinition,
+  type Actor__Output,
+  type LocalHandlers,
+  type LocalPackage,
+  type RefusedCall,
+  type Viewer,
+} from '../../../proto';
+import type { Signals } from '../processes/signals';
+import type { ProcessWaits } from '../processes/waits';
+import type { Caller } from '../../platform/native/peer-credentials';
+import type { Jobs } from '../../checkpoint/jobs/jobs';
+import type { Checkpoints } from '../../checkpoint/checkpoints';
+import type { DrainService } from '../../scheduling/drain/drain-service';
+import { guardRootOnly, refusedCalls } from './local-authorization';
+import { RequestBudget } from '../../cluster/rpc/request-budget';
+import { guardMessages } from '../../cluster/rpc/message-validation';
+import type { AdminRequests } from '../../cluster/membership/admin-requests';
+import type { Inventory } from '../inventory/inventory';
+import type { LiveConfig } from '../../platform/config/live-config';
+import type { PowerControl } from '../../scheduling/drain/power';
+import type { Netboot } from '../../cluster/netboot/netboot';
+import { userNames } from '../../platform/linux/user-names';
+import { readStatus } from '../../platform/linux/proc/proc';
+import type { MigrationRequests } from '../processes/migration-requests';
+import type { ProcessRequests } from '../processes/process-requests';
+import type { Restarts } from '../../checkpoint/restarts';
+import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
+import { limitOpenCalls } from '../../cluster/rpc/open-calls';
+import type { ClusterWatch } from '../watch/cluster-watch';
+import { limitExpensiveCalls } from './expensive-calls';
+import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
+
+const SERVER_OPTIONS = {
+  interceptors: [guardMessages('Local'), guardMessages('Tasks')],
+  'grpc.max_receive_message_length': 1 << 20, // room for the PIDs of 60,000 processes to be signalled
+  'grpc.max_send_message_length': 64 << 20,
+  'grpc.max_concurrent_streams': 100,
+  'grpc.enable_channelz': 0,
+};
+const REFUSED_CONNECTION_TIMEOUT_MS = 2_000; // for whoever is told why; a tool asks at once
+
+/** Who answers the tools. */
+export interface LocalServiceDeps {
+  readonly requests: ProcessRequests;
+  readonly migrations: MigrationRequests;
+  readonly liveConfig: LiveConfig;
+  readonly inventory: Inventory;
+  readonly scheduler: SchedulerRequests;
+  readonly drainService: DrainService;
+  readonly membership: AdminRequests;
+  readonly signals: Signals;
+  readonly waits: ProcessWaits;
+  readonly power: PowerControl;
+  readonly checkpoints: Checkpoints;
+  readonly jobs: Jobs;
+  readonly netboot: Netboot;
+  readonly restarts: Restarts;
+  readonly clusterWatch: ClusterWatch;
+}
+
+// `gone`: the caller has hung up.
+function handlers(
+  {
+    requests,
+    migrations,
+    liveConfig,
+    inventory,
+    scheduler,
+    drainService,
+    membership,
+    signals,
+    waits,
+    power,
+    checkpoints,
+    jobs,
+    netboot,
+    restarts,
+    clusterWatch,
+  }: LocalServiceDeps,
+  actor: Actor__Output,
+  disconnected: Promise<void>,
+): LocalHandlers {
+  return {
+    ListProcesses: unary((request) => requests.clusterProcesses(request)),
+    Migrate: unary((request) => migrations.migrate({ ...request, actor })),
+    Capabilities: unary((request) => requests.changeCapabilities({ ...request, actor })),
+    Nodes: unary(() => requests.nodes()),
+    Inventories: unary(() => inventory.ofCluster()),
+    Log: unary((request) => requests.clusterLog(request)),
+    Balance: unary(async ({ on }) => ({ unreachable: await requests.setClusterBalance(on) })),
+    Scheduler: unary((request) => scheduler.handleCluster(request)),
+    Why: unary(({ pid }) => scheduler.explain(pid)),
+    Drain: (stream) => drainService.serve(stream),
+    CreateToken: unary((request) => membership.createToken(request)),
+    ListTokens: unary(() => membership.listTokens()),
+    RevokeToken: unary(({ id }) => membership.revokeToken(id)),
+    PendingJoins: unary((request) => membership.manageJoinRequests(request)),
+    Remove: unary(({ node }) => membership.remove(node)),
+    Power: unary((request) =>
+      request.node === '' ? power.shutDownCluster(request.action, disconnected) : power.shutDownNode(request),
+    ),
+    Control: unary((request) => signals.actOnCluster({ ...request, actor })),
+    Config: unary(() => liveConfig.describeAll()),
+    AwaitExit: (call, answer) => waits.waitAnywhere(call, actor, answer),
+    Checkpoint: unary((request) => checkpoints.checkpointAnywhere({ ...request, actor })),
+    Checkpoints: unary((request) => restarts.list(request, actor)),
+    RemoveCheckpoints: unary((request) => restarts.remove(request, actor)),
+    Restart: unary((request) => restarts.plan(request, actor)),
+    Jobs: unary(() => jobs.listCluster()),
+    Netboot: unary((request) => netboot.handleRequest(request)),
+    Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor)),
+    Destinations: unary(({ pid }) => migrations.destinations({ pid, actor })),
+    History: unary((request) => requests.clusterHistory(request)),
+  };
+}
+
+/** What a caller may ask; `gone` resolves when he is. */
+export type ServiceFactory = (caller: Caller, disconnected: Promise<void>) => readonly ServiceBinding[];
+
+const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
+
+/** The Local service of an agent that has all parts. */
+export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
+  return (caller, disconnected) => [
+    {
+      service: definition.krg.Local.service,
+      createPeerHandlers: guardRootOnly(handlers(deps, actorOf(caller), disconnected), caller.uid),
+    },
+  ];
+}
+
+/** In whose name a caller asks: the sender of a signal, as its receiver knows him. */
+export function actorOf({ uid, gid, pid }: Caller): Actor__Output {
+  return { uid, gid, pid: (pid > 0 ? readStatus(pid)?.nsPids.at(-1) : undefined) ?? 0 };
+}
+
+/** Who watches. */
+export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refusedCalls(uid)): Viewer {
+  return { uid, name: userNames().get(uid) ?? '', refused };
+}
+
+export class LocalService {
+  private readonly servers = new Set<Server>();
+  private readonly budget = new RequestBudget();
+
+  private readonly factories: readonly ServiceFactory[];
+
+  constructor(...factories: readonly ServiceFactory[]) {
+    this.factories = factories;
+  }
+
+  /** Answers whatever is asked on this connection. */
+  serve(socket: Socket, caller: Caller): void {
+    const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
+    this.startServer(
+      socket,
+      this.factories
+        .flatMap((factory) => factory(caller, disconnected))
+        .map((boundService) =>
+          this.budget.withRateLimit(limitExpensiveCalls(boundService, caller.uid), caller.uid),
+        ),
+      `user ${caller.uid}`,
+      caller.uid,
+    );
+  }
+
+  /** Answers whatever is asked that it is not answered. */
+  refuse(socket: Socket, message: string): void {
+    const { service } = definition.krg.Local;
+    const createPeerHandlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
+    this.startServer(socket, [{ service, createPeerHandlers }], 'too many');
+    setTimeout(() => socket.destroy(), REFUSED_CONNECTION_TIMEOUT_MS).unref();
+  }
+
+  private startServer(
+    socket: Socket,
+    services: readonly ServiceBinding[],
+    caller: string,
+    uid?: number,
+  ): void {
+    const interceptors = [limitOpenCalls(() => uid), ...SERVER_OPTIONS.interceptors];
+    const server = new Server({ ...SERVER_OPTIONS, interceptors });
+    addServices(server, services, caller);
+    this.servers.add(server);
+    socket.once('close', () => {
+      this.servers.delete(server);
+      server.forceShutdown();
+    });
+    server.createConnectionInjector(ServerCredentials.createInsecure()).injectConnection(socket);
+  }
+
+  close(): void {
+    for (const server of this.servers) server.forceShutdown();
+  }
+}

@@ -1,0 +1,76 @@
+// The lines of source and target in the log about each call of a move, found by its id: the number of the
+// attempt, which all messages about it carry.
+import type { handleUnaryCall } from '@grpc/grpc-js';
+import type { PeerHandlers, TreeRef__Output } from '../../../proto';
+import { formatMigrationId, type Logger } from '../../platform/daemon/log';
+
+/** What a call has done to a unit when it was not refused. */
+const SUCCESS_TEXT = {
+  Describe: 'can move',
+  Dump: 'is frozen, and its images are sent',
+  Thaw: 'goes on here',
+  Discard: 'is ended here, for it runs elsewhere',
+  Prepare: 'is expected here',
+  FinishTransfer: 'has arrived in full',
+  AwaitPaused: 'is restored and held',
+  StillPaused: 'is still held',
+  Resume: 'runs here',
+  Abort: 'will not come',
+} as const;
+type TracedMethod = keyof typeof SUCCESS_TEXT;
+
+interface Refusable {
+  readonly refusal?: { readonly message?: string } | null;
+}
+
+/** The same handlers, with a line in the log for each call about a move. */
+export function withTrace(handlers: PeerHandlers, log: Logger): PeerHandlers {
+  const { Describe, Dump, Thaw, Discard, Prepare, FinishTransfer, AwaitPaused, StillPaused, Resume, Abort } =
+    handlers;
+  const identity = (ref: TreeRef__Output): TreeRef__Output => ref;
+  return {
+    ...handlers,
+    Describe: traceHandler('Describe', log, identity, Describe),
+    Dump: traceHandler('Dump', log, ({ tree }) => tree, Dump),
+    Thaw: traceHandler('Thaw', log, identity, Thaw),
+    Discard: traceHandler('Discard', log, identity, Discard),
+    Prepare: traceHandler('Prepare', log, ({ description }) => description?.tree, Prepare),
+    FinishTransfer: traceHandler('FinishTransfer', log, identity, FinishTransfer),
+    AwaitPaused: traceHandler('AwaitPaused', log, identity, AwaitPaused),
+    StillPaused: traceHandler('StillPaused', log, identity, StillPaused),
+    Resume: traceHandler('Resume', log, identity, Resume),
+    Abort: traceHandler('Abort', log, identity, Abort),
+  };
+}
+
+// The answer goes first: somebody's program stands still while the line is written.
+function traceHandler<Request, Reply extends Refusable>(
+  name: TracedMethod,
+  log: Logger,
+  treeRefOf: (request: Request) => TreeRef__Output | null | undefined,
+  handle: handleUnaryCall<Request, Reply>,
+): handleUnaryCall<Request, Reply> {
+  return (call, callback) => {
+    const startMs = performance.now();
+    handle(call, (error, reply, ...rest) => {
+      callback(error, reply, ...rest);
+      const { pid = 0, migrationId = 0 } = treeRefOf(call.request) ?? {};
+      if (migrationId > 0)
+        log.info(
+          { pid, move: formatMigrationId(migrationId), ms: Math.round(performance.now() - startMs) },
+          formatCallResult(name, pid, error?.details ?? reply?.refusal?.message),
+        );
+    });
+  };
+}
+
+/** The line about a call that has ended; `refused` is why it was, if it was. */
+export function formatCallResult(
+  name: TracedMethod,
+  pid: number,
+  refusalMessage: string | undefined,
+): string {
+  return refusalMessage === undefined || refusalMessage === ''
+    ? `${pid} ${SUCCESS_TEXT[name]}`
+    : `${name} of ${pid}: ${refusalMessage}`;
+}

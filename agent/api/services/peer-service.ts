@@ -1,0 +1,302 @@
+// The Peer service, which other agents call: gRPC over mutual TLS.
+import { loadPackageDefinition, type handleUnaryCall, type ServerUnaryCall } from '@grpc/grpc-js';
+import {
+  packageDefinition,
+  type DumpReply,
+  type Outcome,
+  type PeerHandlers,
+  type PeerPackage,
+  type TaskPackage,
+  type Refusal,
+  type RefusalMessage,
+  type RenewRequest__Output,
+  type Result,
+} from '../../../proto';
+import type { Signals } from '../processes/signals';
+import type { RootAgentContext } from '../../root-context';
+import type { ProcessWaits } from '../processes/waits';
+import type { Balancer } from '../../scheduling/balancing/balancer';
+import type { PostcopyClient } from '../../migration/target/postcopy-client';
+import { RpcServer } from '../../cluster/rpc/rpc-server';
+import type { Jobs } from '../../checkpoint/jobs/jobs';
+import type { Checkpoints } from '../../checkpoint/checkpoints';
+import type { DrainService } from '../../scheduling/drain/drain-service';
+import type { PowerControl } from '../../scheduling/drain/power';
+import type { LimitSync } from '../../migration/trees/limit-sync';
+import type { PrioritySync } from '../../migration/trees/priority-sync';
+import type { Inventory } from '../inventory/inventory';
+import type { Identity } from '../../cluster/rpc/identity';
+import { memberOf } from '../../cluster/rpc/member-names';
+import type { MigrationRequests } from '../processes/migration-requests';
+import type { ProcessRequests } from '../processes/process-requests';
+import type { RosterExchange } from '../../cluster/membership/roster-exchange';
+import { toRefusalMessage, type TlsFiles } from '../../cluster/rpc/peer-client';
+import { legacyRefusal, failure } from '../../../proto/errors';
+import type { DumpResult, OutgoingMigrations } from '../../migration/source/outgoing-migrations';
+import type { SourceOutcome } from '../../migration/source/source-outcome';
+import type { PostcopyServer } from '../../migration/source/postcopy-server';
+import type { SchedulerRequests } from '../../scheduling/balancing/scheduler-requests';
+import type { TreeInspector } from '../../migration/source/tree-inspector';
+import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
+import { withTrace } from './migration-trace';
+import { guardMessages } from '../../cluster/rpc/message-validation';
+import { listenForPeers, type PeerListener } from '../../cluster/rpc/peer-listener';
+import { guardTaskHost, taskHostHandlers } from '../../migration/tasks/task-host';
+import { callDenialReason } from '../../cluster/rpc/peer-authorization';
+import type { AdminRequests } from '../../cluster/membership/admin-requests';
+import { attachRelay } from '../../migration/target/relay-server';
+import { receiveRound } from '../../migration/common/round-transfer';
+import { unary } from '../../cluster/rpc/handlers';
+import type { NodeWatch } from '../watch/node-watch';
+import type { ViewSource } from '../procfs/node-view';
+
+export interface PeerServiceDeps {
+  readonly agent: RootAgentContext;
+  readonly requests: ProcessRequests;
+  readonly migrations: MigrationRequests;
+  readonly inventory: Inventory;
+  readonly scheduler: SchedulerRequests;
+  readonly treeInspector: TreeInspector;
+  readonly outgoingMigrations: OutgoingMigrations;
+  readonly sourceOutcome: SourceOutcome;
+  readonly incomingMigrations: IncomingMigrations;
+  readonly balancer: Balancer;
+  readonly drainService: DrainService;
+  readonly postcopyClient: PostcopyClient;
+  readonly postcopyServer: PostcopyServer;
+  readonly viewSource: ViewSource;
+  readonly signals: Signals;
+  readonly waits: ProcessWaits;
+  readonly priorities: PrioritySync;
+  readonly homeLimits: LimitSync;
+  readonly roster: RosterExchange;
+  readonly power: PowerControl;
+  readonly membership: AdminRequests;
+  readonly checkpoints: Checkpoints;
+  readonly jobs: Pick<Jobs, 'listLocal'>;
+  readonly nodeWatch: NodeWatch;
+}
+
+/** A handler that answers that it was done, or why not. */
+function outcomeHandler<Request>(
+  action: (request: Request) => Promise<Refusal | undefined | void> | Refusal | undefined | void,
+): handleUnaryCall<Request, Outcome> {
+  return unary(async (request) => {
+    try {
+      return { refusal: toRefusalMessage((await action(request)) ?? undefined) };
+    } catch (error) {
+      return { refusal: toRefusalMessage(failure('the agent failed', error)) };
+    }
+  });
+}
+
+/** A handler that answers with what was asked for, or why there is none. */
+function resultHandler<Request, Value, Reply>(
+  action: (request: Request) => Promise<Result<Value>> | Result<Value>,
+  toReply: (value: Value) => Reply,
+): handleUnaryCall<Request, Reply | { refusal: RefusalMessage | null }> {
+  return unary(async (request) => {
+    const answer = await action(request);
+    return answer.ok ? toReply(answer.value) : { refusal: toRefusalMessage(answer.error) };
+  });
+}
+
+function toDumpReply({ description, ...rest }: DumpResult): DumpReply {
+  const { processes = [], channels = [], ppid = 0, limits = null } = description;
+  return {
+    ...rest,
+    processes: processes.map((treeProcess) => ({ ...treeProcess, args: [] })),
+    channels,
+    ppid,
+    limits,
+  };
+}
+
+// The member in the certificate, 0 for none.
+function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
+  return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
+}
+
+const NO_DATA_ENDPOINT = { port: 0, token: '', noPostcopyReason: '' };
+const NO_TREE = { pid: 0, generation: 0, migrationId: 0 };
+
+function createPeerHandlers({
+  agent,
+  requests,
+  migrations,
+  inventory,
+  scheduler,
+  treeInspector,
+  outgoingMigrations,
+  sourceOutcome,
+  incomingMigrations,
+  balancer,
+  postcopyClient,
+  postcopyServer,
+  drainService,
+  viewSource,
+  signals,
+  waits,
+  priorities,
+  homeLimits,
+  roster,
+  power,
+  membership,
+  checkpoints,
+  jobs,
+  nodeWatch,
+}: PeerServiceDeps): PeerHandlers {
+  return {
+    Gossip: (stream) => agent.gossip.streams.accept(stream, callerNodeId(stream)),
+    Roster: unary((request) => roster.handleRoster(request)),
+    Renew: (call, answer) =>
+      unary(({ csr }: RenewRequest__Output) => membership.renew(callerNodeId(call), csr))(call, answer),
+    ListProcesses: unary(async (request) => ({
+      processes: await requests.localProcesses(request),
+      unreachable: [],
+    })),
+    ProcView: unary((request) => viewSource.snapshotDelta(request)),
+    ProcFile: unary((request) => viewSource.readFile(request)),
+    Log: unary((request) => requests.localLog(request)),
+    Watch: (stream) => nodeWatch.serve(stream),
+    History: unary((request) => requests.localHistory(request)),
+    Inventory: unary(() => inventory.ofLocalNode()),
+    Capabilities: unary(
+      async (request) =>
+        (await requests.localCapabilities(request)) ?? {
+          refusal: legacyRefusal('not-found', `process ${request.pid} has ended`),
+        },
+    ),
+    SetBalance: unary(({ on }) => {
+      requests.setLocalBalance(on);
+      return {};
+    }),
+    Migrate: unary((request) => migrations.migrate(request)),
+    Destinations: unary((request) => migrations.destinations(request)),
+    Drain: (stream) => drainService.serve(stream),
+    Power: unary((request) => power.shutDownLocal(request)),
+    Describe: resultHandler(
+      (ref) => treeInspector.describe(ref),
+      (description) => ({ description }),
+    ),
+    ExpectDump: unary(({ pid }) => {
+      outgoingMigrations.expectDump(pid);
+      return {};
+    }),
+    Dump: resultHandler(
+      ({ tree, data, ...dumpOptions }) =>
+        outgoingMigrations
+          .dump(tree ?? NO_TREE, { ...dumpOptions, data: data ?? NO_DATA_ENDPOINT })
+          .finally(() => outgoingMigrations.cancelExpectedDump(tree?.pid ?? 0)),
+      toDumpReply,
+    ),
+    Thaw: outcomeHandler((ref) => {
+      outgoingMigrations.cancelExpectedDump(ref.pid);
+      sourceOutcome.thaw(ref);
+    }),
+    Discard: outcomeHandler(({ pid, generation }) => sourceOutcome.discard(pid, generation)),
+    Prepare: resultHandler(
+      (request) => incomingMigrations.prepare(request),
+      (prepared) => prepared,
+    ),
+    CheckTarget: resultHandler(
+      (request) => incomingMigrations.consider(request),
+      (considered) => considered,
+    ),
+    FinishTransfer: outcomeHandler((ref) => incomingMigrations.arrived(ref)),
+    Transfer: (stream, callback) => {
+      receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree)).then(
+        (refusal) => callback(null, { refusal: toRefusalMessage(refusal) }),
+        (error: unknown) =>
+          callback(null, { refusal: toRefusalMessage(failure('receiving memory failed', error)) }),
+      );
+    },
+    AwaitPaused: resultHandler(
+      (ref) => incomingMigrations.awaitPaused(ref),
+      (steps) => ({ steps }),
+    ),
+    StillPaused: outcomeHandler((ref) => incomingMigrations.stillPaused(ref)),
+    Resume: outcomeHandler((ref) => incomingMigrations.resume(ref)),
+    Abort: outcomeHandler((ref) => incomingMigrations.abort(ref)),
+    AwaitMemory: outcomeHandler(({ pid }) => postcopyClient.awaitComplete(pid)),
+    CheckSourcePages: outcomeHandler(({ pid, generation }) =>
+      postcopyServer.isNeeded(pid, generation)
+        ? undefined
+        : legacyRefusal('not-found', `${agent.peers.self.name} does not have it any more`),
+    ),
+    Checkpoint: unary((request) => checkpoints.checkpointAtHome(request)),
+    Jobs: unary(() => jobs.listLocal()),
+    WriteCheckpoint: unary((request) => checkpoints.checkpointLocal(request)),
+    Reserve: unary((request) => balancer.reservations.handleReserve(request)),
+    Steal: unary((request) => balancer.reservations.handleSteal(request)),
+    Scheduler: unary((request) => scheduler.handleLocal(request)),
+    Why: unary(({ pid }) => scheduler.explainLocal(pid)),
+    Terminate: unary((request) => outgoingMigrations.endProcess(request)),
+    Control: unary((request) => signals.actLocally(request)),
+    ResolveThreads: unary((request) => signals.threadResolver.resolveLocally(request)),
+    AwaitExit: (call, answer) => waits.waitLocally(call, call.request.actor, answer),
+    Renice: unary((request) => priorities.applyPriority(request)),
+    SetLimits: unary((request) => homeLimits.applyLimits(request)),
+    FileLocks: unary(async ({ id }) => ({ locks: await agent.homeLocks.listInSandbox(id) })),
+    TransferLocks: outcomeHandler(({ tree, target, treePids, locks }) =>
+      agent.homeLocks.passToTarget(tree?.pid ?? 0, target, treePids, locks),
+    ),
+    TransferSockets: outcomeHandler(({ pid }) => agent.homeSockets.passToTarget(pid)),
+    CreateSavepoint: outcomeHandler(
+      ({ token, readWriteFiles, variables }) =>
+        agent.remoteTrees.savepointCallbacks.get(token)?.({ rewritten: readWriteFiles, variables }) ??
+        legacyRefusal('not-found', 'its home does not save it'),
+    ),
+    ExportFiles: resultHandler(
+      ({ sandbox, target, nodeNetwork }) => agent.fileServers.shareWithNode(sandbox, target, nodeNetwork),
+      (exported) => exported,
+    ),
+    SandboxUsage: unary(({ id }) => ({ used: agent.sandboxes.isUsed(id) || incomingMigrations.hasIncoming })),
+    Locate: unary(({ pid }) => ({
+      ...agent.remoteTrees.locate(pid),
+      ...(agent.tasks.nodeOf(pid) === undefined ? {} : { node: agent.tasks.nodeOf(pid) }),
+    })),
+  };
+}
+
+/** Starts serving calls and relays; resolves when the port is bound. */
+export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity): Promise<PeerListener> {
+  const { agent } = deps;
+  const migrationEndpoints = {
+    sourceOf: (pid: number) => deps.incomingMigrations.expected(pid)?.source,
+    targetOf: (pid: number) => deps.postcopyServer.targetOf(pid),
+    remoteNodeOf: (pid: number) => agent.remoteTrees.get(pid)?.record.node ?? agent.tasks.nodeOf(pid),
+  };
+  const guards = [
+    guardMessages(
+      'Peer',
+      (method, message, caller, kind) => callDenialReason(method, message, caller, migrationEndpoints, kind),
+      agent.peers.self.id,
+    ),
+    guardTaskHost(),
+  ];
+  const definition = loadPackageDefinition(packageDefinition) as unknown as PeerPackage & TaskPackage;
+  const callServer = new RpcServer(
+    [
+      {
+        service: definition.krg.Peer.service,
+        createPeerHandlers: withTrace(createPeerHandlers(deps), deps.agent.log),
+      },
+      { service: definition.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(deps.agent.taskHost) },
+    ],
+    guards,
+    deps.agent.log,
+  );
+  const { address, port } = deps.agent.peers.self;
+  const listener = await listenForPeers(address, port, tls, deps.agent.roster, {
+    call: (socket, isBounded) => callServer.accept(socket, isBounded),
+    relay: (socket, node) =>
+      attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),
+  });
+  return {
+    close: () => {
+      callServer.close();
+      listener.close();
+    },
+  };
+}

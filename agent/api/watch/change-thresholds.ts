@@ -1,0 +1,70 @@
+// Whether what has changed of a process or a node is worth telling: its figures never stand still. Pure.
+import type { NodeStatus, Process } from '../../../proto';
+
+/** How much another a figure must be: so much, and this part of itself. */
+type Tolerance = readonly [least: number, part: number];
+
+const CPU_TOLERANCE: Tolerance = [0.1, 0.05];
+const MEMORY_TOLERANCE: Tolerance = [1 << 20, 0.1];
+const IGNORED: Tolerance = [Infinity, 0];
+const GOSSIP_AGE_TOLERANCE: Tolerance = [5000, 0]; // of one that is heard it stays below that
+
+const PROCESS_TOLERANCES: Partial<Record<keyof Process, Tolerance>> = {
+  load: CPU_TOLERANCE,
+  demand: CPU_TOLERANCE,
+  rssBytes: MEMORY_TOLERANCE,
+  cpuMs: IGNORED,
+  ageMs: IGNORED,
+  progress: [0.01, 0],
+};
+
+const NODE_TOLERANCES: Partial<Record<keyof NodeStatus, Tolerance>> = {
+  load: CPU_TOLERANCE,
+  usedCpus: CPU_TOLERANCE,
+  guestLoad: CPU_TOLERANCE,
+  memFreeBytes: MEMORY_TOLERANCE,
+  memUnusedBytes: MEMORY_TOLERANCE,
+  ageMs: GOSSIP_AGE_TOLERANCE,
+};
+
+const SETTLE_TIME_MS = 5000; // then smaller differences are told as well
+const SETTLED_TOLERANCE_SCALE = 0.4;
+
+const STABLE_STATE_LETTERS = /[FTXZm]/g; // whether it runs or sleeps changes all the time
+
+/** `sinceMs`: for how long the one before has stood. */
+export function isProcessChangeSignificant(previous: Process, current: Process, ageMs: number): boolean {
+  const stableState = ({ state = '' }: Process): Process => ({
+    state: (state.match(STABLE_STATE_LETTERS) ?? []).join(''),
+  });
+  return exceedsTolerance(
+    { ...previous, ...stableState(previous) },
+    { ...current, ...stableState(current) },
+    PROCESS_TOLERANCES,
+    ageMs,
+  );
+}
+
+/** The same of a node. */
+export function isNodeChangeSignificant(previous: NodeStatus, current: NodeStatus, ageMs: number): boolean {
+  return exceedsTolerance(previous, current, NODE_TOLERANCES, ageMs);
+}
+
+function exceedsTolerance<Row extends object>(
+  previous: Row,
+  current: Row,
+  tolerances: Partial<Record<keyof Row, Tolerance>>,
+  ageMs: number,
+): boolean {
+  const scale = ageMs > SETTLE_TIME_MS ? SETTLED_TOLERANCE_SCALE : 1;
+  return (Object.keys(current) as (keyof Row)[]).some((name) => {
+    const [absolute, relative] = tolerances[name] ?? [];
+    if (absolute === undefined || relative === undefined)
+      return String(previous[name] ?? '') !== String(current[name] ?? '');
+    const previousValue = Number(previous[name] ?? 0);
+    return (
+      Math.abs(Number(current[name] ?? 0) - previousValue) >
+      scale * (absolute + relative * Math.abs(previousValue))
+    );
+  });
+}

@@ -1,0 +1,126 @@
+// The parts of all nodes as one: who runs where, when two nodes tell of the same process or, for a moment, none
+// does. Pure.
+import {
+  homeOf,
+  type LoggedMigration,
+  type ActiveMigration,
+  type NodeStatus,
+  type Process,
+} from '../../../proto';
+import { VersionedStore, type ClusterUpdate } from './versioned-store';
+
+const MAX_PROCESSES_PER_NODE = 10_000; // of one machine
+const MAX_MIGRATIONS_PER_NODE = 1000;
+/** Until the node that a program has gone to has measured it. */
+const ARRIVAL_GRACE_MS = 4000;
+
+interface NodeState {
+  readonly processes: Map<number, Process>;
+  migrations: readonly ActiveMigration[];
+}
+
+export class UpdateMerger {
+  readonly store = new VersionedStore((before, now) => before !== now); // each node has judged its own
+  private readonly nodeStates = new Map<number, NodeState>();
+  private readonly arriving = new Map<number, { readonly process: Process; readonly untilMs: number }>();
+
+  /** Keeps these nodes alone, and how they are. What a silent one said last stands. */
+  setNodes(nodes: readonly NodeStatus[], nowMs: number): void {
+    const ids = new Set(nodes.map(({ id = 0 }) => id));
+    for (const node of nodes) this.store.setNode(node, nowMs);
+    this.store.retainNodes(ids);
+    for (const [id, { processes }] of this.nodeStates) {
+      if (ids.has(id)) continue;
+      this.nodeStates.delete(id);
+      for (const pid of processes.keys()) this.reconcile(pid, nowMs);
+    }
+    for (const [pid, { untilMs }] of this.arriving) if (untilMs <= nowMs) this.expireArrival(pid, nowMs);
+    this.publishMigrations();
+  }
+
+  /** Takes in what a node tells of itself, and keeps so many processes of it at most. */
+  applyUpdate(
+    node: number,
+    update: ClusterUpdate,
+    nowMs: number,
+    maxProcesses = MAX_PROCESSES_PER_NODE,
+  ): void {
+    const nodeState = this.nodeStates.get(node) ?? { processes: new Map<number, Process>(), migrations: [] };
+    this.nodeStates.set(node, nodeState);
+    const changed = applyProcessChanges(nodeState.processes, update, maxProcesses);
+    // one that begins to tell anew says again what it has said
+    const entries = update.isSnapshot
+      ? update.entries.filter((entry) => !this.store.hasEntry(entry))
+      : update.entries;
+    if (!update.isSnapshot)
+      for (const pid of entries.flatMap(({ migration }) =>
+        this.applyMigration(node, migration ?? undefined, nowMs),
+      ))
+        changed.add(pid);
+    for (const pid of changed) this.reconcile(pid, nowMs);
+    for (const count of update.idle) this.store.setIdle({ ...count, node });
+    this.store.addEntries(entries, update.isSnapshot);
+    if (update.migrationsChanged) nodeState.migrations = update.migrations.slice(0, MAX_MIGRATIONS_PER_NODE);
+    this.publishMigrations();
+  }
+
+  private publishMigrations(): void {
+    this.store.setMigrations([...this.nodeStates.values()].flatMap(({ migrations }) => migrations));
+  }
+
+  // Its home says first that a program has moved, with all that it has started. Returns their PIDs.
+  private applyMigration(home: number, migration: LoggedMigration | undefined, nowMs: number): number[] {
+    if (migration?.pid === undefined || homeOf(migration.pid) !== home) return [];
+    const onSource = this.store.listedProcesses().filter(([, { node }]) => node === migration.source);
+    const migratedPids = new Set([migration.pid]);
+    for (let size = 0; size < migratedPids.size;) {
+      size = migratedPids.size;
+      for (const [pid, { ppid }] of onSource) if (migratedPids.has(ppid ?? 0)) migratedPids.add(pid);
+    }
+    const departed = onSource.filter(([pid]) => migratedPids.has(pid));
+    for (const [pid, process] of departed) {
+      const relocated = { ...process, node: migration.target, nmigs: migrationCountOf(process) + 1 };
+      this.arriving.set(pid, { process: relocated, untilMs: nowMs + ARRIVAL_GRACE_MS });
+    }
+    return departed.map(([pid]) => pid);
+  }
+
+  private expireArrival(pid: number, nowMs: number): void {
+    this.arriving.delete(pid);
+    this.reconcile(pid, nowMs);
+  }
+
+  // Of several nodes that tell of a process the one it has moved to last is right.
+  private reconcile(pid: number, nowMs: number): void {
+    const reports = [...this.nodeStates.values()].flatMap(({ processes }) => processes.get(pid) ?? []);
+    const latest = reports.reduce<Process | undefined>(
+      (best, candidate) => (migrationCountOf(candidate) >= migrationCountOf(best) ? candidate : best),
+      undefined,
+    );
+    const arriving = this.arriving.get(pid)?.process;
+    const isMeasured = migrationCountOf(latest) >= migrationCountOf(arriving) && Number(latest?.demand) > 0;
+    if (isMeasured) this.arriving.delete(pid);
+    const process = isMeasured ? latest : (arriving ?? latest);
+    if (process === undefined) this.store.removeProcess(pid);
+    else this.store.setProcess(process, nowMs);
+  }
+}
+
+const migrationCountOf = (process: Process | undefined): number => process?.nmigs ?? 0;
+
+// Returns the PIDs of which something is different.
+function applyProcessChanges(
+  rows: Map<number, Process>,
+  { isSnapshot, processes, removedPids }: ClusterUpdate,
+  maxProcesses: number,
+): Set<number> {
+  const changed = new Set(isSnapshot ? rows.keys() : removedPids);
+  for (const pid of changed) rows.delete(pid);
+  for (const process of processes) {
+    const { pid = 0 } = process;
+    if (rows.size >= maxProcesses && !rows.has(pid)) continue;
+    rows.set(pid, process);
+    changed.add(pid);
+  }
+  return changed;
+}

@@ -1,0 +1,414 @@
+// Writes a program that runs on this node to disk: copies its memory while it runs, freezes it, has CRIU write the rest,
+// and lets it go on.
+import { dirname } from 'node:path';
+import {
+  ok,
+  type CheckpointReply,
+  type CheckpointRequest__Output,
+  type Refusal,
+  type Result,
+} from '../../proto';
+import { hasCapability } from '../../proto/capabilities';
+import { legacyRefusal, refusal, withContext } from '../../proto/errors';
+import type { AgentContext } from '../context';
+import type { CapabilityStore } from '../migration/trees/capability-store';
+import { Cgroups } from '../platform/linux/cgroups';
+import { readDiskCapacity, type DiskCapacity } from './disk-capacity';
+import {
+  completeImages,
+  MANIFEST_FORMAT,
+  commitCheckpoint,
+  unsharedBytes,
+  removeUnfinished,
+  toCheckpointMessage,
+  type Manifest,
+  type CheckpointPaths,
+} from './store';
+import { descriptorLimitReason } from '../platform/criu/kernel-settings';
+import { criuVersion, dumpUnavailableReason } from '../platform/criu/criu';
+import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy-helper';
+import { precopyMemory } from './precopy';
+import { setBaseRound, linkBaseCheckpoint } from './incremental';
+import { JobFileSnapshotter, collectJobFileNames } from './read-write-files';
+import { findWrittenByOthers } from '../migration/home/appended-files';
+import { runDump } from '../migration/source/dump';
+import type { SourceOutcome } from '../migration/source/source-outcome';
+import {
+  beginFreezing,
+  freezeTree,
+  describeFrozenProcesses,
+  checkCanFreeze,
+} from '../migration/source/freeze-tree';
+import { createBlockingLockFinder } from '../migration/source/file-locks';
+import { disconnectSyslog } from '../migration/source/socket-handover';
+import type { FrozenTree, FrozenTrees } from '../migration/source/frozen-trees';
+import type { NodeProcess } from '../platform/linux/process-table';
+import { clocksOf } from '../platform/linux/proc/clocks';
+import { reportedUserName } from '../platform/linux/user-names';
+import { readArgs, readStatus } from '../platform/linux/proc/proc';
+import type { TreeInspector } from '../migration/source/tree-inspector';
+import { formatBytes } from '../../scheduler/state/format';
+import { readSocketOptions } from '../migration/common/socket-options';
+import { writeManifest } from '../migration/common/tree-manifest';
+import { StepTimer } from '../platform/daemon/step-timer';
+import type { FileComparison } from '../migration/preflight/file-identity';
+import type { HomeSocket, TreeFacts } from '../migration/preflight/tree-facts';
+import { isServiceConnection } from '../platform/linux/sockets';
+import { readWaits } from '../migration/source/thread-waits';
+import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
+import { WarmWorkers } from '../platform/criu/warm-workers';
+
+const DETACH_TIMEOUT_MS = 10_000;
+const SPACE_FACTOR_SPLIT = 2; // of its memory: what it writes to meanwhile is copied again
+const SPACE_FACTOR_MERGED = 3; // then all is put together
+const PREFLIGHT_OPTIONS = { keepsNetwork: true, isCheckpoint: true }; // ports and connections need not keep it
+const NO_DATA_ENDPOINT = { id: '', target: 0, port: 0, token: '' };
+
+/** Where a save goes. */
+export interface CheckpointDestination {
+  /** It may come in parts. */
+  readonly isApart: boolean;
+  /** Puts an earlier one among the images that are to be made, and resolves with the number of its directory; 0: none. */
+  readonly linkBaseCheckpoint: (paths: CheckpointPaths) => Promise<number>;
+  /** Called when nothing of the program runs any more, which does not go on before it resolves. */
+  readonly snapshotFiles?: (manifest: Manifest) => Promise<void>;
+  /** Has it survive a loss of power. */
+  readonly commit: (paths: CheckpointPaths) => Promise<void>;
+}
+
+export interface CheckpointWriterDeps {
+  readonly frozenTrees: FrozenTrees;
+  readonly treeInspector: TreeInspector;
+  readonly sourceOutcome: SourceOutcome;
+  readonly capabilities: CapabilityStore;
+}
+
+export class CheckpointWriter {
+  private readonly warmWorkers: WarmWorkers;
+  private readonly localDisk: CheckpointDestination = {
+    isApart: true,
+    linkBaseCheckpoint: async (paths) => (await linkBaseCheckpoint(paths, this.agent.peers.self.name)).round,
+    commit: commitCheckpoint,
+  };
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly deps: CheckpointWriterDeps,
+  ) {
+    this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
+  }
+
+  /** Everything that can be known before it is frozen. */
+  async findObstacle(
+    { pid, generation }: CheckpointRequest__Output,
+    root: NodeProcess,
+  ): Promise<Refusal | undefined> {
+    const {
+      agent,
+      deps: { capabilities, frozenTrees, treeInspector },
+    } = this;
+    const label = `${pid} (${root.stat.comm})`;
+    const deniedProcess = agent.table
+      .treeOf(root)
+      .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
+    if (deniedProcess !== undefined)
+      return legacyRefusal(
+        'not-permitted',
+        `${label} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${deniedProcess.pid}`,
+      );
+    const criuObstacle = dumpUnavailableReason(agent.config.criu.command);
+    if (criuObstacle !== undefined)
+      return legacyRefusal(
+        'failed',
+        `${agent.peers.self.name} cannot save ${label}: ${criuObstacle.message}`,
+      );
+    // SQLite has locks for moments: it is frozen without them
+    const facts = await treeInspector.facts(root, {
+      ...PREFLIGHT_OPTIONS,
+      ignoresLock: (kind) => kind === 'POSIX',
+    });
+    if (foreignSandboxOf(agent, root) !== null)
+      return withContext(`${label} cannot be checkpointed`, refusal('checkpoint-foreign-files'));
+    return (
+      checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
+      checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))
+    );
+  }
+
+  /** How many bytes of memory it has to itself. */
+  anonymousBytesOf(root: NodeProcess): number {
+    return this.agent.table
+      .treeOf(root)
+      .reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
+  }
+
+  /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
+  jobDestination(paths: CheckpointPaths, root: NodeProcess, capacity: DiskCapacity): CheckpointDestination {
+    const { agent } = this;
+    const { pid } = root;
+    const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
+      findWrittenByOthers(agent, [pid], paths),
+    );
+    return {
+      ...this.localDisk,
+      snapshotFiles: async ({ user }) =>
+        copies.takeSnapshot(user, await collectJobFileNames(agent, root, paths.images)),
+      commit: async () => {
+        await copies.addToCheckpoint();
+        await commitCheckpoint(paths);
+      },
+    };
+  }
+
+  /** Whatever goes wrong, it goes on. Where its memory cannot be copied while it runs, all is written while it stands still. */
+  async write(
+    paths: CheckpointPaths,
+    request: CheckpointRequest__Output,
+    root: NodeProcess,
+    capacity: DiskCapacity,
+    destination: CheckpointDestination = this.localDisk,
+  ): Promise<Result<CheckpointReply>> {
+    const { maxBytes: freeBytes } = await readDiskCapacity(dirname(paths.directory), undefined);
+    const spaceFactor = destination.isApart ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;
+    if (freeBytes < spaceFactor * this.anonymousBytesOf(root))
+      return this.writeAttempt(
+        paths,
+        request,
+        root,
+        capacity,
+        destination,
+        'the disk has no room for it twice',
+      );
+    try {
+      return await this.writeAttempt(paths, request, root, capacity, destination);
+    } catch (error) {
+      if (!(error instanceof PrecopyHelperError)) throw error;
+      return this.writeAttempt(paths, request, root, capacity, destination, error.message);
+    }
+  }
+
+  private async writeAttempt(
+    paths: CheckpointPaths,
+    request: CheckpointRequest__Output,
+    root: NodeProcess,
+    capacity: DiskCapacity,
+    destination: CheckpointDestination,
+    noPrecopyReason = '',
+  ): Promise<Result<CheckpointReply>> {
+    const {
+      agent,
+      deps: { frozenTrees, sourceOutcome },
+    } = this;
+    const { pid, generation, kill } = request;
+    let tree: FrozenTree | undefined;
+    let memory: PrecopyHelper | undefined;
+    try {
+      tree = beginFreezing(
+        agent,
+        frozenTrees,
+        { pid, generation, migrationId: 0 },
+        root,
+        { ...NO_DATA_ENDPOINT, target: agent.peers.self.id },
+        paths.images,
+      );
+      const baseRound = noPrecopyReason === '' ? await destination.linkBaseCheckpoint(paths) : 0;
+      const precopyPaths = {
+        directory: paths.images,
+        skipFile: this.warmWorkers.skipFilePath(pid),
+        previousCheckpoint: baseRound,
+      };
+      memory = await precopyMemory(agent, root, precopyPaths, noPrecopyReason === '');
+      this.warmWorkers.prewarm(pid, root.kind === 'guest'); // CRIU starts before anything stands still
+      await memory.copyRound();
+      await memory.prepareFreeze();
+      const freezeStartMs = performance.now();
+      const dumped = await this.dump(tree, root, paths.version, memory, destination.snapshotFiles);
+      if (!dumped.ok) return dumped;
+      let downtimeMs = 0;
+      await completeImages(paths, dumped.value, () => {
+        if (!kill && tree !== undefined) sourceOutcome.rollBack(tree);
+        if (!kill) tree = undefined;
+        downtimeMs = performance.now() - freezeStartMs;
+      });
+      await agent.failpoints.trigger('source-dumped');
+      const sharedBytes = await memory.complete(destination);
+      setBaseRound(paths.complete, sharedBytes > 0 ? Math.max(baseRound, 1) : 0);
+      const noSpaceRefusal = checkCapacity(root, await unsharedBytes(paths.complete), capacity); // files without a name are saved as well
+      if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
+      await destination.commit(paths);
+      if (tree !== undefined) {
+        if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams(); // its shim tells of its end
+        const members = tree.record.processes.map(({ outerPid }) => outerPid);
+        agent.guests.leaveBehind({ pid, generation }, members); // was not saved, and goes on
+        await Cgroups.kill(tree.freezeCgroup);
+        frozenTrees.forget(tree);
+        tree = undefined;
+      }
+      return ok({
+        checkpoint: await toCheckpointMessage({ manifest: dumped.value, directory: paths.directory }),
+        downtimeMs,
+        noPrecopyReason,
+      });
+    } finally {
+      if (tree !== undefined) sourceOutcome.rollBack(tree);
+      this.warmWorkers.drop(pid);
+      if (memory !== undefined) memory.stop();
+      await removeUnfinished(paths);
+    }
+  }
+
+  private async dump(
+    tree: FrozenTree,
+    root: NodeProcess,
+    version: number,
+    memory: PrecopyHelper,
+    snapshotFiles: CheckpointDestination['snapshotFiles'],
+  ): Promise<Result<Manifest>> {
+    const {
+      agent,
+      deps: { frozenTrees, treeInspector },
+    } = this;
+    const stepTimer = new StepTimer(agent.peers.self.id);
+    const { pid } = tree.record;
+    await freezeTree(
+      agent,
+      frozenTrees,
+      tree,
+      root,
+      stepTimer,
+      await createBlockingLockFinder(agent, root, null),
+    );
+    const copied = memory.notifyFrozen({ wipes: true });
+    copied.catch(() => undefined); // awaited before the dump
+    const facts = await treeInspector.facts(root, PREFLIGHT_OPTIONS);
+    const files = await treeInspector.checkLocalFiles(root, facts);
+    const preflightRefusal = checkCheckpointable(pid, root, facts, files);
+    if (preflightRefusal !== undefined) return { ok: false, error: preflightRefusal };
+    await disconnectSyslog(agent, facts);
+    const streams = tree.record.isOriginal
+      ? undefined
+      : await agent.guests.get(pid)?.detachStreams(DETACH_TIMEOUT_MS);
+    const threads = await readWaits(
+      agent,
+      facts.processes.map(({ outerPid }) => outerPid),
+    );
+    frozenTrees.update(tree, { processes: describeFrozenProcesses(facts, []), channels: facts.channels });
+    await agent.failpoints.trigger('source-frozen');
+    const criu = this.warmWorkers.take(pid, root.kind === 'guest');
+    tree.waits = { threads, atMs: performance.now() };
+    const dumpFacts = {
+      waits: threads,
+      isLazy: false,
+      areSameFiles: false,
+      foreignMountFiles: facts.foreignMountFiles,
+      transferredLocks: [],
+      locks: [],
+      serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
+    };
+    await copied;
+    // it may wait for files of a home that is gone
+    const stopCriuOnExit = (endedPid: number): void => void (endedPid === pid && criu.stop());
+    agent.guests.on('ended', stopCriuOnExit);
+    const refusal = await runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer).finally(() =>
+      agent.guests.off('ended', stopCriuOnExit),
+    );
+    if (refusal !== undefined) return { ok: false, error: refusal };
+    if (!tree.record.isOriginal) await this.writeDescription(tree, root, facts, streams);
+    const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
+    await snapshotFiles?.(manifest); // CRIU has looked at what it has mapped, and so had written home what it had changed there
+    return ok(manifest);
+  }
+
+  // With that it can be begun again as it would be after a move.
+  private async writeDescription(
+    { record, directory }: FrozenTree,
+    root: NodeProcess,
+    facts: TreeFacts,
+    streams: Buffer | undefined,
+  ): Promise<void> {
+    const description = await this.deps.treeInspector.description(record, root, facts);
+    const socketOptions = await readSocketOptions(this.agent, facts);
+    const sockets = socketsAfterRestart(facts);
+    writeManifest(
+      directory,
+      { ...description, sockets, socketOptions },
+      { mode: 'copy', lazy: [], precopyRounds: 0 },
+      streams,
+    );
+  }
+
+  private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
+    const { processes, channels, user, terminals } = facts;
+    const { config, peers } = this.agent;
+    const uid = readStatus(root.outerPid)?.uid ?? 0;
+    return {
+      format: MANIFEST_FORMAT,
+      pid: tree.record.pid,
+      version,
+      comm: root.stat.comm,
+      command: readArgs(root.outerPid).join(' '),
+      timeMs: Date.now(),
+      node: peers.self.name,
+      uid,
+      userName: reportedUserName(uid),
+      user,
+      ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0, // it has none of its own
+      clocks: clocksOf(root.outerPid),
+      criuVersion: criuVersion(config.criu.command) ?? '',
+      members: processes.map((treeProcess) => treeProcess.pid),
+      capabilities: this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)(root),
+      lost: socketsAfterRestart(facts)
+        .filter(({ state }) => state === 'lost')
+        .map(({ pid, fd }) => ({ pid, fd })),
+      channels: channels.map(({ id, kind, direction, fd, restoreKey }) => ({
+        id,
+        kind,
+        direction,
+        fd,
+        restoreKey,
+      })),
+    };
+  }
+}
+
+// Its sockets as they are when it is begun again: ports are heard on, and connections reset.
+function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
+  return sockets
+    .filter((socket) => !isServiceConnection(socket))
+    .map((socket) =>
+      socket.remote === '' || socket.state === 'ping' ? socket : { ...socket, state: 'lost' },
+    );
+}
+
+/** Why something as large as that is not saved; undefined: there is room. */
+export function checkCapacity(
+  { pid, stat }: NodeProcess,
+  bytes: number,
+  { maxBytes, limitReason }: DiskCapacity,
+): Refusal | undefined {
+  return bytes > maxBytes
+    ? withContext(
+        `${pid} (${stat.comm}) cannot be checkpointed`,
+        refusal('checkpoint-too-large', { size: formatBytes(bytes), quota: limitReason }),
+      )
+    : undefined;
+}
+
+function checkCheckpointable(
+  pid: number,
+  { stat: { comm } }: NodeProcess,
+  { reason, terminals, highestDescriptor }: TreeFacts,
+  files: FileComparison,
+): Refusal | undefined {
+  const ownTerminalPath = terminals?.internal?.[0]?.path;
+  const obstacle =
+    reason ??
+    (ownTerminalPath === undefined
+      ? undefined
+      : refusal('checkpoint-owns-terminal', { path: ownTerminalPath })) ??
+    files.reason ??
+    descriptorLimitReason(highestDescriptor);
+  return obstacle === undefined
+    ? undefined
+    : withContext(`${pid} (${comm}) cannot be checkpointed`, obstacle);
+}

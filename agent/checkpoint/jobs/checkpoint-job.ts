@@ -1,0 +1,129 @@
+// One save of a job: what its user's part of the disk takes, which files it appends to, and then `checkpoint`.
+import { ok, legacyRefuse, type Refusal, type Result } from '../../../proto';
+import type { Checkpoints } from '../checkpoints';
+import { backUpOpenFiles } from '../../migration/home/open-file-backups';
+import { readFileSnapshot } from '../read-write-files';
+import { bytesOnDisk, findCheckpointAt, deleteCheckpoint } from '../store';
+import { readTemporaryFilesNote } from '../temporary-files';
+import { readStatus } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
+import type { AgentContext } from '../../context';
+import { findAppendedFiles, findAppendedFilesRemote, type AppendedFile } from './appended-files';
+import type { JobRecord, JobStore } from './job-store';
+import type { DiskCapacity } from '../disk-capacity';
+import { ensureQuota } from './quota';
+
+const TIMESTAMP_TOLERANCE_MS = 2000; // times of files are, and that of a start
+const RETAINED_VERSIONS = 2; // beside the one that is being made
+
+export interface JobCheckpointResult {
+  readonly record: JobRecord;
+  readonly downtimeMs: number;
+  /** What its user should know; empty: nothing. */
+  readonly note: string;
+}
+
+/** Resolves when it would survive a loss of power. Whatever goes wrong, the program and its earlier saves stay. */
+export async function checkpointJob(
+  agent: AgentContext,
+  checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
+  store: JobStore,
+  record: JobRecord,
+): Promise<Result<JobCheckpointResult>> {
+  const { tree, comm, isRemote } = locateJob(agent, record);
+  const last = (await store.listCheckpoints(record)).slice(-1);
+  const quota = await ensureQuota(
+    agent,
+    store,
+    record,
+    isRemote ? await bytesOnDisk(last) : anonymousBytesOf(tree),
+  );
+  if (!quota.ok) return quota;
+  const version = 1 + (last[0]?.manifest.version ?? 0);
+  const retainedEntries = Object.entries(record.appended).filter(
+    ([key]) => Number(key) >= version - RETAINED_VERSIONS,
+  );
+  const recordWithAppended = (appended: readonly AppendedFile[]): JobRecord => ({
+    ...{ ...record, comm },
+    appended: { ...Object.fromEntries(retainedEntries), [version]: appended },
+  });
+  const appended = isRemote ? [] : await findAppendedFiles(agent, tree);
+  await store.write(recordWithAppended(appended));
+  const temporarySinceMs = (record.startedMs ?? 0) - TIMESTAMP_TOLERANCE_MS;
+  const givenCapacity = quota.value.capacity && { ...quota.value.capacity, temporarySinceMs };
+  const result = await runCheckpoint(
+    agent,
+    checkpoints,
+    record.pid,
+    store.directoryOf(record),
+    givenCapacity,
+  );
+  if (!result.ok) return result;
+  const { directory, downtimeMs } = result.value;
+  const finalAppended = isRemote ? await findAppendedFilesRemote(agent, record.pid, directory) : appended;
+  const costMs = (record.costMs + downtimeMs) / 2;
+  const { skipReason } = await readFileSnapshot(directory);
+  const notes = [
+    quota.value.note,
+    skipReason && `what it writes over would stay if its home died: ${skipReason}`,
+    await readTemporaryFilesNote(directory),
+  ];
+  return ok({
+    record: { ...recordWithAppended(finalAppended), costMs },
+    downtimeMs,
+    note: notes.filter(Boolean).join('; '),
+  });
+}
+
+async function runCheckpoint(
+  agent: AgentContext,
+  checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
+  pid: number,
+  baseDirectory: string,
+  capacity: DiskCapacity | undefined,
+): Promise<Result<{ readonly directory: string; readonly downtimeMs: number }>> {
+  const { refusal, downtimeMs, checkpoint } = await checkpoints.checkpointAtHome(
+    { pid, directory: baseDirectory, kill: false, actor: SYSTEM_ACTOR, generation: 0 },
+    capacity,
+  );
+  if (refusal) return { ok: false, error: refusal as Refusal };
+  const directory = checkpoint?.directory ?? '';
+  const missingFileReason = await preserveOpenFiles(agent, pid, directory);
+  return missingFileReason === undefined
+    ? ok({ directory, downtimeMs: Number(downtimeMs ?? 0) })
+    : legacyRefuse('busy', missingFileReason);
+}
+
+// One that is away had that done before the save counted.
+async function preserveOpenFiles(
+  agent: AgentContext,
+  pid: number,
+  directory: string,
+): Promise<string | undefined> {
+  if (agent.remoteTrees.findByProcess(pid) !== undefined) return undefined;
+  const found = await findCheckpointAt(directory, 0);
+  const missingFileReason = found.ok
+    ? await backUpOpenFiles(agent, directory, found.value.manifest.user)
+    : found.error.message;
+  if (missingFileReason !== undefined && found.ok) await deleteCheckpoint(directory);
+  return missingFileReason;
+}
+
+// By the time it is saved it is not krgrun any more.
+function locateJob(
+  { remoteTrees, peers, table }: AgentContext,
+  { pid, comm }: JobRecord,
+): { readonly tree: readonly NodeProcess[]; readonly comm: string; readonly isRemote: boolean } {
+  const remoteRecord = remoteTrees.findByProcess(pid)?.record;
+  const process = table.byPid(pid);
+  return {
+    tree: process === undefined ? [] : table.treeOf(process),
+    comm: remoteRecord?.comm ?? process?.stat.comm ?? comm,
+    isRemote: remoteRecord !== undefined && remoteRecord.node !== peers.self.id,
+  };
+}
+
+function anonymousBytesOf(tree: readonly NodeProcess[]): number {
+  return tree.reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
+}

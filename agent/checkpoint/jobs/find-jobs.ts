@@ -1,0 +1,145 @@
+// Which programs of this home are jobs: those that were given SURVIVE, and, with `survive.after`, those that have
+// computed for so long.
+import { basename } from 'node:path';
+import { decodeSets, effectiveSetsFor } from '../../../proto/capability-cgroup';
+import { hasCapability } from '../../../proto/capabilities';
+import { formatMs } from '../../../scheduler/state/format';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { TICK_MS } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import type { TreeInspector } from '../../migration/source/tree-inspector';
+import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
+import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
+import type { CapabilityChanger } from '../../migration/common/operations';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import type { AgentContext } from '../../context';
+
+const RPC_TIMEOUT_MS = 2000;
+const GRANT_SURVIVE = ['effective', 'inheritable_effective'].map((set) => ({ set, spec: '+SURVIVE' }));
+const SCAN_INTERVAL_MS = 60_000;
+const RECHECK_INTERVAL_MS = 10 * SCAN_INTERVAL_MS; // at one that could not be saved
+
+/** The first process of each program that has SURVIVE in force; it stands for all that it has started. */
+export function findJobs({
+  remoteTrees,
+  cgroups,
+  table,
+}: Pick<AgentContext, 'remoteTrees' | 'cgroups' | 'table'>): NodeProcess[] {
+  const candidates = cgroups
+    .recordPaths()
+    .filter((path) => mayGrantSurvive(basename(path)))
+    .flatMap((path) => Cgroups.pidsIn(path).map((outerPid) => ({ outerPid, record: basename(path) })));
+  if (candidates.length === 0) return [];
+  table.refreshChanged();
+  const surviving = new Map<number, NodeProcess>();
+  for (const { outerPid, record } of candidates) {
+    const process = table.byOuterPid(outerPid);
+    const isRemote = process?.kind === 'deputy' && remoteTrees.findByProcess(outerPid) !== undefined; // born there, maybe
+    const hasHomePid = (process?.kind === 'native' || isRemote) && process?.pid === outerPid; // with a PID of this home
+    const sets = hasHomePid ? effectiveSetsFor(record, outerPid) : undefined;
+    if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))
+      surviving.set(outerPid, process as NodeProcess);
+  }
+  return [...surviving.values()].filter((process) => !hasAncestorIn(table, process, surviving));
+}
+
+/** Whether some member of this cgroup may have it in force. */
+function mayGrantSurvive(cgroup: string): boolean {
+  const record = decodeSets(cgroup);
+  if (record === undefined) return false;
+  const { effective, inheritableEffective, inheritablePermitted } = record.sets;
+  return hasCapability(effective | (inheritableEffective & inheritablePermitted), 'SURVIVE');
+}
+
+function hasAncestorIn(
+  table: AgentContext['table'],
+  process: NodeProcess,
+  outerPids: { has(outerPid: number): boolean },
+): boolean {
+  for (
+    let current: NodeProcess | undefined = process;
+    current !== undefined;
+    current = table.byOuterPid(current.parentOuterPid)
+  )
+    if (outerPids.has(current.parentOuterPid)) return true;
+  return false;
+}
+
+/** Gives SURVIVE to what has computed for long, may be moved by itself, and can be saved. */
+export class LongRunningJobDetector {
+  /** When to look again at those that were not given it (monotonic, ms). */
+  private readonly recheckAtMs = new Map<number, number>();
+  private nextScanMs = 0;
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly capabilities: CapabilityStore,
+    private readonly treeInspector: TreeInspector,
+    private readonly requests: CapabilityChanger,
+  ) {}
+
+  /** `jobs`: those that there are, by PID. */
+  async scan(nowMs: number, afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
+    if (nowMs < this.nextScanMs) return;
+    this.nextScanMs = nowMs + Math.min(SCAN_INTERVAL_MS, afterMs);
+    const { table } = this.agent;
+    table.refreshChanged();
+    for (const pid of this.recheckAtMs.keys())
+      if (table.byPid(pid) === undefined) this.recheckAtMs.delete(pid);
+    // No save waits for a node that is silent.
+    this.scanRemote(afterMs, jobs).catch((error: unknown) =>
+      this.agent.log.error({ error: String(error) }, 'cannot look at what computes elsewhere'),
+    );
+    const index = new DescriptorIndex(this.agent);
+    const isLongRunning = ({ pid, kind, stat }: NodeProcess): boolean =>
+      kind === 'native' && stat.cpuTicks * TICK_MS >= afterMs && (this.recheckAtMs.get(pid) ?? 0) <= nowMs;
+    for (const process of table.all().filter(isLongRunning)) {
+      if (jobs.has(process.pid) || hasAncestorIn(table, process, jobs)) continue;
+      this.recheckAtMs.set(process.pid, nowMs + RECHECK_INTERVAL_MS);
+      await this.grantSurvive(process, index);
+    }
+  }
+
+  private async grantSurvive(process: NodeProcess, index: DescriptorIndex): Promise<void> {
+    const { pid, stat } = process;
+    if (!this.capabilities.mayMigrate(process)) return;
+    if ((await this.treeInspector.quickCheck(process, index)).reason !== undefined) return;
+    if (this.capabilities.change(process, GRANT_SURVIVE).ok)
+      this.journalPromotion(pid, stat.comm, stat.cpuTicks * TICK_MS);
+  }
+
+  // What computes for long has mostly been moved by then. It is saved as one with all that has moved with it.
+  private async scanRemote(afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
+    const { remoteTrees, peers, table } = this.agent;
+    const trees = remoteTrees.all().flatMap(({ record }) => {
+      const deputy = table.byOuterPid(record.pid);
+      return deputy === undefined || jobs.has(record.pid) || hasAncestorIn(table, deputy, jobs) ? [] : record;
+    });
+    const scanNode = async (node: number): Promise<void> => {
+      const treesOnNode = trees.filter((tree) => tree.node === node);
+      const request = { pids: treesOnNode.flatMap(({ pids }) => pids), withReasons: false, node };
+      const answer = await peers.call(node, 'ListProcesses', request, RPC_TIMEOUT_MS);
+      const longRunning = answer.ok
+        ? answer.value.processes.filter((row) => row.autoMigratable && Number(row.cpuMs) >= afterMs)
+        : [];
+      for (const { pid, comm, pids } of treesOnNode) {
+        const found = longRunning.find((row) => pids.includes(row.pid));
+        if (found === undefined) continue;
+        const { refusal } = await this.requests.changeCapabilities({
+          pid,
+          changes: GRANT_SURVIVE,
+          actor: SYSTEM_ACTOR,
+        });
+        if (!refusal) this.journalPromotion(pid, comm, Number(found.cpuMs));
+      }
+    };
+    await Promise.all([...new Set(trees.map(({ node }) => node))].map(scanNode));
+  }
+
+  private journalPromotion(pid: number, comm: string, cpuMs: number): void {
+    this.agent.journal.add(
+      'note',
+      `${pid} (${comm}) has computed for ${formatMs(cpuMs)}: it is saved from now on`,
+    );
+  }
+}

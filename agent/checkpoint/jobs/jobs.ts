@@ -1,0 +1,402 @@
+// The jobs of this home: programs that have SURVIVE. Has each saved when that is worth it, begins them again after a
+// start of the machine, and forgets those that have ended.
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { formatAge, parseDuration } from '../../../cli/format/time';
+import { hasCapability } from '../../../proto/capabilities';
+import type { Job as ShownJob, JobList } from '../../../proto';
+import { formatRefusal, RefusalError, type Refusal } from '../../../proto/errors';
+import { checkpointIntervalMs } from '../policy/checkpoint-interval';
+import {
+  pickNextJob,
+  scheduleAfter,
+  type CheckpointOutcome,
+  type CheckpointSchedule,
+} from '../policy/checkpoint-schedule';
+import { formatBytes, formatMs } from '../../../scheduler/state/format';
+import type { Checkpoints } from '../checkpoints';
+import type { Restarts } from '../restarts';
+import { awakeMs } from '../../platform/daemon/awake-clock';
+import { every } from '../../platform/daemon/ticker';
+import { bootTimeMs, startedMs } from '../../platform/linux/proc/clocks';
+import { readBootId } from '../../platform/linux/proc/machine';
+import { readStat } from '../../platform/linux/proc/proc';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import type { TreeInspector } from '../../migration/source/tree-inspector';
+import type { CapabilityChanger } from '../../migration/common/operations';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import type { AgentContext } from '../../context';
+import { restartJob, isRestartInProgress } from './auto-restart';
+import { findJobs, LongRunningJobDetector } from './find-jobs';
+import { JobStore, type JobRecord } from './job-store';
+import { describeBlockedInput } from './blocked-input';
+import { UptimeHistory } from './uptime-history';
+import { findPossibleLiveCopy } from './split-brain-check';
+import { listReadWriteFilesOfJobs } from './file-rollback';
+import { checkpointJob } from './checkpoint-job';
+
+const RPC_TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 1000;
+const EXCLUSIVE_SLOT_MS = 10_000;
+const SHUTDOWN_POLL_INTERVAL_MS = 100;
+const INITIAL_COST_ESTIMATE_MS = 200; // until one was measured
+const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // who shuts a node down does not wait for long
+const FIRST_CHECKPOINT_DELAY_MS = 10_000; // what has ended by then is no job
+
+interface Job {
+  record: JobRecord;
+  plan: CheckpointSchedule;
+  /** Unix time of its last save; 0: there is none. */
+  lastCheckpointMs: number;
+  /** Name of the node for which that was made, or is to be made soon. */
+  checkpointNode: string;
+  sizeBytes: number;
+  command: string;
+  members: readonly number[];
+  /** It was not there when it was looked for last. */
+  wasMissing: boolean;
+  /** `held`: it is to be begun again. */
+  state: 'runs' | 'saving' | 'held';
+  /** For that, or why it was not saved; empty: all is well. */
+  reason: string;
+}
+
+interface JobsDeps {
+  readonly checkpoints: Pick<Checkpoints, 'checkpointAtHome'>;
+  readonly restarts: Pick<Restarts, 'prepare'>;
+  readonly capabilities: CapabilityStore;
+  readonly treeInspector: TreeInspector;
+  readonly requests: CapabilityChanger;
+}
+
+/** Where they are kept. */
+export function openJobStore({ lib }: { readonly lib: string }): JobStore {
+  return new JobStore(join(lib, 'jobs'));
+}
+
+export class Jobs {
+  private readonly jobs = new Map<number, Job>();
+  private readonly store: JobStore;
+  private readonly uptimeHistory: UptimeHistory;
+  private readonly bootId = readBootId();
+  private readonly startedMs = awakeMs();
+  private readonly longRunningDetector: LongRunningJobDetector;
+  /** When a job of each user was saved or begun last, Infinity while one is: there is one of his at a time. */
+  private readonly lastServedMs = new Map<number, number>();
+  /** Others wait until then for the one that is being saved or begun. */
+  private exclusiveUntilMs = 0;
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly deps: JobsDeps,
+  ) {
+    this.store = openJobStore(agent.config.paths);
+    this.uptimeHistory = new UptimeHistory(join(agent.config.paths.lib, 'jobs'));
+    this.longRunningDetector = new LongRunningJobDetector(
+      agent,
+      deps.capabilities,
+      deps.treeInspector,
+      deps.requests,
+    );
+    agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
+  }
+
+  /** Takes up the jobs of earlier agents, and looks after all from then on. Returns what ends that. */
+  start(): () => void {
+    const { log, table } = this.agent;
+    for (const record of this.store.readAll()) this.adoptRecord(record);
+    for (const process of table.all()) this.deps.capabilities.sets(process); // so that their cgroups are known
+    return every(POLL_INTERVAL_MS, log, () => this.poll(performance.now()));
+  }
+
+  private adoptRecord(record: JobRecord): void {
+    this.add(record);
+    const job = this.jobs.get(record.pid);
+    if (job !== undefined && record.bootId !== this.bootId) {
+      this.recordDeathTime(job);
+      Object.assign(job, {
+        state: 'held',
+        reason: 'it is about to be begun again',
+        plan: { dueMs: 0, failures: 0 },
+      });
+    }
+    this.refreshCheckpointInfo(record).catch((error: unknown) =>
+      this.agent.log.error({ error: String(error), pid: record.pid }, 'cannot read the saves of a job'),
+    );
+  }
+
+  // It may wait for another start of its home, by which what its user has changed meanwhile would look like its own.
+  private recordDeathTime(job: Job): void {
+    if (job.record.diedByMs !== undefined) return;
+    job.record = { ...job.record, diedByMs: bootTimeMs() };
+    this.store
+      .write(job.record)
+      .catch((error: unknown) =>
+        this.agent.log.error({ error: String(error), pid: job.record.pid }, 'cannot note the death of a job'),
+      );
+  }
+
+  private add(record: JobRecord, firstDelayMs = Infinity): void {
+    this.jobs.set(record.pid, {
+      record,
+      plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
+      ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
+      ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'runs', reason: '' },
+    });
+  }
+
+  private addDiscovered({ pid, uid, stat: { comm, startTicks } }: NodeProcess): void {
+    if (this.jobs.has(pid)) return;
+    const { bootId } = this;
+    const id = `${bootId}.${startTicks}.${pid}`;
+    const record = { id, pid, comm, uid, bootId, startTicks, startedMs: startedMs(startTicks) };
+    this.add({ ...record, costMs: INITIAL_COST_ESTIMATE_MS, appended: {} }, FIRST_CHECKPOINT_DELAY_MS);
+  }
+
+  private intervalMs({ costMs }: JobRecord): number {
+    return (
+      parseDuration(this.agent.config.survive.interval) ??
+      checkpointIntervalMs(costMs, this.uptimeHistory.history)
+    );
+  }
+
+  private async refreshCheckpointInfo(record: JobRecord): Promise<void> {
+    const sizeBytes = await this.store.pruneCheckpoints(record);
+    const last = (await this.store.listCheckpoints(record)).at(-1)?.manifest;
+    const job = this.jobs.get(record.pid);
+    if (job === undefined || last === undefined) return;
+    const { timeMs: lastCheckpointMs, node: checkpointNode, command, members } = last;
+    Object.assign(job, { sizeBytes, lastCheckpointMs, checkpointNode, command, members });
+  }
+
+  /** The node is about to end: each is saved once more, unless that takes too long. */
+  async checkpointAll(): Promise<void> {
+    const deadlineMs = performance.now() + SHUTDOWN_CHECKPOINT_TIMEOUT_MS;
+    const runningJobs = [...this.jobs.values()].filter(({ state }) => state !== 'held');
+    for (const job of runningJobs) job.plan = { ...job.plan, dueMs: 0 };
+    while (runningJobs.some(({ plan }) => plan.dueMs === 0) && performance.now() < deadlineMs)
+      await pause(SHUTDOWN_POLL_INTERVAL_MS);
+  }
+
+  // What is no job any more is not kept waiting for a save.
+  private checkpointSoon(pid: number): void {
+    const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
+    const [job] = [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? []);
+    if (job === undefined) this.agent.remoteTrees.endCheckpoint(pid, undefined, true);
+    else job.plan = { ...job.plan, dueMs: 0 };
+  }
+
+  // From a save that was made at home it cannot be begun again elsewhere, and where it has come since then nobody knows
+  // how long its files were.
+  private rescheduleAfterMigration(job: Job): void {
+    const { remoteTrees, peers } = this.agent;
+    const checkpointNode = this.currentNodeName(job.record);
+    if (job.checkpointNode === checkpointNode || remoteTrees.findByProcess(job.record.pid)?.isJoined !== true)
+      return;
+    job.checkpointNode = checkpointNode;
+    const dueMs = checkpointNode === peers.self.name ? Infinity : performance.now();
+    job.plan = { ...job.plan, dueMs: Math.min(job.plan.dueMs, dueMs) };
+  }
+
+  private currentNodeName({ pid }: JobRecord): string {
+    const { remoteTrees, peers } = this.agent;
+    return peers.name(remoteTrees.findByProcess(pid)?.record.node ?? peers.self.id);
+  }
+
+  private async poll(nowMs: number): Promise<void> {
+    this.uptimeHistory.persistIfDue();
+    for (const job of this.jobs.values())
+      await (job.state === 'held' ? this.detectManualRestart(job) : this.detectExit(job));
+    for (const process of findJobs(this.agent)) this.addDiscovered(process);
+    for (const job of this.jobs.values()) if (job.state === 'runs') this.rescheduleAfterMigration(job);
+    const afterMs = parseDuration(this.agent.config.survive.after);
+    if (afterMs !== undefined) await this.longRunningDetector.scan(nowMs, afterMs, this.jobs);
+    this.runNextDue(nowMs);
+  }
+
+  private runNextDue(nowMs: number): void {
+    const job =
+      nowMs < this.exclusiveUntilMs ? undefined : pickNextJob(this.jobs.values(), nowMs, this.lastServedMs);
+    if (job !== undefined) void this.runDueAction(job, nowMs + EXCLUSIVE_SLOT_MS);
+  }
+
+  // A user can have his own wait as long as he likes, by a file system or a stopped process.
+  private async runDueAction(job: Job, exclusiveUntilMs: number): Promise<void> {
+    const { uid } = job.record;
+    const needsRestart = job.state === 'held';
+    this.lastServedMs.set(uid, Infinity);
+    this.exclusiveUntilMs = exclusiveUntilMs;
+    try {
+      await (needsRestart ? this.restart(job) : this.takeCheckpoint(job));
+    } catch (error) {
+      this.recordFailure(
+        job,
+        error instanceof RefusalError
+          ? error.refusal
+          : { message: error instanceof Error ? error.message : String(error) },
+      );
+    }
+    this.lastServedMs.set(uid, performance.now());
+    if (this.exclusiveUntilMs === exclusiveUntilMs) this.exclusiveUntilMs = 0;
+    if (needsRestart) this.runNextDue(performance.now()); // there may be hundreds, and saves have time
+  }
+
+  private isProcessAlive({ record: { pid, startTicks } }: Job): boolean {
+    const stat = readStat(pid);
+    return stat?.startTicks === startTicks && stat.state !== 'Z';
+  }
+
+  // Whoever is missing for the second time has ended: when a machine dies its programs may do so a moment before the
+  // agent, and have not.
+  private async detectExit(job: Job): Promise<void> {
+    const { record } = job;
+    const isAlive = this.isProcessAlive(job);
+    const hasExited = !isAlive && job.wasMissing && job.state !== 'saving';
+    job.wasMissing = !isAlive;
+    if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
+    this.jobs.delete(record.pid);
+    await this.store.remove(record);
+    if (job.lastCheckpointMs > 0)
+      this.agent.journal.add('note', `${record.pid} (${record.comm}) has ended: its saves are removed`);
+  }
+
+  // Somebody may have begun it again by `restart`: its PIDs are given to nobody else.
+  private async detectManualRestart(job: Job): Promise<void> {
+    const isUserBusy = this.lastServedMs.get(job.record.uid) === Infinity;
+    const process = isUserBusy ? undefined : this.agent.table.byPid(job.record.pid);
+    if (process !== undefined && hasCapability(this.deps.capabilities.sets(process).effective, 'SURVIVE'))
+      await this.markRunning(job);
+  }
+
+  private async takeCheckpoint(job: Job): Promise<void> {
+    const { agent } = this;
+    job.state = 'saving';
+    const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
+    if (!result.ok) {
+      const { kind, message } = result.error;
+      return kind === 'busy' ? this.reschedule(job, 'busy', message) : this.recordFailure(job, result.error);
+    }
+    const { record, downtimeMs, note } = result.value;
+    const isFirst = job.lastCheckpointMs === 0;
+    job.record = record;
+    await this.store.write(record);
+    await this.refreshCheckpointInfo(record);
+    this.reschedule(job, 'saved', note);
+    if (isFirst) this.journalFirstCheckpoint(job, downtimeMs);
+  }
+
+  private journalFirstCheckpoint({ record: { pid, comm }, plan, sizeBytes }: Job, downtimeMs: number): void {
+    const nextText = formatAge(plan.dueMs - performance.now());
+    this.agent.journal.add(
+      'note',
+      `${pid} (${comm}) is saved from now on: ${formatBytes(sizeBytes)}, for which it stood still for ${formatMs(downtimeMs)}; next in ${nextText}`,
+    );
+  }
+
+  private recordFailure(job: Job, failureReason: Omit<Refusal, 'kind'>): void {
+    const { pid, comm } = job.record;
+    const message = formatRefusal({
+      code: failureReason.code,
+      message: failureReason.detail ?? failureReason.message,
+    });
+    const actionText = job.state === 'held' ? 'is not begun again' : 'was not saved';
+    if (job.reason !== message && (job.state === 'held' || this.isProcessAlive(job)))
+      this.agent.journal.add('refused', `${pid} (${comm}) ${actionText}: ${message}`);
+    this.reschedule(job, 'failed', message);
+    const tree = this.agent.remoteTrees.findByProcess(pid);
+    if (tree?.isReplayBufferFull === true && tree.isJoined)
+      this.agent.remoteTrees.endCheckpoint(tree.record.pid, undefined, true);
+  }
+
+  private reschedule(job: Job, outcome: CheckpointOutcome, reason: string): void {
+    job.plan = scheduleAfter(job.plan, outcome, performance.now(), this.intervalMs(job.record));
+    if (job.state === 'saving') job.state = 'runs';
+    job.reason = reason;
+  }
+
+  // From the last save that starts: with its machine the last one may have been damaged.
+  private async restart(job: Job): Promise<void> {
+    const { record } = job;
+    if (isRestartInProgress(this.agent, record.pid))
+      return this.reschedule(job, 'busy', 'it is being begun again');
+    const checkpoints = await this.store.listCheckpoints(record);
+    if (checkpoints.length === 0) {
+      this.jobs.delete(record.pid);
+      return this.store.remove(record);
+    }
+    const otherCopyReason = await findPossibleLiveCopy(
+      this.agent,
+      checkpoints.at(-1)?.manifest.members ?? [],
+      awakeMs() - this.startedMs,
+    );
+    if (otherCopyReason !== undefined) return this.reschedule(job, 'busy', otherCopyReason);
+    const otherJobs = [...this.jobs.values()].flatMap((other) => (other === job ? [] : other.record));
+    const listOtherJobsFiles = (): Promise<string[]> => listReadWriteFilesOfJobs(this.store, otherJobs);
+    const { diedByMs = bootTimeMs() } = record;
+    for (const checkpoint of checkpoints.reverse()) {
+      const { version, timeMs } = checkpoint.manifest;
+      const appended = record.appended[version] ?? [];
+      const restarted = await restartJob(this.agent, this.deps.restarts, checkpoint, {
+        appended,
+        listOtherJobsFiles,
+        diedByMs,
+      });
+      if (restarted.ok) {
+        const notes = [`goes on from its save of ${formatAge(Date.now() - timeMs)} ago`, restarted.value];
+        this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
+        return this.markRunning(job);
+      }
+      this.recordFailure(job, restarted.error);
+      if (restarted.error.kind !== 'failed') return;
+    }
+  }
+
+  private async markRunning(job: Job): Promise<void> {
+    const startTicks = readStat(job.record.pid)?.startTicks ?? 0;
+    job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
+    job.state = 'runs';
+    this.reschedule(job, 'saved', '');
+    await this.store.write(job.record);
+  }
+
+  /** What `krgadm jobs` shows: the jobs of all homes. */
+  async listCluster(): Promise<JobList> {
+    const { gossip, peers } = this.agent;
+    const lists = await Promise.all(
+      peers.otherNodes.map(async ({ id, name }): Promise<JobList> => {
+        const isReachable = gossip.failureDetector.isReachable(id);
+        const answer = isReachable ? await peers.call(id, 'Jobs', {}, RPC_TIMEOUT_MS) : undefined;
+        return answer?.ok === true ? { jobs: answer.value.jobs } : { unreachable: [name] };
+      }),
+    );
+    const allLists = [this.listLocal(), ...lists];
+    return {
+      jobs: allLists.flatMap(({ jobs = [] }) => jobs),
+      unreachable: allLists.flatMap(({ unreachable = [] }) => unreachable),
+    };
+  }
+
+  /** Those of this home. */
+  listLocal(): JobList {
+    const now = { ms: performance.now(), unixMs: Date.now() };
+    return { jobs: [...this.jobs.values()].map((job) => this.toJobMessage(job, now)) };
+  }
+
+  private toJobMessage(job: Job, now: { readonly ms: number; readonly unixMs: number }): ShownJob {
+    const { record, plan, lastCheckpointMs, sizeBytes, members, command } = job;
+    const { remoteTrees, peers } = this.agent;
+    const waitReason =
+      job.state === 'held'
+        ? undefined
+        : (remoteTrees.findByProcess(record.pid)?.describeOutage() ??
+          describeBlockedInput(this.agent, record.pid));
+    return {
+      ...{ pid: record.pid, uid: record.uid, command, sizeBytes, treePids: [...members] },
+      node: job.state === 'held' ? 0 : (remoteTrees.findByProcess(record.pid)?.record.node ?? peers.self.id),
+      checkpointAgeMs: lastCheckpointMs === 0 ? 0 : Math.max(1, now.unixMs - lastCheckpointMs),
+      nextCheckpointMs: Math.max(1, plan.dueMs - now.ms),
+      state: waitReason === undefined ? job.state : 'waits',
+      reason: waitReason ?? job.reason,
+    };
+  }
+}

@@ -1,0 +1,339 @@
+// Saves a program that is away: the first half of a move whose target is the disk of its home. Its host lets it go on
+// as soon as it is written, and then sends it. What comes from there is believed as far as in a move, and no further.
+import {
+  homeNode,
+  ok,
+  legacyRefuse,
+  type CheckpointReply,
+  type CheckpointRequest__Output,
+  type Refusal,
+  type Result,
+  type TreeDescription__Output,
+  type UserCredentials__Output,
+} from '../../proto';
+import { hasCapability } from '../../proto/capabilities';
+import { legacyRefusal, RefusalError } from '../../proto/errors';
+import { decodeSets, effectiveSetsFor } from '../../proto/capability-cgroup';
+import { refusalOfResult } from '../cluster/rpc/peer-client';
+import type { CheckpointRecord, FileServerSavepoint } from '../platform/daemon/record-store';
+import { NO_CLOCKS } from '../platform/linux/proc/clocks';
+import { reportedUserName } from '../platform/linux/user-names';
+import { restrictedFileMessage, findRestrictedFile } from '../migration/preflight/file-identity';
+import { schedulingAttributeLines } from '../platform/criu/unprivileged-images';
+import { connectSender } from '../migration/common/data-link';
+import { listenForData } from '../migration/target/receive-images';
+import { findWrittenByOthers } from '../migration/home/appended-files';
+import { createWriteCheck, backUpOpenFiles, backUpServedFiles } from '../migration/home/open-file-backups';
+import { sanitizeDescription } from '../migration/common/sanitize-description';
+import { readStreams, readManifest, writeManifest } from '../migration/common/tree-manifest';
+import type { ChannelKind, Direction } from '../platform/native/channel';
+import { FRAME } from '../platform/native/frames';
+import { pagesId } from '../platform/native/native-link';
+import { readStreamPositions } from '../platform/native/stream-positions';
+import type { RemoteTree } from '../migration/trees/remote-tree';
+import type { AgentContext } from '../context';
+import type { DiskCapacity } from './disk-capacity';
+import { setBaseRound, linkBaseCheckpoint, type BaseCheckpoint } from './incremental';
+import { JobFileSnapshotter, isJobCheckpoint, type JobFileNames } from './read-write-files';
+import {
+  completeImages,
+  MANIFEST_FORMAT,
+  commitCheckpoint,
+  assertOnlyCriuImages,
+  removeUnfinished,
+  toCheckpointMessage,
+  type Manifest,
+  type CheckpointPaths,
+} from './store';
+import { findExtraPrivilege } from './restart-permissions';
+
+const CHECKPOINT_TIMEOUT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
+const ARRIVAL_TIMEOUT_MS = 5000; // its host has heard that all is here
+const SAVEPOINT_TIMEOUT_MS = 5000; // the program stands still meanwhile
+const FILE_COPY_TIMEOUT_MS = 15_000; // the same, where its home copies files: longer than krg-user-files may take
+const SEND_TIMEOUT_MS = 500_000;
+const NO_SAVEPOINT_MESSAGE =
+  'its host has not said when it stood still, and so not which changes of its files came later';
+
+/** At its home: has `node` save the program, and resolves when that would survive a loss of power here. */
+export async function fetchRemoteCheckpoint(
+  agent: AgentContext,
+  node: number,
+  request: CheckpointRequest__Output,
+  paths: CheckpointPaths,
+  capacity: DiskCapacity,
+): Promise<Result<CheckpointReply>> {
+  const { pid, generation } = request;
+  const { remoteTrees } = agent;
+  let checkpointRecord: CheckpointRecord | undefined;
+  let isRemoteReachable = true;
+  remoteTrees.beginCheckpoint(pid);
+  const remoteTree = remoteTrees.get(pid);
+  const homeFacts = readHomeFacts(remoteTree); // by now: with `kill` it may have ended when its save comes
+  let fileSavepoints: FileServerSavepoint[] = [];
+  const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
+    findWrittenByOthers(agent, [pid], paths),
+  );
+  const takeSavepoint = async (names: JobFileNames): Promise<void> => {
+    await agent.failpoints.trigger('home-marking');
+    if (isJobCheckpoint(request)) await copyReadWriteFiles(agent, copies, node, homeFacts, names);
+    fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
+  };
+  try {
+    const tree = { pid, generation, migrationId: 0 };
+    const { pages, port, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
+    remoteTrees.savepointCallbacks.set(token, takeSavepoint);
+    try {
+      const baseCheckpoint = await linkBaseCheckpoint(paths, agent.peers.name(node));
+      const remoteRequest = { ...request, port, token, previousToken: baseCheckpoint.transferToken };
+      const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
+      const refusal = refusalOfResult(reply);
+      isRemoteReachable = refusal?.kind !== 'unreachable';
+      if (refusal !== undefined)
+        return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
+      const timeoutMessage = `${agent.peers.name(node)} has not sent all of it`;
+      await pages.until(() => pages.hasArrived, ARRIVAL_TIMEOUT_MS, timeoutMessage);
+      await agent.failpoints.trigger('save-arrived');
+      if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
+        return legacyRefuse('failed', NO_SAVEPOINT_MESSAGE);
+      const accepted = await acceptCheckpoint(
+        agent,
+        request,
+        homeFacts,
+        node,
+        paths,
+        { ...baseCheckpoint, transferToken: token },
+        copies,
+      );
+      if (!accepted.ok) return accepted;
+      const { description, manifest } = accepted.value;
+      const { directory, version } = paths;
+      const streams = readStreamPositions(readStreams(directory) ?? Buffer.alloc(0));
+      const survives = hasSurviveCapability(description);
+      checkpointRecord = {
+        directory,
+        version,
+        survives,
+        streams,
+        savepoints: survives ? fileSavepoints : [],
+      };
+      const checkpoint = await toCheckpointMessage({ manifest, directory });
+      const { downtimeMs = 0, noPrecopyReason = '' } = reply.ok ? reply.value : {};
+      return ok({ checkpoint, downtimeMs, noPrecopyReason });
+    } finally {
+      remoteTrees.savepointCallbacks.delete(token);
+      pages.end();
+    }
+  } finally {
+    remoteTrees.endCheckpoint(pid, checkpointRecord, isRemoteReachable);
+    await copies.close();
+    await removeUnfinished(paths);
+  }
+}
+
+/** What its home knows itself of a program that is away. */
+interface HomeFacts extends Pick<TreeDescription__Output, 'limits' | 'ppid'> {
+  /** Whose rights its deputies have; null: root's. */
+  readonly user: UserCredentials__Output | null;
+  readonly fileServer: number | undefined;
+}
+
+function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefined {
+  const user = remoteTree?.user;
+  if (remoteTree === undefined || user === undefined) return undefined;
+  const { fileServer, ppid } = remoteTree.record;
+  return { user, fileServer, ppid, limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'] };
+}
+
+// On another node it has this one's files only if they are served to it, and its host could name any.
+async function copyReadWriteFiles(
+  agent: AgentContext,
+  copies: JobFileSnapshotter,
+  node: number,
+  homeFacts: HomeFacts | undefined,
+  names: JobFileNames,
+): Promise<void> {
+  const { user = null, fileServer } = homeFacts ?? {};
+  const hasNoNames = names.rewritten.length + names.variables.length === 0;
+  if (hasNoNames || node === agent.peers.self.id) return copies.takeSnapshot(user, names);
+  if (fileServer !== undefined)
+    await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
+}
+
+/** What has come from `node` counts from now on; refused when it is not what its home knows. */
+export async function acceptCheckpoint(
+  agent: AgentContext,
+  { pid, kill }: CheckpointRequest__Output,
+  homeFacts: HomeFacts | undefined,
+  node: number,
+  paths: CheckpointPaths,
+  { round, transferToken }: BaseCheckpoint,
+  copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
+): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
+  if (homeFacts === undefined) return legacyRefuse('not-found', `${pid} has ended`);
+  const { description: reported, precopyRounds } = readManifest(paths.images);
+  const isTrusted = agent.peers.isTrusted(node);
+  const rejectionReason =
+    findIdentityMismatch(pid, homeFacts.user, reported) ??
+    (isTrusted ? undefined : await findPrivilegeEscalation(agent, paths.images, reported));
+  if (rejectionReason !== undefined) return legacyRefuse('not-permitted', rejectionReason);
+  const description = isTrusted ? reported : sanitizeImages(paths.images, homeFacts);
+  const manifest = { ...buildManifest(description, paths.version, agent.peers.name(node)), transferToken };
+  await assertOnlyCriuImages(paths.images);
+  await completeImages(paths, manifest);
+  setBaseRound(paths.complete, precopyRounds > 0 ? round : 0);
+  await copies?.addToCheckpoint();
+  const missingFileReason = await (node === agent.peers.self.id
+    ? backUpOpenFiles(agent, paths.complete, description.user)
+    : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
+  if (missingFileReason !== undefined && !kill) return legacyRefuse('busy', missingFileReason); // one that has ended has no other
+  await commitCheckpoint(paths);
+  return ok({ description, manifest });
+}
+
+// The host only hears that the connection broke.
+function explainCheckpointFailure(
+  refusal: Refusal,
+  failure: string | undefined,
+  { limitReason }: DiskCapacity,
+): Refusal {
+  return failure?.includes('room') === true
+    ? legacyRefusal('no-room', `${failure}: ${limitReason}`)
+    : refusal;
+}
+
+/**
+ * On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones,
+ * and has copied those of a job.
+ */
+export async function requestFileSavepoint(
+  { peers }: Pick<AgentContext, 'peers'>,
+  { pid, port, token }: CheckpointRequest__Output,
+  names?: JobFileNames,
+): Promise<void> {
+  const [readWriteFiles, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
+  const timeoutMs = readWriteFiles.length === 0 ? SAVEPOINT_TIMEOUT_MS : FILE_COPY_TIMEOUT_MS;
+  const reply = await peers.call(
+    homeNode(pid) ?? 0,
+    'CreateSavepoint',
+    { port, token, readWriteFiles, variables },
+    timeoutMs,
+  );
+  const refusal = refusalOfResult(reply);
+  if (refusal === undefined) return;
+  const message = `${pid} was not saved: its home has not noted how its files are: ${refusal.message}`;
+  throw new RefusalError(legacyRefusal('busy', message));
+}
+
+/** On the node where it runs: resolves when its home has these images whole. */
+export async function sendCheckpoint(
+  agent: AgentContext,
+  { pid, generation, port, token }: CheckpointRequest__Output,
+  directory: string,
+): Promise<void> {
+  const target = homeNode(pid) ?? 0;
+  const id = pagesId({ pid, generation, migrationId: 0 });
+  const pages = await connectSender(agent, { id, target, port, token });
+  try {
+    pages.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
+    await pages.until(
+      () => pages.completion !== undefined || !pages.isLinked,
+      SEND_TIMEOUT_MS,
+      'its home has not taken it',
+    );
+    if (pages.completion === undefined) throw new Error('its home took no more of it');
+  } finally {
+    pages.end();
+  }
+}
+
+// Its rights are those that it has here, or fewer: the host may say anything.
+function findIdentityMismatch(
+  pid: number,
+  homeCredentials: UserCredentials__Output | null,
+  { tree, processes, user }: TreeDescription__Output,
+): string | undefined {
+  const hasValidCredentials =
+    homeCredentials === null || hasNoExtraPrivileges({ processes, user }, homeCredentials);
+  const hasValidCapabilities = processes.every(
+    ({ capabilities }) => capabilities === '' || decodeSets(capabilities) !== undefined,
+  );
+  return tree?.pid === pid && hasValidCredentials && hasValidCapabilities
+    ? undefined
+    : `what came is not ${pid} with the rights that it has at home`;
+}
+
+// Whoever begins it again believes the images, which are its home's then.
+function sanitizeImages(images: string, home: HomeFacts): TreeDescription__Output {
+  const { description: reported, ...plan } = readManifest(images);
+  // the next host would be lent any file that it names, and any could be cut back
+  const description = { ...sanitizeDescription(reported, home), ppid: home.ppid, files: [] };
+  writeManifest(images, description, plan, undefined);
+  return description;
+}
+
+// What root has given a program, or opened for it, root would give again when it begins again. A host could name
+// anything.
+async function findPrivilegeEscalation(
+  { files }: Pick<AgentContext, 'files'>,
+  images: string,
+  { files: openFiles, user }: TreeDescription__Output,
+): Promise<string | undefined> {
+  const restrictedFile = await findRestrictedFile(files, user, openFiles);
+  if (restrictedFile !== undefined) return restrictedFileMessage(restrictedFile).message;
+  return schedulingAttributeLines(images).length > 0
+    ? 'it has a priority that only root can give'
+    : undefined;
+}
+
+function hasNoExtraPrivileges(
+  { processes, user }: Pick<TreeDescription__Output, 'processes' | 'user'>,
+  homeCredentials: UserCredentials__Output,
+): boolean {
+  const hasSameUid =
+    user?.uid === homeCredentials.uid && processes.every(({ uid }) => uid === homeCredentials.uid);
+  return hasSameUid && findExtraPrivilege(user, homeCredentials) === undefined;
+}
+
+// A job may have moved with who started it.
+function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
+  return processes.some(({ capabilities, pid }) =>
+    hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),
+  );
+}
+
+function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {
+  const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
+  const [root] = processes;
+  if (root === undefined) throw new Error('nobody was saved');
+  const { pid, uid, comm, args, capabilities } = root;
+  return {
+    format: MANIFEST_FORMAT,
+    pid,
+    version,
+    comm,
+    command: args.join(' '),
+    timeMs: Date.now(),
+    node,
+    uid,
+    userName: reportedUserName(uid),
+    user,
+    ledTerminal: (terminals?.sessionLeaders.length ?? 0) > 0,
+    clocks: clocks ?? NO_CLOCKS,
+    criuVersion,
+    members: processes.map((treeProcess) => treeProcess.pid),
+    capabilities,
+    lost: sockets
+      .filter(({ state }) => state === 'lost')
+      .map((socket) => ({ pid: socket.pid, fd: socket.fd })),
+    channels: channels
+      .filter(({ fd }) => fd >= 0)
+      .map(({ id, kind, direction, fd, key }) => ({
+        id,
+        kind: kind as ChannelKind,
+        direction: direction as Direction,
+        fd,
+        restoreKey: key,
+      })),
+  };
+}

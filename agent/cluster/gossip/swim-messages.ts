@@ -1,0 +1,79 @@
+// The failure detector's messages as they go over the wire, and back. Pure.
+import type {
+  GossipMessage,
+  MemberRumor,
+  MemberRumor__Output,
+  SwimPacket,
+  SwimPacket__Output,
+} from '../../../proto';
+import type { MembershipMessage, MemberStatus, MemberUpdate } from '../swim/messages';
+import { encodeBootId, decodeBootId } from './boot-id';
+
+// 1 is the first
+const KINDS: readonly MembershipMessage['kind'][] = ['ping', 'ack', 'ping-req', 'nack', 'sync', 'rumours'];
+const PING = 1;
+const ACK = 2;
+const STATUSES: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
+const MAX_RUMORS_READ = 1024; // more than any cluster's nodes
+
+/** Whether a message asks for an answer, or is one. */
+export function classifyProbe({ swim = [] }: GossipMessage): 'asks' | 'answers' | undefined {
+  if (swim.some(({ kind }) => kind === ACK)) return 'answers';
+  return swim.some(({ kind }) => kind === PING) ? 'asks' : undefined;
+}
+
+export function encodeSwimMessage(message: MembershipMessage): SwimPacket {
+  const kind = KINDS.indexOf(message.kind) + 1;
+  if (message.kind === 'sync')
+    return { kind, wantsReply: message.wantsReply, rumors: message.members.map(encodeRumor) };
+  const answered = message.kind === 'ping' && message.answered === true;
+  return {
+    kind,
+    seq: 'seq' in message ? message.seq : 0,
+    target: 'target' in message ? message.target : 0,
+    answered,
+    rumors: message.updates.map(encodeRumor),
+  };
+}
+
+export function decodeSwimMessage({
+  kind: code,
+  seq,
+  target,
+  wantsReply,
+  answered,
+  rumors,
+}: SwimPacket__Output): MembershipMessage | undefined {
+  const kind = KINDS[code - 1];
+  const updates = rumors.slice(0, MAX_RUMORS_READ).flatMap(decodeRumor);
+  if (kind === 'sync') return { kind, wantsReply, members: updates };
+  if (kind === 'ping-req' || kind === 'nack') return { kind, seq, target, updates };
+  if (kind === 'ping') return { kind, seq, updates, ...(answered ? { answered } : {}) };
+  if (kind === 'ack') return { kind, seq, updates };
+  return kind === undefined ? undefined : { kind, updates };
+}
+
+function encodeRumor({ nodeId, status, generation, bootEpoch, bootId, by }: MemberUpdate): MemberRumor {
+  return {
+    node: nodeId,
+    status: STATUSES.indexOf(status),
+    incarnation: generation,
+    epoch: bootEpoch,
+    bootId: encodeBootId(bootId),
+    by,
+  };
+}
+
+function decodeRumor({
+  node,
+  status: code,
+  incarnation: generation,
+  epoch,
+  bootId,
+  by,
+}: MemberRumor__Output): MemberUpdate[] {
+  const status = STATUSES[code];
+  return status === undefined
+    ? []
+    : [{ nodeId: node, status, generation, bootEpoch: epoch, bootId: decodeBootId(bootId), by }];
+}

@@ -1,0 +1,154 @@
+// What an administrator may change of who belongs to the cluster: tokens for machines that join, and the
+// removal of nodes. Only the node with the cluster's authority does it; the others say which that is.
+import {
+  legacyRefuse,
+  type PendingJoinsReply,
+  type PendingJoinsRequest__Output,
+  type BalanceReply,
+  type Refusal,
+  type RenewReply,
+  type TokenReply,
+  type TokenRequest__Output,
+} from '../../../proto';
+import type { ClusterContext } from './cluster-context';
+import type { JoinRequests } from './join-requests';
+import type { Authority } from './authority';
+import type { JoinServer } from './join-server';
+import { isRootlessAuthority } from './node-files';
+import { fingerprintOf } from '../rpc/member-certificate';
+import { isValidOwner } from '../rpc/member-names';
+import { toRefusalMessage } from '../rpc/peer-client';
+import { failure } from '../../../proto/errors';
+import type { RosterExchange } from './roster-exchange';
+
+/** What the node with the authority has besides. */
+export interface AuthorityServices {
+  readonly authority: Authority;
+  readonly joinRequests: JoinRequests;
+  readonly joinServer: JoinServer;
+}
+
+export class AdminRequests {
+  constructor(
+    private readonly agent: ClusterContext,
+    private readonly exchange: RosterExchange,
+    private readonly authorityServices: AuthorityServices | undefined,
+  ) {}
+
+  async createToken({ hours, once, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
+    return this.withAuthority(async ({ authority, joinServer }) => {
+      const owner = uid === 0 ? undefined : { uid, gid };
+      if ((owner !== undefined || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
+        return {
+          refusal: toRefusalMessage(
+            legacyRefuse(
+              'bad-input',
+              `all agents of this cluster are yours already: create the token without ${untrusted ? '--host' : '--user'}`,
+            ).error,
+          ),
+        };
+      if (owner !== undefined && !isValidOwner(owner))
+        return {
+          refusal: toRefusalMessage(
+            legacyRefuse('bad-input', `user ${uid} of group ${gid} can have no such agent`).error,
+          ),
+        };
+      const token = authority.tokens.create(hours, once, Date.now(), owner, untrusted);
+      if (!token.ok) return { refusal: toRefusalMessage(token.error) };
+      const portError = await syncJoinPort(joinServer);
+      return portError === undefined
+        ? { token: token.value, address: joinServer.address }
+        : { refusal: toRefusalMessage(portError) };
+    });
+  }
+
+  /** Machines that ask to join without a token: whether they may and where, and what they are answered. */
+  async manageJoinRequests(request: PendingJoinsRequest__Output): Promise<PendingJoinsReply> {
+    return this.withAuthority(async ({ joinRequests: manageJoinRequests, joinServer }) => {
+      const result = await manageJoinRequests.handle(request);
+      if (!result.ok) return { refusal: toRefusalMessage(result.error) };
+      const portError = await syncJoinPort(joinServer);
+      if (portError !== undefined) return { refusal: toRefusalMessage(portError) };
+      const authority = fingerprintOf(this.agent.identity.ca.toString()).toString('base64url');
+      return { ...result.value, address: joinServer.address, authority };
+    });
+  }
+
+  async listTokens(): Promise<TokenReply> {
+    return this.withAuthority(async ({ authority }) => ({ tokens: authority.tokens.list(Date.now()) }));
+  }
+
+  async revokeToken(id: string): Promise<TokenReply> {
+    return this.withAuthority(async ({ authority, joinServer }) => {
+      const revoked = authority.tokens.revoke(id, Date.now());
+      await joinServer.syncPort();
+      return revoked.ok ? {} : { refusal: toRefusalMessage(revoked.error) };
+    });
+  }
+
+  /**
+   * For good: the node is refused from now on, by all that could be told at once and by the others when they
+   * meet one of those.
+   */
+  async remove(node: number): Promise<BalanceReply> {
+    const { peers, roster, journal } = this.agent;
+    const found = peers.findMember(String(node));
+    if (!found.ok) return { refusal: toRefusalMessage(found.error) };
+    if (node === peers.self.id)
+      return {
+        refusal: toRefusalMessage(legacyRefuse('bad-input', 'Unable to suppress current node.').error),
+      };
+    return this.withAuthority(async ({ authority }) => {
+      if (roster?.nodes.some(({ id }) => id === node) !== true)
+        return {
+          refusal: toRefusalMessage(
+            legacyRefuse(
+              'bad-input',
+              `${found.value.name} is in the configuration of every node: take it out there`,
+            ).error,
+          ),
+        };
+      const removal = authority.createRemoval(node);
+      await this.exchange.notifyRemoved(removal); // afterwards nobody speaks to it any more
+      roster.remove(removal);
+      journal.add('node', `${found.value.name} (node ${node}) was removed from the cluster`);
+      return { unreachable: await this.exchange.syncWithAll() };
+    });
+  }
+
+  /** A node wants another certificate. */
+  async renew(node: number, requestPem: string): Promise<RenewReply> {
+    if (this.authorityServices === undefined)
+      return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
+    const renewed = await this.authorityServices.authority.renew(node, requestPem, new Date());
+    return renewed.ok ? { certificate: renewed.value } : { refusal: toRefusalMessage(renewed.error) };
+  }
+
+  private async withAuthority<Reply extends TokenReply | BalanceReply | PendingJoinsReply>(
+    act: (authorityServices: AuthorityServices) => Promise<Reply>,
+  ): Promise<Reply | Pick<TokenReply, 'refusal'>> {
+    if (this.authorityServices !== undefined) return act(this.authorityServices);
+    return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
+  }
+
+  // The first node has the authority, and there is no moving it yet.
+  private notAuthorityRefusal(): Refusal {
+    const { peers, roster } = this.agent;
+    if (roster === undefined)
+      return legacyRefuse(
+        'failed',
+        'the nodes of this cluster are in the configuration of each: nobody joins or is removed while it runs',
+      ).error;
+    return legacyRefuse('failed', `the cluster's authority is on ${peers.name(1)}: say it there`).error;
+  }
+}
+
+// Undefined: it is open, or nobody may join.
+async function syncJoinPort(joinServer: JoinServer): Promise<Refusal | undefined> {
+  try {
+    await joinServer.syncPort();
+    return undefined;
+  } catch (error) {
+    return failure(`cannot listen on port ${joinServer.port}, where machines join`, error);
+  }
+}

@@ -1,0 +1,223 @@
+// Makes this machine a node of a cluster that is there, as far as files go: asks the node with the authority,
+// which proves by the fingerprint in the token that it is the right one before anything is said to it.
+import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { connect as connectTls, type DetailedPeerCertificate, type PeerCertificate } from 'node:tls';
+import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { createSigningRequest } from '../rpc/certificates';
+import type { Config } from '../../platform/config/config';
+import { validateNodeOptions, type NodeOptions } from './init-cluster';
+import { fingerprintOf, parseMemberCertificate } from '../rpc/member-certificate';
+import {
+  checkCanBecomeNode,
+  isRootlessAuthority,
+  type NodePaths,
+  readIfExists,
+  writeNode,
+  writePrivateFile,
+} from './node-files';
+import { trustedNodeIdOf } from '../rpc/member-names';
+import { RecordStore } from '../../platform/daemon/record-store';
+import { callWithDeadline, refusalIn } from '../rpc/peer-client';
+import { deriveTokenKey, computeProof, parseToken, type Token } from './token-format';
+
+const CONNECT_TIMEOUT_MS = 5000;
+const JOIN_TIMEOUT_MS = 15_000;
+
+/** The seed: who is asked. */
+export interface Seed {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** The server as it was recognised. */
+interface IdentifiedServer {
+  readonly caPem: string;
+  /** Its own certificate, which nobody has checked yet. */
+  readonly certificate: X509Certificate;
+  /** The address by which this machine reaches it. */
+  readonly localAddress: string;
+}
+
+/**
+ * Asks to be taken in, and writes what the answer makes this machine. An address that is not given is the one
+ * by which it reaches the seed.
+ */
+export async function joinCluster(
+  places: NodePaths,
+  seed: Seed,
+  tokenText: string,
+  options: Omit<NodeOptions, 'address'> & { readonly address: string | undefined },
+): Promise<Result<Config['node']>> {
+  const problem =
+    checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
+  if (problem !== undefined) return { ok: false, error: problem };
+  const token = parseToken(tokenText);
+  if (token === undefined)
+    return legacyRefuse(
+      'bad-input',
+      'that is no token: it begins with krg1. and is printed by krgadm init and krgadm token create',
+    );
+  const server = await identifyServer(seed, token.authority, 'the token is for');
+  if (!server.ok) return server;
+  const isRootlessCluster = isRootlessAuthority(server.value.caPem);
+  if (isRootlessCluster && places.isSystemWide)
+    return legacyRefuse(
+      'bad-input',
+      'that is a cluster of agents without root, which takes in no machine: krgadm join --user takes part in it',
+    );
+  const resolved = {
+    ...options,
+    address: options.address ?? server.value.localAddress,
+    tasks: !isRootlessCluster && !places.isSystemWide,
+  };
+  const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
+  writePrivateFile(places.joiningKey, keyPem);
+  const reply = await sendJoinRequest(seed, server.value.caPem, token, { ...resolved, requestPem });
+  return reply.ok ? installJoinReply(places, reply.value, resolved, server.value.caPem, keyPem) : reply;
+}
+
+/**
+ * Looks at the server's certificates without believing them: is this authority among them? `named`: by what it
+ * was asked for, in a sentence.
+ */
+export async function identifyServer(
+  { host, port }: Seed,
+  authority: Buffer,
+  authoritySource: string,
+): Promise<Result<IdentifiedServer>> {
+  const socket = connectTls({
+    host,
+    port,
+    rejectUnauthorized: false,
+    minVersion: 'TLSv1.3',
+    ALPNProtocols: ['h2'],
+    timeout: CONNECT_TIMEOUT_MS,
+  });
+  socket.once('timeout', () => socket.destroy(new Error('it does not answer')));
+  try {
+    await once(socket, 'secureConnect');
+    const localAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
+    const chain = chainOf(socket.getPeerCertificate(true)).map((der) => new X509Certificate(der));
+    const [certificate] = chain;
+    const found = chain.find((candidate) => fingerprintOf(candidate).equals(authority));
+    if (certificate !== undefined && found !== undefined)
+      return ok({ caPem: found.toString(), certificate, localAddress });
+    return legacyRefuse(
+      'not-permitted',
+      `${host}:${port} is not of the cluster that ${authoritySource}: nothing was told to it`,
+    );
+  } catch (error) {
+    return legacyRefuse(
+      'unreachable',
+      `cannot reach ${host}:${port}: ${error instanceof Error ? error.message : String(error)}; the port is open only while a token is good or machines may ask`,
+    );
+  } finally {
+    socket.destroy();
+  }
+}
+
+function chainOf(leaf: DetailedPeerCertificate): Buffer[] {
+  const chain: Buffer[] = [];
+  for (
+    let next: DetailedPeerCertificate | undefined = leaf;
+    next?.raw !== undefined && chain.length < 4;
+    next = next.issuerCertificate === next ? undefined : next.issuerCertificate
+  )
+    chain.push(next.raw);
+  return chain;
+}
+
+/** From here on OpenSSL believes nobody whose certificate that authority has not issued. */
+export function createJoinClient(
+  { host, port }: Seed,
+  caPem: string,
+  checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined,
+): JoinClient {
+  const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
+  return new definition.krg.Join(
+    `${host}:${port}`,
+    credentials.createSsl(Buffer.from(caPem), null, null, { checkServerIdentity }),
+    {
+      'grpc.ssl_target_name_override': 'krg-node-1',
+      'grpc.enable_http_proxy': 0,
+      'grpc.service_config_disable_resolution': 1,
+      'grpc.keepalive_time_ms': 4000,
+      'grpc.keepalive_timeout_ms': 3000,
+    },
+  );
+}
+
+async function sendJoinRequest(
+  seed: Seed,
+  caPem: string,
+  token: Token,
+  claim: NodeOptions & { readonly requestPem: string; readonly tasks: boolean },
+): Promise<Result<JoinReply__Output>> {
+  let serverFingerprint: Buffer = Buffer.alloc(0);
+  const checkServerIdentity = (_host: string, certificate: PeerCertificate): Error | undefined => {
+    serverFingerprint = fingerprintOf(new X509Certificate(certificate.raw));
+    return trustedNodeIdOf(certificate.subject.CN) === undefined ? new Error('that is no node') : undefined;
+  };
+  const client = createJoinClient(seed, caPem, checkServerIdentity);
+  const endpoint = `${seed.host}:${seed.port}`;
+  try {
+    // The proof is for the very certificate that was seen, so the connection comes first.
+    await new Promise<void>((resolve, reject) =>
+      client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) =>
+        error === undefined ? resolve() : reject(error),
+      ),
+    );
+    const proof = computeProof(deriveTokenKey(token.secret), serverFingerprint, claim);
+    const { requestPem, name, address, port: ownPort, tasks: rootless } = claim;
+    const reply = await callWithDeadline<JoinReply__Output>(
+      (options, done) =>
+        client.join(
+          { token: token.id, proof, csr: requestPem, name, address, port: ownPort, rootless },
+          options,
+          done,
+        ),
+      JOIN_TIMEOUT_MS,
+      endpoint,
+    );
+    if (!reply.ok) return reply;
+    const refusal = refusalIn(reply.value);
+    return refusal === undefined ? reply : { ok: false, error: refusal };
+  } catch {
+    return legacyRefuse(
+      'unreachable',
+      `${endpoint} cannot be spoken to: its certificate was not issued by the cluster's authority, or it is gone`,
+    );
+  } finally {
+    client.close();
+  }
+}
+
+/** The answer is looked at as well: what is written makes this machine obey. */
+export function installJoinReply(
+  places: NodePaths,
+  { id, certificate, roster }: JoinReply__Output,
+  options: NodeOptions & { readonly tasks: boolean },
+  caPem: string,
+  keyPem: string,
+): Result<Config['node']> {
+  const authority = new X509Certificate(caPem);
+  const member = parseMemberCertificate(certificate, authority);
+  if (
+    member?.id !== id ||
+    options.tasks !== (member.owner !== undefined) ||
+    !new X509Certificate(certificate).checkPrivateKey(createPrivateKey(keyPem))
+  )
+    return legacyRefuse('failed', 'the answer is not a certificate for this machine');
+  const node = { id, name: options.name, address: options.address, port: options.port };
+  writeNode(places, node, { caPem, certPem: certificate, keyPem });
+  const members = new RecordStore<{ certPem: string }>(join(places.lib, 'members'), 'power');
+  for (const certPem of roster?.certificates ?? []) {
+    const other = parseMemberCertificate(certPem, authority);
+    if (other !== undefined) members.write(other.id, { certPem });
+  }
+  return ok(node);
+}

@@ -1,0 +1,367 @@
+// Machines that ask to join without a token, on the node with the cluster's authority: whether they may, who waits,
+// and what root answers. What they say of themselves decides nothing but which node they were before.
+import { randomBytes, randomInt } from 'node:crypto';
+import { join } from 'node:path';
+import type { ServerWritableStream } from '@grpc/grpc-js';
+import {
+  ok,
+  legacyRefuse,
+  type PendingJoin,
+  type PendingJoinsReply,
+  type PendingJoinsRequest__Output,
+  type ApprovalReply,
+  type ApprovalRequest__Output,
+  type JoinReply,
+  type AttestReply,
+  type AttestRequest__Output,
+  type Refused,
+  type Result,
+} from '../../../proto';
+import { maxNodes } from '../../../proto/pid';
+import { toRefusalMessage } from '../rpc/peer-client';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
+import { RecordStore } from '../../platform/daemon/record-store';
+import { macOf } from '../../platform/linux/neighbors';
+import { validateClaim, type Authority } from './authority';
+import type { ClusterContext } from './cluster-context';
+import { RememberedMachines } from './remembered-machines';
+import { isSealedKey } from './sealed-key';
+import { parseToken } from './token-format';
+import { WaitingList } from './waiting-list';
+
+type Call = ServerWritableStream<ApprovalRequest__Output, ApprovalReply>;
+
+interface Waiting {
+  readonly call: Call;
+  /** As this node sees them. */
+  readonly address: string;
+  readonly mac: string;
+  readonly sinceMs: number;
+  /** By which it can show that it is a machine that is remembered. */
+  readonly nonce: string;
+  /** Empty: it has not. */
+  proof: Buffer;
+}
+
+/** How a machine is let in. */
+interface Approval {
+  /** For the journal. */
+  readonly description: string;
+  readonly recordMachine: boolean;
+}
+
+/** Which node a machine became, by what it is known when it comes back with nothing. */
+interface MachineRecord {
+  readonly id: number;
+  readonly machine: string;
+}
+
+/** Until then, and so many more, who asks is taken in. */
+interface ApprovalWindow {
+  readonly machines: number;
+  left: number;
+  readonly untilMs: number;
+  readonly recordMachine: boolean;
+}
+
+const MAX_FIELD_LENGTH = 64; // of a word that a machine says of itself
+const MAX_WINDOW_SECONDS = 86_400;
+const CLOSED_WINDOW: ApprovalWindow = { machines: 0, left: 0, untilMs: 0, recordMachine: false };
+
+export class JoinRequests {
+  private readonly setting: RecordStore<{ readonly isAllowed: boolean }>;
+  private readonly recordStore: RecordStore<MachineRecord>;
+  private machineRecords: readonly MachineRecord[];
+  private readonly remembered: RememberedMachines;
+  private readonly waiting = new WaitingList<Waiting>(randomInt);
+  private allowed: boolean;
+  private approvalWindow = CLOSED_WINDOW;
+  private readonly mutex = new KeyedMutex();
+
+  /** `admitted` is called when another machine was taken in. */
+  constructor(
+    private readonly agent: ClusterContext,
+    private readonly authority: Authority,
+    private readonly onAdmitted: () => void,
+  ) {
+    const { lib } = agent.config.paths;
+    this.setting = new RecordStore(join(lib, 'authority', 'asking'), 'power');
+    this.recordStore = new RecordStore(join(lib, 'authority', 'machines'), 'power');
+    this.machineRecords = this.recordStore.readAll();
+    this.remembered = new RememberedMachines(join(lib, 'authority', 'remembered'));
+    this.allowed = this.setting.readAll()[0]?.isAllowed === true;
+  }
+
+  /** Whether machines may ask; nobody is taken in by that alone. */
+  get isAllowed(): boolean {
+    return this.allowed;
+  }
+
+  /** What root wants of them, and who waits then. */
+  async handle(request: PendingJoinsRequest__Output): Promise<Result<PendingJoinsReply>> {
+    const { action: handle, approvalCode, machineCount, seconds, remember: recordMachine } = request;
+    if (handle === 'allow' || handle === 'forbid') this.allow(handle === 'allow');
+    else if (handle === 'deny') return this.deny(approvalCode);
+    else if (handle === 'forget') return this.forget(approvalCode);
+    else if (handle === 'approve' && approvalCode !== '')
+      return this.approve(approvalCode, { description: 'by its number', recordMachine });
+    else if (handle === 'approve') return this.approveAll(machineCount, seconds, recordMachine);
+    return ok(this.status());
+  }
+
+  /** A machine asks, and waits. */
+  serve(call: Call): void {
+    const { request } = call;
+    const problem = this.allowed ? validateClaim(request) : REQUESTS_DISABLED;
+    if (problem !== undefined) return finishCall(call, { refusal: toRefusalMessage(problem.error) });
+    const address = call
+      .getPeer()
+      .replace(/:\d+$/, '')
+      .replace(/^::ffff:/, '');
+    const nonce = randomBytes(32).toString('base64url');
+    const machine = {
+      call,
+      address,
+      mac: macOf(address),
+      sinceMs: Date.now(),
+      nonce,
+      proof: Buffer.alloc(0),
+    };
+    const slot = this.waiting.add(machine);
+    if (slot === undefined) return finishCall(call, { refusal: toRefusalMessage(QUEUE_FULL.error) });
+    if (slot.evicted !== undefined)
+      finishCall(slot.evicted.call, { refusal: toRefusalMessage(TOO_MANY_FROM_ADDRESS.error) });
+    call.on('cancelled', () => this.waiting.remove(machine));
+    const sealedKey = this.remembered.sealedOf(this.nodeOf(machine));
+    call.write({ timeMs: Date.now(), approvalCode: slot.number, sealedKey, nonce });
+    void this.autoApprove(slot.number);
+  }
+
+  /** A machine that waits says that its TPM vouches for it. Who cannot show it goes on waiting. */
+  async prove({ approvalCode, signature }: AttestRequest__Output): Promise<AttestReply> {
+    const machine = this.waiting.find(approvalCode);
+    const proof = Buffer.from(signature);
+    if (machine === undefined || !this.isProved(machine, proof)) return {};
+    machine.proof = proof;
+    await this.autoApprove(approvalCode);
+    return {};
+  }
+
+  /**
+   * Takes in who waits, while all are. Periodic: the node that a machine was may have been taken for alive when
+   * it asked.
+   */
+  async approvePending(): Promise<void> {
+    for (const [number] of this.waiting.all) await this.autoApprove(number);
+  }
+
+  private allow(isAllowed: boolean): void {
+    this.setting.write(1, { isAllowed });
+    this.allowed = isAllowed;
+    if (!isAllowed) this.deny('');
+  }
+
+  private deny(number: string): Result<PendingJoinsReply> {
+    if (number === '') this.approvalWindow = CLOSED_WINDOW;
+    const denied = this.waiting.all.filter(([other]) => number === '' || other === number);
+    if (number !== '' && denied.length === 0) return unknownCodeRefusal(number);
+    for (const [, machine] of denied) {
+      // it would be back in seconds; who only says that he is it takes nothing from it
+      if (number !== '' && this.isProved(machine, machine.proof))
+        this.remembered.forget(this.nodeOf(machine) ?? 0);
+      this.waiting.remove(machine);
+      finishCall(machine.call, { refusal: toRefusalMessage(DENIED.error) });
+    }
+    return ok(this.status());
+  }
+
+  private forget(node: string): Result<PendingJoinsReply> {
+    const found = node === '' ? undefined : this.agent.peers.findMember(node);
+    if (found?.ok === false) return found;
+    for (const id of found === undefined ? this.remembered.ids : [found.value.id]) this.remembered.forget(id);
+    return ok(this.status());
+  }
+
+  private async approve(
+    number: string,
+    { description, recordMachine }: Approval,
+  ): Promise<Result<PendingJoinsReply>> {
+    const machine = this.waiting.find(number);
+    if (machine === undefined) return unknownCodeRefusal(number);
+    const { name } = machine.call.request;
+    const previousId = this.nodeOf(machine);
+    const { peers, journal, gossip } = this.agent;
+    if (
+      previousId !== undefined &&
+      ['alive', 'suspect'].includes(gossip.failureDetector.statusOf(previousId) ?? '')
+    )
+      return legacyRefuse(
+        'failed',
+        `${name} says that it is the machine of ${peers.name(previousId)}, which is there: wait until that is down, or krgadm netboot deny ${number}`,
+      );
+    const admission = await this.admit(machine, previousId);
+    if (!admission.ok) return admission;
+    const { id = 0 } = admission.value;
+    this.recordMachine(id, identityOf(machine));
+    if (recordMachine) this.remembered.remember(id, machine.call.request);
+    if (this.waiting.find(number) !== machine)
+      return legacyRefuse('unreachable', `${name} has gone meanwhile; when it asks again it is node ${id}`);
+    this.waiting.remove(machine);
+    finishCall(machine.call, admission.value);
+    journal.add(
+      'node',
+      `${name} asked to join from ${machine.address} (${machine.mac || 'of another network'}) and was let in ${description}`,
+    );
+    this.onAdmitted();
+    return ok({ ...this.status(), machines: [{ ...describe(number, machine), id }] });
+  }
+
+  // Whoever comes without a token gets one for itself, which never leaves this agent.
+  private async admit({ call }: Waiting, previousId: number | undefined): Promise<Result<JoinReply>> {
+    const { tokens } = this.authority;
+    const now = new Date();
+    const token = tokens.create(1, true, now.getTime(), undefined, true);
+    if (!token.ok) return token;
+    const id = parseToken(token.value)?.id ?? '';
+    const { csr: requestPem, name, address, port } = call.request;
+    const claim = {
+      requestPem,
+      name,
+      address,
+      port,
+      tasks: false,
+      ...(previousId === undefined ? {} : { previousId }),
+    };
+    try {
+      return await this.authority.admit(id, claim, now);
+    } finally {
+      tokens.revoke(id, now.getTime());
+    }
+  }
+
+  private approveAll(machines: number, seconds: number, recordMachine: boolean): Result<PendingJoinsReply> {
+    if (!(machines >= 1 && machines < maxNodes() && seconds >= 1 && seconds <= MAX_WINDOW_SECONDS))
+      return legacyRefuse(
+        'bad-input',
+        `so many machines for so long are taken in: 1 to ${maxNodes() - 1}, for a day at most`,
+      );
+    this.approvalWindow = {
+      machines,
+      left: machines,
+      untilMs: performance.now() + seconds * 1000,
+      recordMachine,
+    };
+    void this.approvePending();
+    return ok(this.status());
+  }
+
+  private isProved(machine: Waiting, proof: Buffer): boolean {
+    return this.remembered.isProved(this.nodeOf(machine), proof, machine.nonce, machine.call.request.csr);
+  }
+
+  // Who cannot be taken in goes on waiting: root hears why when he approves it. One after the other, so that who has
+  // gone before its turn gets no id; one that has gone since has used its place, for its id is given out.
+  private autoApprove(number: string): Promise<void> {
+    return this.mutex.runExclusive(0, async () => {
+      const { approvalWindow } = this;
+      const machine = this.waiting.find(number);
+      // looked at anew: it may have been forgotten since, or removed
+      if (machine !== undefined && this.isProved(machine, machine.proof))
+        return void (await this.tryApprove(number, {
+          description: 'as its TPM vouches for it',
+          recordMachine: true,
+        }));
+      if (approvalWindow.left === 0 || performance.now() > approvalWindow.untilMs) return;
+      const description = `with all, ${approvalWindow.machines - approvalWindow.left + 1} of ${approvalWindow.machines}`;
+      const approved = await this.tryApprove(number, {
+        description,
+        recordMachine: approvalWindow.recordMachine,
+      });
+      if (approved.ok || approved.error.kind === 'unreachable') approvalWindow.left -= 1;
+    });
+  }
+
+  private tryApprove(number: string, approval: Approval): Promise<Result<PendingJoinsReply>> {
+    return this.approve(number, approval).catch((error: unknown) => legacyRefuse('failed', String(error)));
+  }
+
+  private recordMachine(id: number, machine: string | undefined): void {
+    if (
+      machine === undefined ||
+      this.machineRecords.some((record) => record.id === id && record.machine === machine)
+    )
+      return;
+    this.recordStore.write(id, { id, machine });
+    this.machineRecords = [...this.machineRecords.filter((record) => record.id !== id), { id, machine }];
+  }
+
+  private nodeOf(machine: Waiting): number | undefined {
+    const identity = identityOf(machine);
+    return this.machineRecords.find(
+      (record) => record.machine === identity && this.agent.peers.members.some(({ id }) => id === record.id),
+    )?.id;
+  }
+
+  private status(): PendingJoinsReply {
+    const isOpen = this.approvalWindow.left > 0 && performance.now() <= this.approvalWindow.untilMs;
+    const { members } = this.agent.peers;
+    return {
+      allowed: this.allowed,
+      machines: this.waiting.all.map(([number, machine]) => ({
+        ...describe(number, machine),
+        id: this.nodeOf(machine) ?? 0,
+      })),
+      autoApprovalsLeft: isOpen ? this.approvalWindow.left : 0,
+      untilMs: isOpen ? Math.round(Date.now() + this.approvalWindow.untilMs - performance.now()) : 0,
+      remembered: members.filter(({ id }) => this.remembered.ids.includes(id)).map(({ name }) => name),
+    };
+  }
+}
+
+const REQUESTS_DISABLED = legacyRefuse(
+  'not-permitted',
+  'machines may not ask to join this cluster now: on its first node, root types krgadm netboot allow',
+);
+const QUEUE_FULL = legacyRefuse(
+  'busy',
+  'as many machines as may wait already: ask again when some have been answered',
+);
+const TOO_MANY_FROM_ADDRESS = legacyRefuse(
+  'busy',
+  'too many ask from the address of this machine: ask again',
+);
+const DENIED = legacyRefuse('not-permitted', 'the cluster does not take this machine in');
+
+function unknownCodeRefusal(number: string): Refused {
+  return legacyRefuse(
+    'not-found',
+    `no machine shows ${JSON.stringify(number.slice(0, 20))} now; krgadm netboot list has those that ask`,
+  );
+}
+
+function finishCall(call: Call, joined: JoinReply): void {
+  call.write({ timeMs: Date.now(), approvalCode: '', joined });
+  call.end();
+}
+
+// Cheap computers of a series have the same UUID, so the card belongs to it.
+function identityOf({ mac, call: { request } }: Waiting): string | undefined {
+  const macAddress = mac || request.mac.slice(0, MAX_FIELD_LENGTH);
+  return macAddress === '' ? undefined : `${request.productUuid.slice(0, MAX_FIELD_LENGTH)} ${macAddress}`;
+}
+
+function describe(approvalCode: string, { address, mac, sinceMs, call }: Waiting): PendingJoin {
+  const { name, model, cpus, memoryBytes } = call.request;
+  const hasTpm = isSealedKey(call.request);
+  return {
+    approvalCode,
+    address,
+    mac,
+    sinceMs,
+    name,
+    model: model.slice(0, MAX_FIELD_LENGTH),
+    cpus,
+    memoryBytes,
+    hasTpm,
+  };
+}

@@ -1,0 +1,131 @@
+// This node's part in the cluster: builds the roster, what tells it to others and, on the node with the
+// authority, what takes machines in.
+import { X509Certificate } from 'node:crypto';
+import { setClusterSize } from '../../../proto/pid';
+import { JoinRequests } from './join-requests';
+import type { ClusterContext } from './cluster-context';
+import { Authority } from './authority';
+import type { Config } from '../../platform/config/config';
+import { Identity } from '../rpc/identity';
+import { clusterSizeIn } from '../rpc/member-names';
+import { Peers } from '../rpc/peers';
+import { nextEpoch } from '../../platform/daemon/epoch';
+import { Failpoints } from '../../platform/daemon/failpoints';
+import { createLogger, Journal } from '../../platform/daemon/log';
+import { Gossip } from '../gossip/gossip';
+import { readBootId } from '../../platform/linux/proc/machine';
+import { JoinServer } from './join-server';
+import { AdminRequests, type AuthorityServices } from './admin-requests';
+import { every } from '../../platform/daemon/ticker';
+import { Roster } from '../rpc/roster';
+import { RosterExchange } from './roster-exchange';
+import { CertificateRenewal } from './renewal';
+
+const EXCHANGE_INTERVAL_MS = 30_000; // for who missed what everybody else was told; mostly 32 bytes
+const TOKEN_INTERVAL_MS = 10_000; // how long the port stays open after the last token has expired
+
+const RENEWAL_INTERVAL_MS = 600_000; // the first node may be away for months
+const REMOVED_INTERVAL_MS = 1000;
+const SELF_REMOVED_MESSAGE =
+  'this node was removed from the cluster; its agent ends when the programs that have come home have ended';
+
+/** What an agent with root and one without have in common; nobody hears of it yet. */
+export function createClusterContext(config: Config): ClusterContext {
+  const log = createLogger(config.node.name);
+  const journal = new Journal(config.node.id, log);
+  // with itself a removed node speaks to the end
+  const isRemoved = (id: number): boolean => id !== config.node.id && roster?.isRemoved(id) === true;
+  const identity = new Identity(config, isRemoved);
+  setClusterSize(clusterSizeIn(new X509Certificate(identity.ca).subject));
+  const roster: Roster | undefined = openRoster(config, identity);
+  const peers = new Peers(config, identity, roster);
+  const epoch = nextEpoch(config.paths.state, Date.now() / 1000);
+  const gossip = new Gossip({ peers, journal, log }, { epoch, bootId: readBootId() });
+  const failpoints = new Failpoints(config.paths.run);
+  return { config, log, journal, identity, roster, peers, gossip, epoch, failpoints };
+}
+
+/** What `beMember` has built. */
+export interface Membership {
+  readonly exchange: RosterExchange;
+  readonly requests: AdminRequests;
+  readonly loops: readonly (() => void)[];
+  close(): void;
+}
+
+/**
+ * The roster of a node whose certificate is an entry of one; undefined where all nodes are in the
+ * configuration.
+ */
+function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roster | undefined {
+  const certPem = identity.cert.toString();
+  if (!Roster.isEntry(certPem, identity.ca)) return undefined;
+  const roster = new Roster(paths.lib, identity.ca);
+  roster.addCertificate(certPem);
+  return roster;
+}
+
+/**
+ * Begins to tell others who belongs to the cluster and, with the authority, to take machines in. `removed` is
+ * called when this node was removed and nothing is left that needs an agent.
+ */
+export async function startMembership(
+  agent: ClusterContext,
+  isIdle: () => boolean,
+  onRemoved: () => void,
+): Promise<Membership> {
+  const { roster, peers, log } = agent;
+  const exchange = new RosterExchange(agent);
+  const authorityServices = createAuthorityServices(agent, exchange);
+  await authorityServices?.joinServer
+    .syncPort()
+    .catch((error: unknown) => log.error({ error: String(error) }, 'nobody can join now'));
+  roster?.on('removed', (node) =>
+    agent.journal.add(
+      'node',
+      node === peers.self.id
+        ? SELF_REMOVED_MESSAGE
+        : `${peers.name(node)} (node ${node}) does not belong to the cluster any more`,
+    ),
+  );
+  const renewal = new CertificateRenewal(agent, authorityServices?.authority);
+  renewal
+    .renewIfDue(Date.now())
+    // it may have been off for months
+    .catch((error: unknown) => log.error({ error: String(error) }, 'the certificate cannot be looked at'));
+  const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.renewIfDue(Date.now()))];
+  if (roster !== undefined)
+    loops.push(
+      every(EXCHANGE_INTERVAL_MS, log, () => exchange.syncWithRandomPeer()),
+      every(REMOVED_INTERVAL_MS, log, () => {
+        if (roster.isRemoved(peers.self.id) && isIdle()) onRemoved();
+      }),
+    );
+  if (authorityServices !== undefined)
+    loops.push(
+      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinServer.syncPort()),
+      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinRequests.approvePending()),
+    );
+  return {
+    exchange,
+    requests: new AdminRequests(agent, exchange, authorityServices),
+    loops,
+    close: () => authorityServices?.joinServer.close(),
+  };
+}
+
+function createAuthorityServices(
+  agent: ClusterContext,
+  exchange: RosterExchange,
+): AuthorityServices | undefined {
+  const keyFile = agent.config.tls.authority_key;
+  if (keyFile === undefined || agent.roster === undefined) return undefined;
+  const authority = new Authority(agent, agent.roster, keyFile);
+  const broadcastRoster = (): void => void exchange.syncWithAll();
+  const joinRequests = new JoinRequests(agent, authority, broadcastRoster);
+  return {
+    authority,
+    joinRequests,
+    joinServer: new JoinServer(agent, authority, joinRequests, agent.identity, broadcastRoster),
+  };
+}

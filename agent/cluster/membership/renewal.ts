@@ -1,0 +1,69 @@
+// Renewal of the certificate of this node by the authority, with a new key, over the connection between the
+// two. It begins with a third of the lifetime left, early enough for an authority that is away for months.
+import { legacyRefuse, type Result } from '../../../proto/errors';
+import type { ClusterContext } from './cluster-context';
+import type { Authority } from './authority';
+import { refusalIn } from '../rpc/peer-client';
+
+const RENEW_TIMEOUT_MS = 15_000;
+const RENEW_AT_FRACTION = 2 / 3; // four months of a year are left: nobody is away for so long unnoticed
+const WARN_BEFORE_EXPIRY_MS = 14 * 86_400_000; // from then on it is said in the journal, at each try
+
+/** Whether it is time for another certificate. Times are Unix times in ms. */
+export function isRenewalDue(validFromMs: number, expiresMs: number, nowMs: number): boolean {
+  return nowMs >= validFromMs + RENEW_AT_FRACTION * (expiresMs - validFromMs);
+}
+
+export class CertificateRenewal {
+  constructor(
+    private readonly agent: ClusterContext,
+    private readonly authority: Authority | undefined,
+  ) {}
+
+  /** Looks whether it is time, and does it. Periodic. */
+  async renewIfDue(nowMs: number): Promise<void> {
+    const { identity, journal, log, peers, roster } = this.agent;
+    identity.reload();
+    const { validFrom, validTo } = identity.certificate;
+    if (
+      roster === undefined ||
+      roster.isRemoved(peers.self.id) ||
+      !isRenewalDue(Date.parse(validFrom), Date.parse(validTo), nowMs)
+    )
+      return;
+    const renewed = await this.renew(nowMs);
+    if (renewed.ok)
+      return journal.add('node', `${peers.self.name} has another certificate, good until ${renewed.value}`);
+    log.warn({ sentence: renewed.error.message, validTo }, 'the certificate of this node was not renewed');
+    if (Date.parse(validTo) - nowMs < WARN_BEFORE_EXPIRY_MS)
+      journal.add(
+        'error',
+        `the certificate of ${peers.self.name} expires on ${validTo} and was not renewed: ${renewed.error.message}`,
+      );
+  }
+
+  private async renew(nowMs: number): Promise<Result<string>> {
+    // Loaded late: its libraries take memory that an agent needs once a year.
+    // oxlint-disable-next-line typescript/no-require-imports
+    const certificates = require('../rpc/certificates') as typeof import('../rpc/certificates');
+    const { identity, roster } = this.agent;
+    const { requestPem, keyPem } = await certificates.createSigningRequest();
+    const issued = await this.requestRenewal(requestPem, nowMs);
+    if (!issued.ok) return issued;
+    if (!identity.install(issued.value, keyPem))
+      return legacyRefuse('failed', 'the answer is not a later certificate for this node');
+    roster?.addCertificate(issued.value);
+    return { ok: true, value: identity.certificate.validTo };
+  }
+
+  private async requestRenewal(requestPem: string, nowMs: number): Promise<Result<string>> {
+    const { peers } = this.agent;
+    if (this.authority !== undefined) return this.authority.renew(peers.self.id, requestPem, new Date(nowMs)); // the first node has the authority
+    const reply = await peers.call(1, 'Renew', { csr: requestPem }, RENEW_TIMEOUT_MS);
+    if (!reply.ok) return reply;
+    const refusal = refusalIn(reply.value);
+    return refusal === undefined
+      ? { ok: true, value: reply.value.certificate }
+      : { ok: false, error: refusal };
+  }
+}

@@ -1,0 +1,150 @@
+// Makes this machine a node of a cluster without a token: it asks the first node, shows the number that it is given,
+// and waits until root there has decided.
+import { spawnSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { cpus, networkInterfaces, totalmem } from 'node:os';
+import type { ApprovalReply__Output, ApprovalRequest, JoinClient, JoinReply__Output } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { createSigningRequest } from '../rpc/certificates';
+import { trustedNodeIdOf } from '../rpc/member-names';
+import { callWithDeadline, refusalIn } from '../rpc/peer-client';
+import type { Config } from '../../platform/config/config';
+import { attempt } from '../../platform/linux/proc/proc';
+import { validateNodeOptions, type NodeOptions } from './init-cluster';
+import { createJoinClient, identifyServer, installJoinReply, type Seed } from './join-cluster';
+import { answerChallenge, sealKey } from './sealed-key';
+import { checkCanBecomeNode, readIfExists, writePrivateFile, type NodePaths } from './node-files';
+
+const DMI_DIRECTORY = '/sys/class/dmi/id';
+const MAX_CLOCK_SKEW_MS = 60_000;
+const PROVE_TIMEOUT_MS = 10_000;
+const CERTIFICATE_BACKDATE_MS = 3_600_000; // its certificate holds from an hour before it was made
+
+/** What is done here while the machine waits. */
+export interface JoinCallbacks {
+  /** Is told the number by which root lets this machine in. */
+  readonly showCode: (number: string) => void;
+  /** Sets the clock where it is far off; undefined: it stays as it is. */
+  readonly setTime: ((timeMs: number) => void) | undefined;
+  /** Registers of its TPM that say what was started: by them it can be remembered. Undefined: nothing says it. */
+  readonly registers?: string | undefined;
+}
+
+/** `authority`: the SHA-256 of its certificate in base64url, by which this machine knows the cluster. */
+export async function requestJoin(
+  places: NodePaths,
+  seed: Seed,
+  authority: string,
+  options: Omit<NodeOptions, 'address'> & { readonly address: string | undefined },
+  callbacks: JoinCallbacks,
+): Promise<Result<Config['node']>> {
+  const problem =
+    checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
+  if (problem !== undefined) return { ok: false, error: problem };
+  const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), '--authority names');
+  if (!server.ok) return server;
+  const { caPem, certificate, localAddress } = server.value;
+  const correctedTimeMs = clockCorrectionMs(certificate, caPem, Date.now());
+  if (correctedTimeMs !== undefined && callbacks.setTime === undefined)
+    return legacyRefuse(
+      'failed',
+      `the clock of this machine says ${new Date().toISOString()}, when the certificate of ${seed.host} does not hold: set it, or let --set-clock do it`,
+    );
+  if (correctedTimeMs !== undefined) callbacks.setTime?.(correctedTimeMs);
+  const resolved = { ...options, address: options.address ?? localAddress };
+  const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
+  writePrivateFile(places.joiningKey, keyPem);
+  const { registers } = callbacks;
+  const sealedKey = registers === undefined ? {} : await sealKey(registers);
+  const request = { csr: requestPem, ...resolved, ...describeMachine(localAddress), ...sealedKey };
+  const joined = await awaitApproval(seed, caPem, request, callbacks);
+  return joined.ok
+    ? installJoinReply(places, joined.value, { ...resolved, tasks: false }, caPem, keyPem)
+    : joined;
+}
+
+async function awaitApproval(
+  seed: Seed,
+  caPem: string,
+  request: ApprovalRequest,
+  { showCode, setTime }: JoinCallbacks,
+): Promise<Result<JoinReply__Output>> {
+  const client = createJoinClient(seed, caPem, (_host, { subject }) =>
+    trustedNodeIdOf(subject.CN) === 1 ? undefined : new Error('that is not the first node'),
+  );
+  const replies = client.requestApproval(request);
+  let hasReplied = false;
+  const joined = await new Promise<JoinReply__Output | undefined>((resolve) => {
+    replies.on('data', (reply: ApprovalReply__Output) => {
+      hasReplied = true;
+      if (Math.abs(reply.timeMs - Date.now()) > MAX_CLOCK_SKEW_MS) setTime?.(reply.timeMs);
+      if (reply.joined !== null) return resolve(reply.joined);
+      void proveTpmIdentity(client, reply, request.csr ?? '').then(() => showCode(reply.approvalCode));
+    });
+    replies.on('error', () => resolve(undefined)).on('end', () => resolve(undefined));
+  });
+  client.close();
+  if (joined === undefined)
+    return legacyRefuse(
+      'unreachable',
+      hasReplied
+        ? `the first node at ${seed.host} has gone before it answered: ask again`
+        : `${seed.host}:${seed.port} cannot be spoken to: it is not the first node of the cluster that --authority names, or it is gone`,
+    );
+  const refusal = refusalIn(joined);
+  return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
+}
+
+// Where the machine is remembered the first node lets it in by that, before anybody is shown a number.
+async function proveTpmIdentity(
+  client: JoinClient,
+  reply: ApprovalReply__Output,
+  requestPem: string,
+): Promise<void> {
+  const signature = reply.sealedKey === '' ? undefined : await answerChallenge(reply, requestPem);
+  if (signature === undefined) return;
+  const { approvalCode } = reply;
+  await callWithDeadline(
+    (options, done) => client.attest({ approvalCode, signature }, options, done),
+    PROVE_TIMEOUT_MS,
+    'node 1',
+  );
+}
+
+/**
+ * When it is at least, where the clock (`nowMs`) is outside the time in which the first node's certificate holds;
+ * undefined: it may be right, or that is no certificate to go by.
+ */
+export function clockCorrectionMs(
+  certificate: X509Certificate,
+  caPem: string,
+  nowMs: number,
+): number | undefined {
+  const authority = new X509Certificate(caPem);
+  const [validFromMs, expiresMs] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
+  const isIssued = certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+  return !isIssued || (nowMs >= validFromMs && nowMs <= expiresMs)
+    ? undefined
+    : validFromMs + CERTIFICATE_BACKDATE_MS;
+}
+
+/** Sets the clock of this machine. */
+export function setSystemTime(timeMs: number): void {
+  spawnSync('date', ['-s', `@${Math.floor(timeMs / 1000)}`], { stdio: 'ignore' });
+}
+
+function describeMachine(
+  address: string,
+): Pick<ApprovalRequest, 'mac' | 'productUuid' | 'model' | 'cpus' | 'memoryBytes'> {
+  const interfaces = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  const read = (name: string): string =>
+    attempt(() => readFileSync(`${DMI_DIRECTORY}/${name}`, 'utf8').trim()) ?? '';
+  return {
+    mac: interfaces.find((entry) => entry.address === address)?.mac ?? '',
+    productUuid: read('product_uuid'),
+    model: `${read('sys_vendor')} ${read('product_name')}`.trim(),
+    cpus: cpus().length,
+    memoryBytes: totalmem(),
+  };
+}

@@ -1,0 +1,151 @@
+// krgadm netboot start and stop, on the first node: whether machines that boot from the network are given the system with
+// which they ask to join. Stays as it was set when the agent is started anew.
+import { chmodSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  legacyRefuse,
+  type PendingJoinsReply,
+  type NetbootReply,
+  type NetbootRequest__Output,
+  type Refusal,
+} from '../../../proto';
+import { RefusalError } from '../../../proto/errors';
+import { resolveAddress } from '../rpc/numeric-address';
+import { refusalIn, toRefusalMessage } from '../rpc/peer-client';
+import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
+import { removePrivateDirectory } from '../../platform/daemon/private-directory';
+import { tryReadFile, replaceFile } from '../../platform/daemon/replace-file';
+import type { ClusterContext } from '../membership/cluster-context';
+import { FILE_PORT, writeBootFiles } from './boot-files';
+import { BootServers, type BootSetup } from './boot-servers';
+import { checkPrerequisites, findBootInterface, missingFilesReason } from './prerequisites';
+
+/** Whether machines may ask to join, and where (AdminRequests.asking); only the first node can say. */
+type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
+
+export class Netboot {
+  private servers: BootServers | undefined;
+  private readonly mutex = new KeyedMutex();
+  private readonly imageDirectory: string;
+  private readonly bootDirectory: string;
+  private readonly interfaceFile: string; // a file with the interface, which is there while it is on
+
+  constructor(
+    private readonly agent: ClusterContext,
+    private readonly controlJoinRequests: JoinRequestControl,
+  ) {
+    const { lib, run } = agent.config.paths;
+    this.imageDirectory = join(lib, 'netboot');
+    this.bootDirectory = join(run, 'netboot');
+    this.interfaceFile = join(lib, 'netboot-interface');
+  }
+
+  async handleRequest({ action, interface: wanted }: NetbootRequest__Output): Promise<NetbootReply> {
+    // who serves them is the first node, and can say what its trouble is, and stop
+    const notAuthority =
+      this.servers === undefined ? refusalIn(await this.controlJoinRequests('')) : undefined;
+    if (notAuthority !== undefined) return { refusal: toRefusalMessage(notAuthority) };
+    return this.mutex.runExclusive(0, async () => {
+      const refusal =
+        action === 'start' ? await this.start(wanted) : action === 'stop' ? await this.stop() : undefined;
+      return { ...this.status(), refusal: toRefusalMessage(refusal) };
+    });
+  }
+
+  private status(): NetbootReply {
+    const bootInterface = findBootInterface(this.servedInterface ?? '', '');
+    const isServed = this.servers?.trouble === '' && bootInterface.ok;
+    return {
+      on: this.servers !== undefined,
+      filesAddress: isServed ? `${bootInterface.value.address}:${FILE_PORT}` : '',
+      interface: this.servedInterface ?? '',
+      problem: this.servers?.trouble ?? '',
+      version: tryReadFile(join(this.imageDirectory, 'version'))?.trim() ?? '',
+    };
+  }
+
+  private get servedInterface(): string | undefined {
+    return tryReadFile(this.interfaceFile);
+  }
+
+  private async start(wanted: string): Promise<Refusal | undefined> {
+    const bootInterface = findBootInterface(wanted, await this.ownAddress());
+    if (!bootInterface.ok) return bootInterface.error;
+    const { interface: name } = bootInterface.value;
+    if (this.servedInterface !== undefined)
+      return this.servedInterface === name
+        ? undefined
+        : legacyRefuse(
+            'busy',
+            `machines on ${this.servedInterface} are served already: krgadm netboot stop ends that`,
+          ).error;
+    const problem = await checkPrerequisites(bootInterface.value, this.imageDirectory);
+    if (problem !== undefined) return problem;
+    replaceFile(this.interfaceFile, name, { sync: true });
+    const servers = this.startServers(name);
+    await servers.firstAttempt;
+    const refusal =
+      servers.trouble === ''
+        ? refusalIn(await this.controlJoinRequests('allow'))
+        : legacyRefuse('failed', servers.trouble).error;
+    if (refusal !== undefined) await this.disable();
+    else this.agent.journal.add('node', `machines on ${name} that boot from the network can ask to join`);
+    return refusal;
+  }
+
+  private async stop(): Promise<Refusal | undefined> {
+    const { servedInterface } = this;
+    await this.disable();
+    if (servedInterface !== undefined)
+      this.agent.journal.add(
+        'node',
+        `machines on ${servedInterface} that boot from the network are not served any more`,
+      );
+    return refusalIn(await this.controlJoinRequests('forbid'));
+  }
+
+  private async disable(): Promise<void> {
+    rmSync(this.interfaceFile, { force: true });
+    await this.close();
+    removePrivateDirectory(this.bootDirectory);
+  }
+
+  /** Goes on as an earlier agent was told to. */
+  resume(): void {
+    if (this.servedInterface !== undefined) this.startServers(this.servedInterface);
+  }
+
+  /** The agent goes, and with it what it has started; the next one goes on. */
+  async close(): Promise<void> {
+    await this.servers?.stop();
+    this.servers = undefined;
+  }
+
+  private startServers(interfaceName: string): BootServers {
+    return (this.servers = new BootServers(
+      () => this.prepare(interfaceName),
+      (trouble) =>
+        this.agent.journal.add('error', `machines on ${interfaceName} cannot boot from here: ${trouble}`),
+    ));
+  }
+
+  private async prepare(interfaceName: string): Promise<BootSetup> {
+    const { imageDirectory, bootDirectory } = this;
+    const reply = await this.controlJoinRequests('');
+    const refusal = refusalIn(reply);
+    if (refusal !== undefined) throw new RefusalError(refusal); // machines could not ask, nor know whom
+    const { address = '', authority = '' } = reply;
+    const missing = missingFilesReason(imageDirectory);
+    if (missing !== undefined) throw new Error(missing);
+    const bootInterface = findBootInterface(interfaceName, '');
+    if (!bootInterface.ok) throw new RefusalError(bootInterface.error);
+    const files = `${bootInterface.value.address}:${FILE_PORT}`;
+    writeBootFiles(bootDirectory, imageDirectory, files, { address, authority });
+    chmodSync(imageDirectory, 0o755);
+    return { bootInterface: bootInterface.value, imageDirectory, bootDirectory };
+  }
+
+  private ownAddress(): Promise<string> {
+    return resolveAddress(this.agent.peers.self.address);
+  }
+}

@@ -1,0 +1,209 @@
+// Makes the cluster's certificates (member-names.ts reads a node's id back out of one): P-256, one authority,
+// one certificate a node for both directions of mutual TLS.
+import 'reflect-metadata'; // the X.509 library finds its parts through it, so it has to come first
+import { createPublicKey, webcrypto } from 'node:crypto';
+import { isIP } from 'node:net';
+import * as x509 from '@peculiar/x509';
+import type { ClusterSize } from '../../../proto/pid';
+import { commonNameOf, clusterSizeLabel, type MemberKind } from './member-names';
+
+/** A certificate and its private key, both PEM; the key is PKCS#8 and must be stored with mode 0600. */
+export interface KeyedCertificate {
+  readonly certPem: string;
+  readonly keyPem: string;
+}
+
+/** For whom a certificate is issued. `address` is what peers dial: an IP address or a host name. */
+export interface NodeIdentity {
+  readonly nodeId: number;
+  readonly nodeName: string;
+  readonly address: string;
+  /**
+   * With it the certificate tells all that peers must know to dial the node, and is its entry in the
+   * cluster's roster (member-certificate.ts).
+   */
+  readonly port?: number;
+  readonly kind?: MemberKind;
+}
+
+const DAY_MS = 86_400_000;
+/** Clocks of a cluster differ; a certificate must work at once on a node that is behind. */
+const CLOCK_SKEW_MS = 3_600_000;
+/** Long, since renewing the authority means touching every node at once. */
+const AUTHORITY_VALIDITY_DAYS = 3653;
+/** A key that leaked is of use for a year at most. */
+const NODE_VALIDITY_DAYS = 365;
+
+const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
+const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
+
+/** Makes the authority of a new cluster for so many nodes, valid for ten years from `now`. */
+export async function createAuthority(
+  name: string,
+  now: Date,
+  size: ClusterSize = 63,
+): Promise<KeyedCertificate> {
+  const keys = await generateKeys();
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned(
+    {
+      name: [{ CN: [name] }, ...(size === 63 ? [] : [{ OU: [clusterSizeLabel(size)] }])],
+      ...validityPeriod(now, AUTHORITY_VALIDITY_DAYS),
+      keys,
+      signingAlgorithm: SIGNATURE,
+      extensions: [
+        new x509.BasicConstraintsExtension(true, 0, true),
+        new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
+        await x509.SubjectKeyIdentifierExtension.create(keys.publicKey, false, webcrypto),
+      ],
+    },
+    webcrypto,
+  );
+  return toPem(certificate, keys.privateKey);
+}
+
+/**
+ * Issues the certificate with which a node answers and dials its peers, valid for a year from `now`, and its
+ * key.
+ */
+export async function issueNodeCertificate(
+  authority: KeyedCertificate,
+  identity: NodeIdentity,
+  now: Date,
+): Promise<KeyedCertificate> {
+  const keys = await generateKeys();
+  return toPem(await certify(authority, identity, keys.publicKey, now), keys.privateKey);
+}
+
+/**
+ * A node's wish for a certificate, and the key that nobody else ever sees; both PEM. With `keyPem` for that
+ * key, which was made earlier.
+ */
+export async function createSigningRequest(
+  keyPem?: string,
+): Promise<{ readonly requestPem: string; readonly keyPem: string }> {
+  const keys = keyPem === undefined ? await generateKeys() : await importKeyPair(keyPem);
+  const request = await x509.Pkcs10CertificateRequestGenerator.create(
+    { keys, signingAlgorithm: SIGNATURE },
+    webcrypto,
+  );
+  return {
+    requestPem: request.toString('pem'),
+    keyPem:
+      keyPem ??
+      x509.PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', keys.privateKey), 'PRIVATE KEY'),
+  };
+}
+
+/** The certificate, PEM, for a key that somebody has asked it for, valid for a year from `now`. */
+export async function certifyNode(
+  authority: KeyedCertificate,
+  identity: NodeIdentity,
+  key: webcrypto.CryptoKey,
+  now: Date,
+): Promise<string> {
+  return `${(await certify(authority, identity, key, now)).toString('pem')}\n`;
+}
+
+/**
+ * For which key a certificate is asked, and the same as bytes (SPKI); undefined when it is no request, or its
+ * sender does not have that key.
+ */
+export async function parseSigningRequest(
+  requestPem: string,
+): Promise<{ readonly key: webcrypto.CryptoKey; readonly spki: Buffer } | undefined> {
+  try {
+    const request = new x509.Pkcs10CertificateRequest(requestPem);
+    if (!(await request.verify(webcrypto))) return undefined;
+    const spki = Buffer.from(request.publicKey.rawData);
+    return { key: await webcrypto.subtle.importKey('spki', spki, KEY_ALGORITHM, true, ['verify']), spki };
+  } catch {
+    return undefined; // what strangers send may be anything
+  }
+}
+
+async function certify(
+  authority: KeyedCertificate,
+  identity: NodeIdentity,
+  publicKey: webcrypto.CryptoKey,
+  now: Date,
+): Promise<x509.X509Certificate> {
+  const issuer = new x509.X509Certificate(authority.certPem);
+  return x509.X509CertificateGenerator.create(
+    {
+      subject: [{ CN: [commonNameOf({ id: identity.nodeId, ...identity.kind })] }],
+      issuer: issuer.subjectName,
+      ...validityPeriod(now, NODE_VALIDITY_DAYS),
+      publicKey,
+      signingKey: await importKey(authority.keyPem),
+      signingAlgorithm: SIGNATURE,
+      extensions: [
+        new x509.BasicConstraintsExtension(false, undefined, true),
+        new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+        new x509.ExtendedKeyUsageExtension([
+          x509.ExtendedKeyUsage.serverAuth,
+          x509.ExtendedKeyUsage.clientAuth,
+        ]),
+        new x509.SubjectAlternativeNameExtension(alternativeNames(identity)),
+        await x509.SubjectKeyIdentifierExtension.create(publicKey, false, webcrypto),
+        await x509.AuthorityKeyIdentifierExtension.create(issuer, false, webcrypto),
+      ],
+    },
+    webcrypto,
+  );
+}
+
+function alternativeNames(identity: NodeIdentity): x509.JsonGeneralNames {
+  const address = { type: isIP(identity.address) === 0 ? 'dns' : 'ip', value: identity.address } as const;
+  const names =
+    address.value === identity.nodeName
+      ? [address]
+      : [address, { type: 'dns', value: identity.nodeName } as const];
+  if (identity.port === undefined) return names;
+  return [
+    ...names,
+    { type: 'url', value: `krg://${identity.nodeName}@${identity.address}:${identity.port}` },
+  ];
+}
+
+function validityPeriod(now: Date, days: number): { notBefore: Date; notAfter: Date } {
+  return {
+    notBefore: new Date(now.getTime() - CLOCK_SKEW_MS),
+    notAfter: new Date(now.getTime() + days * DAY_MS),
+  };
+}
+
+async function generateKeys(): Promise<webcrypto.CryptoKeyPair> {
+  return webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
+}
+
+async function importKeyPair(keyPem: string): Promise<webcrypto.CryptoKeyPair> {
+  const privateKey = await webcrypto.subtle.importKey(
+    'pkcs8',
+    x509.PemConverter.decodeFirst(keyPem),
+    KEY_ALGORITHM,
+    true,
+    ['sign'],
+  );
+  const spki = createPublicKey(keyPem).export({ type: 'spki', format: 'der' });
+  return {
+    privateKey,
+    publicKey: await webcrypto.subtle.importKey('spki', spki, KEY_ALGORITHM, true, ['verify']),
+  };
+}
+
+async function importKey(keyPem: string): Promise<webcrypto.CryptoKey> {
+  return webcrypto.subtle.importKey('pkcs8', x509.PemConverter.decodeFirst(keyPem), KEY_ALGORITHM, false, [
+    'sign',
+  ]);
+}
+
+async function toPem(
+  certificate: x509.X509Certificate,
+  privateKey: webcrypto.CryptoKey,
+): Promise<KeyedCertificate> {
+  const key = await webcrypto.subtle.exportKey('pkcs8', privateKey);
+  return {
+    certPem: `${certificate.toString('pem')}\n`,
+    keyPem: `${x509.PemConverter.encode(key, 'PRIVATE KEY')}\n`,
+  };
+}

@@ -1,0 +1,207 @@
+// Which node may make which call to another one: the home alone says that a move is decided, the other end of
+// a move alone sends or asks for memory. Anybody else could make two running copies of a program.
+import type { Actor__Output, PeerHandlers } from '../../../proto';
+import { homeNode, parseAlias } from '../../../proto/pid';
+import type { MethodsOf } from './handlers';
+import { untrustedDenialReason, type UntrustedRequest } from './untrusted-authorization';
+import type { MemberKind, Owner } from './member-names';
+
+type Method = keyof MethodsOf<PeerHandlers>;
+
+/**
+ * `home`: that of the unit; `source`, `target`: of the move that is under way; `itself`: who is named in
+ * `from`.
+ */
+type CallerRole = 'every' | 'home' | 'source' | 'target' | 'itself';
+
+/** Every call there is, and who may make it. */
+export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
+  ListProcesses: 'every',
+  ProcView: 'every',
+  ProcFile: 'every',
+  Log: 'every',
+  Watch: 'every',
+  History: 'every',
+  Inventory: 'every',
+  Scheduler: 'every',
+  Why: 'every',
+  ResolveThreads: 'every',
+  Locate: 'every',
+  FileLocks: 'every',
+  TransferLocks: 'every', // it names locks that the home knows, and can let go of none
+  TransferSockets: 'every', // where they go the home has decided before
+  CreateSavepoint: 'every', // of a transfer whose token nobody else knows
+  SandboxUsage: 'every',
+  ExportFiles: 'every', // to where the program might be moved as well
+  Migrate: 'every',
+  Destinations: 'every',
+  Checkpoint: 'every',
+  Jobs: 'every',
+  Capabilities: 'every',
+  Control: 'every',
+  AwaitExit: 'every',
+  SetBalance: 'every',
+  Drain: 'every',
+  Power: 'every', // for a person, whom the node has judged
+  Roster: 'every', // signed by the authority, whoever tells it
+  Renew: 'every', // for the node in the certificate it shows, whatever it asks
+  Gossip: 'every', // its hello names the node in the certificate, or nothing is heard (gossip/streams.ts)
+  Describe: 'home',
+  ExpectDump: 'home',
+  Dump: 'home',
+  Thaw: 'home',
+  Discard: 'home',
+  Prepare: 'home',
+  CheckTarget: 'home',
+  AwaitPaused: 'home',
+  StillPaused: 'home',
+  Resume: 'home',
+  Abort: 'home',
+  AwaitMemory: 'home',
+  WriteCheckpoint: 'home',
+  Terminate: 'home',
+  Renice: 'home',
+  SetLimits: 'home',
+  Transfer: 'source',
+  FinishTransfer: 'source',
+  CheckSourcePages: 'target',
+  Reserve: 'itself',
+  Steal: 'itself',
+};
+
+/**
+ * What an agent that hosts the tasks of one user may ask: to look, and what it does in his name. He could
+ * have it say anything.
+ */
+export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
+  'Gossip',
+  'Roster',
+  'Renew',
+  'ListProcesses',
+  'Log',
+  'Watch',
+  'History',
+  'Inventory',
+  'Why',
+  'Migrate',
+  'Destinations',
+  'Control',
+  'AwaitExit',
+]);
+
+const ALLOWED_CALLER_BY_METHOD: ReadonlyMap<string, CallerRole> = new Map(Object.entries(ALLOWED_CALLERS));
+
+/** The moves that this node has part in. Undefined: it has none of that unit, and the call will say so. */
+export interface MigrationEndpoints {
+  /** Which node sends the memory of a unit that is expected here. */
+  sourceOf(pid: number): number | undefined;
+  /** Which node fetches the memory that is kept here of a unit that has left. */
+  targetOf(pid: number): number | undefined;
+  /** On which node a program of this home runs that is away. */
+  remoteNodeOf(pid: number): number | undefined;
+}
+
+interface PeerRequestFields extends UntrustedRequest {
+  readonly from?: number;
+  readonly description?: { readonly tree?: { readonly pid: number } | null } | null;
+}
+
+/** A message as it is heard from the agent of a user: in his name, whatever it says. */
+export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
+  const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
+  const overrides = {
+    ...(start === undefined || start === null ? {} : { start: { ...start, uid, gid, rights: [] } }),
+    ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
+  };
+  return { ...message, ...overrides };
+}
+
+/**
+ * The part of `whyNotSaid` that is about members that are not believed about all users; among agents of one user
+ * there is nothing else to guard. `hostOf`: as MoveEnds has it.
+ */
+export function memberKindDenialReason(
+  method: string,
+  request: UntrustedRequest,
+  caller: number,
+  { owner, isUntrusted }: MemberKind,
+  remoteNodeOf: MigrationEndpoints['remoteNodeOf'] = () => undefined,
+): string | undefined {
+  if (isUntrusted === true) return untrustedDenialReason(method, request, caller, remoteNodeOf);
+  return owner === undefined || ROOTLESS_METHODS.has(method)
+    ? undefined
+    : `node ${caller} hosts tasks only and has no say in this`;
+}
+
+/**
+ * Why a node may not say this; undefined: it may. `caller` is the node in the certificate, 0 for none.
+ */
+export function callDenialReason(
+  method: string,
+  request: PeerRequestFields,
+  caller: number,
+  endpoints: MigrationEndpoints,
+  kind: MemberKind,
+): string | undefined {
+  const requiredRole = ALLOWED_CALLER_BY_METHOD.get(method);
+  if (caller === 0 || requiredRole === undefined)
+    return 'only nodes of the cluster may ask, and only what there is';
+  const kindDenial = memberKindDenialReason(method, request, caller, kind, (pid) =>
+    endpoints.remoteNodeOf(pid),
+  );
+  if (kindDenial !== undefined) return kindDenial;
+  if (requiredRole === 'every') return undefined;
+  if (requiredRole === 'itself')
+    return request.from === caller
+      ? undefined
+      : `node ${caller} speaks in the name of node ${request.from ?? 0}`;
+  const pid = treePidIn(request);
+  const expectedCaller = {
+    home: () => homeNode(pid) ?? 0,
+    source: () => endpoints.sourceOf(pid),
+    target: () => endpoints.targetOf(pid),
+  }[requiredRole]();
+  return expectedCaller === undefined || expectedCaller === caller
+    ? undefined
+    : `only the ${requiredRole} of ${pid} may say that, not node ${caller}`;
+}
+
+/**
+ * The same of what TaskHost is asked: a task begins on the word of its home, which says whose rights it has.
+ * `own`: whose tasks are hosted here, if not everybody's.
+ */
+export function taskDenialReason(
+  { start }: { readonly start?: { readonly pid: number; readonly uid?: number } | null },
+  caller: number,
+  owner?: Owner,
+  { isUntrusted }: MemberKind = {},
+): string | undefined {
+  if (caller === 0) return 'only nodes of the cluster may ask';
+  if (isUntrusted === true) return `node ${caller} is a host, which sends nothing to others`;
+  if (start === undefined || start === null) return undefined;
+  const home = homeNode(start.pid) ?? parseAlias(start.pid)?.node;
+  if (home !== caller) return `only the home of ${start.pid} may have it begin, not node ${caller}`;
+  return foreignUserReason(start.uid, owner);
+}
+
+/**
+ * Why a task of this user is not hosted where one user alone has his; undefined: it is. It would have his
+ * rights there, and he could read and change it.
+ */
+export function foreignUserReason(uid: number | undefined, owner: Owner | undefined): string | undefined {
+  return owner === undefined || uid === owner.uid
+    ? undefined
+    : `it hosts the tasks of user ${owner.uid} alone`;
+}
+
+/**
+ * Whether something is done to the tasks of this agent's user in the name of `actor`; he and root of a
+ * machine may. Without `own` all are his.
+ */
+export function isOwnerOrRoot(actor: Actor__Output | null, owner: Owner | undefined): boolean {
+  return owner === undefined || (actor !== null && (actor.uid === 0 || actor.uid === owner.uid));
+}
+
+function treePidIn({ description, tree, pid = 0 }: PeerRequestFields): number {
+  return description?.tree?.pid ?? tree?.pid ?? pid;
+}

@@ -1,0 +1,196 @@
+// The failure detector: SWIM with Lifeguard's refinements as a state machine, an event in, the next state and
+// effects out. Time and chance are arguments, so that the simulator runs the same code.
+import { handlePing, handlePingRequest, forwardAck, expireRelays } from './probe-replies';
+import { declareOverdueDead, applyUpdate, suspectNode } from './member-updates';
+import { recordMutualContact } from './small-cluster';
+import type { MembershipEffect, MembershipEvent, MembershipMessage, MemberUpdate } from './messages';
+import { memberAt, withMember } from './member-table';
+import {
+  receiveAck,
+  pingSuspectsBeforeDeadline,
+  pingDead,
+  probeNode,
+  probeNext,
+  receiveNack,
+  advanceProbes,
+} from './probing';
+import {
+  sendSync,
+  broadcastRumors,
+  announceLeave,
+  receiveSync,
+  syncIntervalMs,
+  syncWhenDue,
+} from './dissemination';
+import { compensateForStall } from './stall';
+import { selfUpdate, type MembershipState } from './state';
+import { finalPingMs } from './suspicion';
+import { createDraft, liveCount, isAliveOrSuspect, sendMessage, type StepContext } from './step-context';
+
+export interface MembershipStep {
+  readonly state: MembershipState;
+  /** In the order in which they are to be carried out. */
+  readonly effects: readonly MembershipEffect[];
+  /**
+   * When a `tick` is due at the latest, in ms of `now`; at once when that is in the past, never when it is
+   * Infinity.
+   */
+  readonly nextDueMs: number;
+}
+
+const NO_EFFECTS: readonly MembershipEffect[] = Object.freeze([]);
+
+/** One step at `now`, in ms of a clock that never runs backwards; `rng` returns numbers in [0, 1). */
+export function membershipStep(
+  state: MembershipState,
+  event: MembershipEvent,
+  now: number,
+  rng: () => number,
+): MembershipStep {
+  if (event.kind === 'tick' && now < state.dueMs)
+    return { state, effects: NO_EFFECTS, nextDueMs: state.dueMs };
+  const context: StepContext = { draft: createDraft(state), effects: [], now, rng };
+  compensateForStall(context);
+  handleEvent(context, event);
+  if (!context.draft.leaving) broadcastRumors(context);
+  context.draft.dueMs = computeDueMs(context.draft);
+  return { state: context.draft, effects: context.effects, nextDueMs: context.draft.dueMs };
+}
+
+function handleEvent(context: StepContext, event: MembershipEvent): void {
+  const { draft } = context;
+  if (draft.leaving && event.kind !== 'message') return;
+  switch (event.kind) {
+    case 'tick':
+      return handleTick(context);
+    case 'message':
+      return event.from === draft.selfId ? undefined : receiveMessage(context, event.from, event.message);
+    case 'reset':
+      return handleReset(context, event.nodeId);
+    case 'known':
+      return handleKnownNodes(context, event.nodeIds);
+    case 'peers':
+      draft.peers = event.nodeIds;
+      return;
+    case 'leave':
+      return announceLeave(context);
+  }
+}
+
+function handleTick(context: StepContext): void {
+  if (context.draft.probeAtMs === -Infinity) startTimers(context);
+  expireRelays(context);
+  advanceProbes(context);
+  declareOverdueDead(context);
+  pingSuspectsBeforeDeadline(context);
+  probeNext(context);
+  pingDead(context);
+  syncWhenDue(context);
+}
+
+// Nodes that start together must not go on in step: each waits a random part of every interval first.
+function startTimers(context: StepContext): void {
+  const { draft, now, rng } = context;
+  draft.probeAtMs = now + rng() * draft.config.probeIntervalMs;
+  draft.deadProbeAtMs = now + rng() * draft.config.deadProbeIntervalMs;
+  draft.syncAtMs = draft.joined ? now + rng() * syncIntervalMs(liveCount(context), draft.config) : now;
+}
+
+function receiveMessage(context: StepContext, from: number, message: MembershipMessage): void {
+  if (message.kind === 'sync') return receiveSync(context, from, message);
+  const updates = message.updates.slice(0, context.draft.config.maxStandaloneUpdates);
+  for (const update of updates) receiveUpdate(context, from, update);
+  if (updates.length > 0) resendRefutation(context, from, updates);
+  switch (message.kind) {
+    case 'ping':
+      if (message.answered === true) recordMutualContact(context, from);
+      return handlePing(context, from, message.seq);
+    case 'ping-req':
+      return handlePingRequest(context, from, message);
+    case 'ack':
+      return receiveAck(context, message) ? undefined : forwardAck(context, message);
+    case 'nack':
+      return receiveNack(context, from, message);
+    case 'rumours':
+      return;
+  }
+}
+
+function receiveUpdate(context: StepContext, from: number, update: MemberUpdate): void {
+  const { nodeId, status, by } = update;
+  const before = memberAt(context.draft.table, nodeId);
+  const source = nodeId === by ? 'as it says itself' : `as node ${by} found`;
+  applyUpdate(context, update, {
+    reason: `node ${from} says that node ${nodeId} is ${status}, ${source}`,
+    shouldBroadcast: true,
+  });
+  // It was not dead but cut off, and may have buried us and others: both compare what they know.
+  const hasRejoined =
+    before?.status === 'dead' && before.bootEpoch === update.bootEpoch && isAliveOrSuspect(context, nodeId);
+  if (hasRejoined && nodeId === from) sendSync(context, from, true);
+}
+
+// Who believes of us what we refuted long ago has missed it, and would go on believing it: nobody spreads it
+// any more.
+function resendRefutation(context: StepContext, from: number, updates: readonly MemberUpdate[]): void {
+  const selfState = selfUpdate(context.draft);
+  const isStale = ({ nodeId, status, generation, bootEpoch }: MemberUpdate): boolean =>
+    nodeId === selfState.nodeId &&
+    status !== 'alive' &&
+    (generation < selfState.generation || bootEpoch < selfState.bootEpoch);
+  if (updates.some(isStale)) sendMessage(context, from, { kind: 'rumours', updates: [selfState] });
+}
+
+function handleReset(context: StepContext, nodeId: number): void {
+  if (nodeId === context.draft.selfId || !isAliveOrSuspect(context, nodeId)) return;
+  suspectNode(context, nodeId, `the connection to node ${nodeId} was reset`);
+  if (!context.draft.probes.some(({ target }) => target === nodeId)) probeNode(context, nodeId);
+}
+
+function handleKnownNodes(context: StepContext, nodeIds: readonly number[]): void {
+  const { draft, effects, now } = context;
+  const removed = [...draft.configured].filter(
+    (nodeId) => !nodeIds.includes(nodeId) && nodeId !== draft.selfId,
+  );
+  draft.configured = new Set(nodeIds);
+  if (!draft.joined) draft.syncAtMs = Math.min(draft.syncAtMs, now);
+  for (const nodeId of nodeIds) {
+    if (memberAt(draft.table, nodeId) !== undefined) continue;
+    const placeholder = { nodeId, generation: 0, bootEpoch: 0, bootId: '', by: draft.selfId };
+    draft.table = withMember(draft.table, { ...placeholder, status: 'alive' });
+    const reason = `node ${nodeId} is in the configuration`;
+    effects.push({ kind: 'changed', nodeId, status: 'alive', previous: undefined, rebooted: false, reason });
+  }
+  for (const nodeId of removed) {
+    const current = memberAt(draft.table, nodeId);
+    const reason = `node ${nodeId} is no longer in the configuration`;
+    if (current !== undefined)
+      applyUpdate(
+        context,
+        { ...current, status: 'left', by: draft.selfId },
+        { reason, shouldBroadcast: false },
+      );
+  }
+}
+
+function computeDueMs({
+  config,
+  leaving,
+  rumors,
+  gossipAtMs,
+  probeAtMs,
+  deadProbeAtMs,
+  syncAtMs,
+  probes,
+  relays,
+  suspicions,
+}: MembershipState): number {
+  if (leaving) return Infinity;
+  let due = Math.min(probeAtMs, deadProbeAtMs, syncAtMs);
+  if (rumors.length > 0) due = Math.min(due, gossipAtMs);
+  for (const { resendAtMs, indirectAtMs, failsAtMs } of probes)
+    due = Math.min(due, resendAtMs, indirectAtMs, failsAtMs);
+  for (const { nackAtMs, expiresAtMs } of relays) due = Math.min(due, nackAtMs, expiresAtMs);
+  for (const suspicion of suspicions) due = Math.min(due, suspicion.deadAtMs, finalPingMs(suspicion, config));
+  return due;
+}

@@ -1,0 +1,222 @@
+// Our own pings: whom in each period, whom to ask for help, and what silence means.
+import {
+  adjustHealthScore,
+  isAliveOrSuspect,
+  nextSeq,
+  pickPeers,
+  piggyback,
+  liveCount,
+  sendMessage,
+  type StepContext,
+} from './step-context';
+import { formatNodeIds, suspectNode } from './member-updates';
+import {
+  dueNodes,
+  SMALL_CLUSTER_PEERS,
+  hasAnswered,
+  isSmallCluster,
+  nextProbeMs,
+  recordProbeResult,
+  recordProbeSent,
+} from './small-cluster';
+import type { AckMessage, NackMessage, PingMessage } from './messages';
+import { idAt, memberAt, sizeOf } from './member-table';
+import type { Probe, ProbeRound } from './state';
+import { finalPingMs } from './suspicion';
+import { findRingSuccessor } from './probe-ring';
+
+/** Positions passed over in one period on the way to a living node: a bound on work where most are dead. */
+const MAX_SKIPPED = 1_024;
+
+/** Asks for help with pings that take long, and judges those that failed. */
+export function advanceProbes(context: StepContext): void {
+  const { draft, now } = context;
+  if (
+    !draft.probes.some(
+      (pending) => Math.min(pending.resendAtMs, pending.indirectAtMs, pending.failsAtMs) <= now,
+    )
+  )
+    return;
+  const failed = draft.probes.filter(({ failsAtMs }) => failsAtMs <= now);
+  draft.probes = draft.probes
+    .filter(({ failsAtMs }) => failsAtMs > now)
+    .map((pending) => probeIndirectlyIfDue(context, resendIfDue(context, pending)));
+  for (const probe of failed) handleFailedProbe(context, probe);
+}
+
+/** Begins the probe of this period, and says when the next is due. */
+export function probeNext(context: StepContext): void {
+  const { draft, now } = context;
+  if (draft.probeAtMs > now) return;
+  if (isSmallCluster(context)) return probeSmallCluster(context);
+  const { config, healthScore } = draft;
+  const isSmall = liveCount(context) - 1 <= SMALL_CLUSTER_PEERS;
+  const intervalMs =
+    (isSmall ? config.smallClusterProbeIntervalMs : config.probeIntervalMs) * (healthScore + 1);
+  draft.probeAtMs = Math.max(draft.probeAtMs, now - intervalMs / 2) + intervalMs;
+  const target = ringTarget(context) || nextTarget(context);
+  if (target !== 0) probeNode(context, target);
+}
+
+// Each at its own time. One that fails is asked again by then, too.
+function probeSmallCluster(context: StepContext): void {
+  for (const target of dueNodes(context)) {
+    recordProbeSent(context, target);
+    probeNode(context, target);
+  }
+  context.draft.probeAtMs = nextProbeMs(context);
+}
+
+/** Pings a node and remembers to look for the answer. */
+export function probeNode(context: StepContext, target: number): void {
+  const { draft, now } = context;
+  const { config, healthScore } = draft;
+  if (draft.probes.length >= config.maxProbes) return;
+  const seq = nextSeq(context);
+  const timeoutMs = Math.min(config.probeIntervalMs, config.probeTimeoutMs * (healthScore + 1));
+  const failsAtMs = now + config.probeIntervalMs * (healthScore + 1);
+  draft.probes = [
+    ...draft.probes,
+    {
+      seq,
+      target,
+      resendAtMs: now + timeoutMs / 8,
+      indirectAtMs: now + timeoutMs,
+      failsAtMs,
+      helpers: [],
+      nacks: [],
+    },
+  ];
+  sendMessage(context, target, buildPing(context, seq, target));
+}
+
+/** A ping whose answer nobody waits for: it carries what we believe of the node, so that it can object. */
+export function sendUntrackedPing(context: StepContext, target: number): void {
+  sendMessage(context, target, { kind: 'ping', seq: nextSeq(context), updates: piggyback(context, target) });
+}
+
+/**
+ * Asks those who are soon declared dead a last time: an objection may have reached all others and not us, as
+ * rumours do not always get everywhere. Where there is no stream the many others have to do.
+ */
+export function pingSuspectsBeforeDeadline(context: StepContext): void {
+  const { draft, now } = context;
+  const due = draft.suspicions.filter((suspicion) => finalPingMs(suspicion, draft.config) <= now);
+  if (due.length === 0) return;
+  draft.suspicions = draft.suspicions.map((suspicion) =>
+    due.includes(suspicion) ? { ...suspicion, finalPingSent: true } : suspicion,
+  );
+  for (const { nodeId } of due)
+    if (draft.peers.length === 0 || draft.peers.includes(nodeId)) sendUntrackedPing(context, nodeId);
+}
+
+/**
+ * Pings one of the dead now and then: the one way for the halves of a healed partition to find each other.
+ */
+export function pingDead(context: StepContext): void {
+  const { draft, now, rng } = context;
+  if (draft.deadProbeAtMs > now) return;
+  draft.deadProbeAtMs = now + draft.config.deadProbeIntervalMs;
+  const size = sizeOf(draft.table);
+  const start = Math.floor(rng() * size);
+  for (let passed = 0; draft.table.counts.dead > 0 && passed < Math.min(size, MAX_SKIPPED); passed += 1) {
+    const nodeId = idAt(draft.table, (start + passed) % size);
+    if (memberAt(draft.table, nodeId)?.status === 'dead') return sendUntrackedPing(context, nodeId);
+  }
+}
+
+/** The target answered, to us or to a helper. Whether it did is returned: false when we had not asked. */
+export function receiveAck(context: StepContext, { seq }: AckMessage): boolean {
+  const { draft } = context;
+  if (!draft.probes.some((pending) => pending.seq === seq)) return false;
+  for (const { target } of draft.probes.filter((pending) => pending.seq === seq))
+    recordProbeResult(context, target, true);
+  draft.probes = draft.probes.filter((pending) => pending.seq !== seq);
+  adjustHealthScore(context, -1);
+  return true;
+}
+
+/** A helper says that the target keeps silent to it, too: so it is not our own network or slowness. */
+export function receiveNack(context: StepContext, from: number, { seq }: NackMessage): void {
+  const { draft } = context;
+  draft.probes = draft.probes.map((pending) =>
+    pending.seq === seq && pending.helpers.includes(from) && !pending.nacks.includes(from)
+      ? { ...pending, nacks: [...pending.nacks, from] }
+      : pending,
+  );
+}
+
+function buildPing(context: StepContext, seq: number, target: number): PingMessage {
+  return {
+    kind: 'ping',
+    seq,
+    updates: piggyback(context, target),
+    ...(hasAnswered(context, target) ? { answered: true } : {}),
+  };
+}
+
+// A stall of the target that begins just after a lost message would count from that message on.
+function resendIfDue(context: StepContext, pending: Probe): Probe {
+  if (pending.resendAtMs > context.now) return pending;
+  sendMessage(context, pending.target, buildPing(context, pending.seq, pending.target));
+  return { ...pending, resendAtMs: Infinity };
+}
+
+function probeIndirectlyIfDue(context: StepContext, pending: Probe): Probe {
+  const { draft, now } = context;
+  if (pending.indirectAtMs > now) return pending;
+  const { seq, target } = pending;
+  const helpers = pickPeers(context, draft.config.indirectProbes, target);
+  for (const helper of helpers)
+    sendMessage(context, helper, { kind: 'ping-req', seq, target, updates: piggyback(context, helper) });
+  return { ...pending, indirectAtMs: Infinity, helpers };
+}
+
+// Helpers that answered neither way speak against ourselves; where nobody could be asked, the failure itself
+// does.
+function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Probe): void {
+  recordProbeResult(context, target, false);
+  if (!isAliveOrSuspect(context, target)) return;
+  adjustHealthScore(context, helpers.length > 0 ? helpers.length - nacks.length : 1);
+  const viaText = helpers.length > 0 ? `, nor by way of ${formatNodeIds(helpers)}` : '';
+  const reason = `node ${target} did not answer node ${context.draft.selfId}${viaText}`;
+  // helpers that heard nothing either confirm it
+  for (const by of [context.draft.selfId, ...nacks]) suspectNode(context, target, reason, by);
+  sendUntrackedPing(context, target);
+}
+
+// Every other time the one that this node watches; 0 where it is another's turn.
+function ringTarget({ draft }: StepContext): number {
+  draft.probedSuccessorLast = !draft.probedSuccessorLast;
+  if (!draft.probedSuccessorLast) return 0;
+  if (draft.ringSuccessor?.table !== draft.table)
+    draft.ringSuccessor = findRingSuccessor(draft.selfId, draft.table);
+  return draft.ringSuccessor.nodeId;
+}
+
+// The next living node of the round, in a random order that stays the same: so each other is probed exactly
+// once in N - 1 periods, where a new shuffle would let up to 2N - 3 pass.
+function nextTarget(context: StepContext): number {
+  const { draft, rng } = context;
+  const size = sizeOf(draft.table);
+  let round = draft.round?.size === size ? draft.round : newRound(size, rng);
+  for (let skipped = 0; skipped < Math.min(size, MAX_SKIPPED); skipped += 1) {
+    const nodeId = idAt(draft.table, (round.offset + round.index * round.stride) % size);
+    round = { ...round, index: (round.index + 1) % size };
+    if (nodeId === draft.selfId || !isAliveOrSuspect(context, nodeId)) continue;
+    draft.round = round;
+    return nodeId;
+  }
+  draft.round = round;
+  return 0;
+}
+
+function newRound(size: number, rng: () => number): ProbeRound {
+  let stride = 1 + Math.floor(rng() * Math.max(1, size - 1));
+  while (greatestCommonDivisor(stride, size) !== 1) stride = (stride % size) + 1;
+  return { size, offset: Math.floor(rng() * size), stride, index: 0 };
+}
+
+function greatestCommonDivisor(left: number, right: number): number {
+  return right === 0 ? left : greatestCommonDivisor(right, left % right);
+}

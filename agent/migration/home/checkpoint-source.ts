@@ -1,0 +1,174 @@
+// A unit that is taken from its last save, for the node on which it ran has died: this node, its home, has that on
+// disk and sends it as a source sends what it has dumped.
+import type { DumpReply__Output, PrepareReply__Output, TreeDescription__Output } from '../../../proto';
+import { legacyRefusal, refusal, RefusalError } from '../../../proto/errors';
+import type { MigrationPlan } from '../protocol/home-record';
+import { describeDamage, findDamaged } from '../../platform/criu/checksums';
+import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
+import { roundDirectory, roundsIn } from '../../platform/criu/pre-dump-rounds';
+import { unwrapReply } from '../../cluster/rpc/peer-client';
+import type { CheckpointRecord, StreamPosition } from '../../platform/daemon/record-store';
+import { reportedUserName } from '../../platform/linux/user-names';
+import { FRAME } from '../../platform/native/frames';
+import { pagesId } from '../../platform/native/native-link';
+import type { PagesLink } from '../../platform/native/pages-link';
+import type { ProgramSavepoint } from '../sandbox/file-servers';
+import type { AgentContext } from '../../context';
+import { connectSender } from '../common/data-link';
+import { sendRound } from '../common/round-transfer';
+import { readManifest } from '../common/tree-manifest';
+import { truncateAppendedFiles } from './appended-files';
+import type { MigrationSource } from './migration-source';
+import { recreateOpenFiles } from './open-file-backups';
+
+const IMAGES_TIMEOUT_MS = 300_000;
+
+type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
+
+export class CheckpointSource implements MigrationSource {
+  readonly node: number;
+  readonly streams: readonly StreamPosition[];
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly plan: MigrationPlan,
+    private readonly checkpoint: CheckpointRecord,
+  ) {
+    this.node = agent.peers.self.id;
+    this.streams = checkpoint.streams;
+  }
+
+  async describe(): Promise<TreeDescription__Output> {
+    const { remoteTrees, peers } = this.agent;
+    const { directory } = this.checkpoint;
+    const description = this.readDescription();
+    const damaged = await findDamaged(directory);
+    if (damaged !== undefined)
+      throw new RefusalError(legacyRefusal('failed', describeDamage(directory, damaged)));
+    const tree = remoteTrees.get(this.plan.before.pid);
+    if (tree?.isJoined === true)
+      throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));
+    tree?.suspend(); // it may be back from now on, and the program must not run there
+    await this.fenceAndRollBackFiles(); // first: a host that is back would get the server of its files that it had
+    const processes = description.processes.map((process) => ({
+      ...process,
+      userName: reportedUserName(process.uid),
+    }));
+    return { ...description, tree: this.plan.before, processes };
+  }
+
+  private readDescription(): TreeDescription__Output {
+    const { directory } = this.checkpoint;
+    try {
+      return readManifest(directory).description;
+    } catch {
+      throw new RefusalError(refusal('checkpoint-missing', { path: directory }));
+    }
+  }
+
+  expectDump(): void {
+    // it lies there
+  }
+
+  async dump(target: number, { data }: PrepareReply__Output): Promise<DumpReply__Output> {
+    if (data === null) throw new RefusalError(refusal('no-image-endpoint'));
+    const { after, before } = this.plan;
+    const { directory } = this.checkpoint;
+    const description = this.readDescription();
+    const { fileServer } = this.agent.remoteTrees.get(before.pid)?.record ?? {};
+    for (const warning of fileServer === undefined ? await truncateAppendedFiles(this.agent, directory) : [])
+      this.agent.journal.add('note', `${after.pid}: ${warning}`, before);
+    await recreateOpenFiles(this.agent, directory, description.user);
+    const images = await makeDecompressedCopy(directory);
+    try {
+      await this.sendImages(images, target, data);
+    } finally {
+      await removeCopy(images);
+    }
+    const { processes, channels, ppid, limits } = description;
+    const modeReason = `from what was saved as version ${this.checkpoint.version}`;
+    return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
+  }
+
+  // First what they build on.
+  private async sendImages(images: string, target: number, data: DataEndpoint): Promise<void> {
+    const { after } = this.plan;
+    for (const round of roundsIn(images)) {
+      const from = roundDirectory(images, round);
+      const refusal = await sendRound(this.agent.peers, target, after, from, round);
+      if (refusal !== undefined) throw new RefusalError(refusal);
+    }
+    const pages = await connectSender(this.agent, { id: pagesId(after), target, ...data });
+    try {
+      pages.send(FRAME.images, [`directory=${images}`, 'phase=end']);
+      const arrived = this.agent.peers.call(target, 'FinishTransfer', after, IMAGES_TIMEOUT_MS);
+      unwrapReply(await Promise.race([arrived, rejectOnTransferFailure(pages)]));
+    } finally {
+      pages.end();
+    }
+  }
+
+  // What is left on the host that was given up changes no file here any more. Where others of this home are still heard
+  // from there, it was that host that said that the unit is gone.
+  private async fenceAndRollBackFiles(): Promise<void> {
+    const { remoteTrees, fileServers, journal } = this.agent;
+    const { before } = this.plan;
+    const serverNumber = remoteTrees.get(before.pid)?.record.fileServer;
+    const trees = remoteTrees.all().filter(({ record }) => record.fileServer === serverNumber);
+    const isAbandoned = serverNumber !== undefined && !trees.some((tree) => tree.isJoined);
+    if (isAbandoned) remoteTrees.abandonNode(trees);
+    const savepointsToRestore = trees.flatMap(
+      ({ record }) => findSavepoint(record.pid, record.checkpoint, serverNumber) ?? [],
+    );
+    const notRolledBackHere = isAbandoned
+      ? await fileServers.fenceAndRollBack(serverNumber, savepointsToRestore, before.pid)
+      : 0;
+    const notRolledBack =
+      notRolledBackHere + (await this.rollBackOnOtherServers(isAbandoned ? serverNumber : undefined));
+    const reason = 'others have changed them as well, there were too many, or it ran at home meanwhile';
+    if (notRolledBack > 0)
+      journal.add(
+        'note',
+        `${before.pid}: some of its changes to files since it was saved are not undone: ${reason}`,
+        before,
+      );
+  }
+
+  // What it has done by way of other servers since it was saved, the last one first. Resolves with how much is left.
+  private async rollBackOnOtherServers(fencedServer: number | undefined): Promise<number> {
+    const { savepoints } = this.checkpoint;
+    const servers = savepoints.map(({ server }) => server);
+    let notRolledBack = 0;
+    for (const server of new Set([...servers].reverse())) {
+      const savepoint = findSavepoint(this.plan.before.pid, this.checkpoint, server);
+      if (server === fencedServer || savepoint === undefined) continue;
+      const next = savepoints[servers.lastIndexOf(server) + 1];
+      notRolledBack += await this.agent.fileServers.rollBack(server, savepoint, next?.savepoint); // marks are times
+    }
+    return notRolledBack;
+  }
+
+  // The next attempt finds it as it is, and is only made for a unit whose host is looked after.
+  thaw(): Promise<void> {
+    this.agent.remoteTrees.get(this.plan.before.pid)?.resume();
+    return Promise.resolve();
+  }
+
+  discard(): Promise<void> {
+    return Promise.resolve(); // a host that comes back asks this home, and ends what it has of it
+  }
+}
+
+// Since when a program has had its files from this server, as far as that was after its save.
+function findSavepoint(
+  pid: number,
+  checkpoint: CheckpointRecord | undefined,
+  server?: number,
+): ProgramSavepoint | undefined {
+  const since = checkpoint?.savepoints.find((item) => item.server === server);
+  return since && { pid, savepoint: since.savepoint };
+}
+
+function rejectOnTransferFailure(pages: PagesLink): Promise<never> {
+  return new Promise((_, reject) => pages.onFailure((message) => reject(new Error(message))));
+}

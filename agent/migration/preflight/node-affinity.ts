@@ -1,0 +1,31 @@
+// Why a unit may not run on a node, by the node sets that its user gave it or one of its members.
+import type { Refusal, TreeDescription__Output } from '../../../proto';
+import { decodeSets } from '../../../proto/capability-cgroup';
+import { ANYWHERE, mayRunOn, formatNodeSets } from '../../../proto/node-sets';
+import { refusal } from '../../../proto/errors';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+
+type DescribedTree = Pick<TreeDescription__Output, 'processes'>;
+type NodeNameLookup = (node: number) => string;
+
+/** Undefined: it may. What the user did not want is not done by hand either. */
+export function checkAffinity(
+  { processes }: DescribedTree,
+  node: Pick<ClusterNode, 'id' | 'name'>,
+  nodeName: NodeNameLookup,
+): Refusal | undefined {
+  for (const [index, { pid, comm, capabilities }] of processes.entries()) {
+    const sets = decodeSets(capabilities)?.nodes ?? ANYWHERE;
+    if (mayRunOn(sets, node.id)) continue;
+    const undo =
+      sets.deny?.includes(node.id) === true ? `krgadm deny ${pid} none` : `krgadm allow ${pid} all`;
+    const subject = index === 0 ? `process ${pid}` : `child ${pid} (${comm})`;
+    return refusal('node-not-allowed', {
+      subject,
+      node: node.name,
+      sets: formatNodeSets(sets, nodeName) ?? '',
+      undo,
+    });
+  }
+  return undefined;
+}

@@ -1,0 +1,93 @@
+// The terminals a unit has to itself, and whose controlling terminals they are: the shim of a target must
+// know before CRIU makes the first process (krg-ctty.so). Pure.
+import type { Terminals } from '../../../proto';
+import { refusal, type Refusal } from '../../../proto/errors';
+import type { ChannelPlan, ProcessFd } from '../../platform/native/channel';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { terminalIndex } from '../../platform/linux/terminal';
+
+const CHANNEL_TERMINAL_INDEX = -1;
+const MAX_PTY_INDEX_GAP = 31; // CRIU looks no further for the one it wants
+
+/**
+ * What a unit has of terminals that CRIU alone would not bring back as they were; null when that is nothing.
+ */
+export function describeTerminals(
+  processes: readonly NodeProcess[],
+  descriptors: readonly ProcessFd[],
+  channels: readonly ChannelPlan[],
+): Terminals | null {
+  const masters = findPtyMasters(descriptors);
+  const sessionLeaders = processes.flatMap((process) => leaderOf(process, masters, channels));
+  if (masters.size === 0 && sessionLeaders.length === 0) return null;
+  const leaderOuterPids = new Set(
+    processes
+      .filter(({ pid }) => sessionLeaders.some((leader) => leader.pid === pid))
+      .map(({ outerPid }) => outerPid),
+  );
+  const detached = processes
+    .filter(
+      ({ outerPid, stat }) =>
+        leaderOuterPids.has(stat.session) && !leaderOuterPids.has(outerPid) && stat.ttyNr === 0,
+    )
+    .map(({ pid }) => pid);
+  return {
+    internal: [...masters].sort(([a], [b]) => a - b).map(([index, path]) => ({ index, path })),
+    masterHolders: holdersOf(descriptors),
+    sessionLeaders,
+    detached,
+  };
+}
+
+function findPtyMasters(descriptors: readonly ProcessFd[]): Map<number, string> {
+  return new Map(descriptors.filter(({ fd }) => fd.ttyIndex >= 0).map(({ fd }) => [fd.ttyIndex, fd.link]));
+}
+
+function holdersOf(descriptors: readonly ProcessFd[]): { pid: number; index: number }[] {
+  const all = new Map(
+    descriptors
+      .filter(({ fd }) => fd.ttyIndex >= 0)
+      .map(({ pid, fd }) => [`${pid} ${fd.ttyIndex}`, { pid, index: fd.ttyIndex }]),
+  );
+  return [...all.values()].sort((a, b) => a.index - b.index || a.pid - b.pid);
+}
+
+function leaderOf(
+  { pid, outerPid, stat }: NodeProcess,
+  masters: ReadonlyMap<number, string>,
+  channels: readonly ChannelPlan[],
+): { pid: number; index: number }[] {
+  const index = terminalIndex(stat.ttyNr);
+  if (stat.session !== outerPid || index < 0) return [];
+  if (masters.has(index)) return [{ pid, index }];
+  const isChannel = channels.some(
+    ({ kind, key }) => kind === 'tty' && key.startsWith(`tty[${stat.ttyNr.toString(16)}:`),
+  );
+  return isChannel ? [{ pid, index: CHANNEL_TERMINAL_INDEX }] : [];
+}
+
+/** Why a unit with these terminals of its own cannot move; undefined when it can. */
+export function terminalsReason(
+  descriptors: readonly ProcessFd[],
+  processes: readonly NodeProcess[],
+): Refusal | undefined {
+  const holders = holdersOf(descriptors);
+  // CRIU would have the leader open the master, as the first of those that have to do with it
+  for (const { pid, outerPid, stat } of processes) {
+    const index = stat.session === outerPid ? terminalIndex(stat.ttyNr) : -1;
+    const [first] = holders.filter((holder) => holder.index === index);
+    if (index >= 0 && first !== undefined && pid < first.pid)
+      return refusal('pty-master-in-later-process', { pid, index, holder: first.pid });
+  }
+  for (const { pid, index } of holders) {
+    const distant = holders.find((other) => other.pid === pid && other.index - index > MAX_PTY_INDEX_GAP);
+    if (distant !== undefined)
+      return refusal('pty-numbers-too-far-apart', {
+        pid,
+        index,
+        otherIndex: distant.index,
+        limit: MAX_PTY_INDEX_GAP,
+      });
+  }
+  return undefined;
+}

@@ -1,0 +1,31 @@
+// Removed files travel in the images and are made anew as their user's, who must have been able to read them.
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import { mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
+import type { ProcMap } from '../../platform/linux/proc/proc';
+import type { ProcessFd } from '../../platform/native/channel';
+import type { UserFiles } from '../../platform/native/user-files';
+import type { Refusal } from '../../../proto/errors';
+
+const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
+
+/**
+ * Why a unit of this user (null: root) stays with what it has open and mapped; undefined when it need not. Rejects
+ * when a file system does not answer.
+ */
+export async function unreadableUnlinkedFileReason(
+  files: Pick<UserFiles, 'follow'>,
+  user: FileUser | null,
+  descriptors: readonly ProcessFd[],
+  maps: readonly ProcMap[],
+): Promise<Refusal | undefined> {
+  if (user === null) return undefined;
+  const all = [...descriptors.map(({ fd: { link, procPath } }) => ({ path: link, procPath })), ...maps];
+  const unlinked = [
+    ...new Map(
+      all.filter(({ path }) => UNLINKED_PATTERN.test(path)).map(({ path, procPath }) => [procPath, path]),
+    ),
+  ];
+  const found = await files.follow(unlinked.map(([at]) => at));
+  const index = found.findIndex((file) => file !== undefined && !mayOwnGhost(user, file));
+  return index < 0 ? undefined : unreadableReason((unlinked[index]?.[1] ?? '').replace(/ \(deleted\)$/, ''));
+}

@@ -1,0 +1,86 @@
+// Frozen units about which the home has said nothing: asks it, and does what it says. Those of an earlier agent
+// are among them.
+import { isBeingDumped } from '../../platform/criu/warm-workers';
+import { decideFrozen } from '../protocol/in-doubt';
+import type { HomeAnswer } from '../protocol/types';
+import { homeNode } from '../../../proto';
+import type { AgentContext } from '../../context';
+import type { SourceOutcome } from '../source/source-outcome';
+import type { PostcopyServer } from '../source/postcopy-server';
+import { queryLocation } from '../common/query-location';
+import { markInDoubt, type FrozenTree, type FrozenTrees } from '../source/frozen-trees';
+import { killUnreachablePages } from './leftovers';
+import { PagesLink } from '../../platform/native/pages-link';
+import { needsSenderRestart, restartSender } from '../source/send-images';
+
+const RPC_TIMEOUT_MS = 2000;
+const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU that dumps it has ended';
+const SENDER_RESTART_DELAY_MS = 10_000; // longer than it takes to start krg-pages
+
+export class InDoubtResolver {
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly frozen: FrozenTrees,
+    private readonly sourceOutcome: SourceOutcome,
+    private readonly postcopyServer: PostcopyServer,
+  ) {}
+
+  /**
+   * At the agent's start, after bodies were adopted and before anybody is served. What was left frozen is
+   * settled from the first `check` on.
+   */
+  async adopt(): Promise<void> {
+    for (const tree of this.frozen.all()) {
+      const { pid, generation, data } = tree.record;
+      if (this.postcopyServer.get(pid)?.generation === generation) continue; // it has the connection
+      tree.pages = await PagesLink.find(this.agent, 'serve', data.id);
+      if (tree.pages === undefined) killUnreachablePages(this.agent, data.id);
+    }
+  }
+
+  /** One look at everything undecided; called periodically. A unit that takes long holds up no other. */
+  check(nowMs: number): void {
+    for (const tree of this.frozen.all()) {
+      if (tree.phase !== 'undecided' || tree.nextQueryMs > nowMs) continue;
+      this.resolve(tree).catch((error: unknown) =>
+        this.agent.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot settle a frozen unit'),
+      );
+    }
+  }
+
+  private async resolve(tree: FrozenTree): Promise<void> {
+    markInDoubt(tree);
+    const { pid, generation, isOriginal } = tree.record;
+    // A CRIU that outlived its agent freezes the unit once more when it is done.
+    if (isBeingDumped(this.agent.config.paths.run, pid)) return void (tree.problem = DUMP_RUNNING_MESSAGE);
+    if (tree.problem === DUMP_RUNNING_MESSAGE) tree.problem = undefined;
+    if (!isOriginal && this.agent.guests.get(pid)?.record.generation !== generation)
+      return this.frozen.forget(tree); // it was ended as a body
+    const answer = await queryLocation(this.agent, tree.record, RPC_TIMEOUT_MS);
+    if (this.frozen.get(pid) !== tree || tree.phase !== 'undecided') return; // told meanwhile
+    await this.applyAnswer(tree, answer);
+  }
+
+  private async applyAnswer(tree: FrozenTree, answer: HomeAnswer | undefined): Promise<void> {
+    const { peers, journal } = this.agent;
+    const { pid, generation, isOriginal, comm, target } = tree.record;
+    const verdict = decideFrozen({ node: peers.self.id, generation }, answer);
+    if (answer === undefined)
+      tree.problem = `frozen until its home ${peers.name(homeNode(pid) ?? peers.self.id)} says whether its move to ${peers.name(target)} was made`;
+    if (verdict === 'thaw') {
+      journal.add(
+        'note',
+        `${pid} (${comm}) goes on on ${peers.self.name}: its move to ${peers.name(target)} was not made`,
+        tree.record,
+      );
+      this.sourceOutcome.rollBack(tree);
+    } else if (verdict === 'end' && isOriginal) {
+      await this.sourceOutcome.becomeDeputiesAndConnect(pid);
+    } else if (verdict === 'end') {
+      await this.sourceOutcome.discard(pid, generation);
+    } else if (verdict === 'wait' && needsSenderRestart(tree)) {
+      markInDoubt(tree, SENDER_RESTART_DELAY_MS);
+      await restartSender(this.agent, this.frozen, tree);
+    }
+  }
+}

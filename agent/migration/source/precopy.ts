@@ -1,0 +1,284 @@
+// Pre-copy: sends the memory of a unit ahead while it runs, in rounds of krg-precopy or, where the kernel has that for
+// it, of CRIU's pre-dump, each of what was written since the one before it. What goes wrong ends the rounds, not the move.
+import { mkdirSync, rmSync, watch } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { TreeRef } from '../../../proto';
+import { dirtyRate, decideNextRound, type Round } from '../policy/precopy-rounds';
+import type { AgentContext } from '../../context';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { firstError } from '../../platform/criu/criu';
+import {
+  hasReleasedProcesses,
+  preDumpLog,
+  preDumpRequest,
+  readDumpedBytes,
+} from '../../platform/criu/pre-dump';
+import { DIRTY_TRACKING } from '../../platform/criu/features';
+import type { PrecopyHelper } from '../../platform/criu/precopy-helper';
+import { CriuWorker } from '../../platform/criu/worker';
+import { trackMemory } from './track-memory';
+import type { FrozenTree, FrozenTrees } from './frozen-trees';
+import {
+  truncatePages,
+  removeRounds,
+  previousRound,
+  roundDirectory,
+} from '../../platform/criu/pre-dump-rounds';
+import { wouldFailWithEintr } from '../../platform/criu/syscall-restart';
+import { readThreadSyscall } from '../../platform/linux/proc/threads';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { withFreezerLink } from './freezer-link';
+import { estimateMemory } from '../common/choose-mode';
+import { sandboxOf } from '../trees/tree-sandbox';
+import { freezeTree } from './freeze-tree';
+import type { StepTimer } from '../../platform/daemon/step-timer';
+import { imageBytes, sendRound } from '../common/round-transfer';
+
+const ROUND_TIMEOUT_MS = 120_000;
+const MAX_ATTEMPTS = 25;
+const MIN_PRESCAN_BYTES = 32 << 20;
+const RETRY_DELAY_MS = 2; // grows with the tries
+const POLL_INTERVAL_MS = 20; // should the kernel not report the file CRIU opens
+
+/** A unit whose memory goes ahead. */
+export interface PrecopyContext {
+  readonly frozen: FrozenTrees;
+  readonly tree: FrozenTree;
+  readonly root: NodeProcess;
+  /** As it will be on the target. */
+  readonly targetRef: TreeRef;
+  /** For krg-skip.so. */
+  readonly skipFile: string;
+}
+
+/** How the rounds ended. The unit runs; `unit.ahead` says how many rounds its images shall build on. */
+export interface PrecopyOutcome {
+  readonly isWorthwhile: boolean;
+  readonly reason: string;
+}
+
+/**
+ * Runs rounds until what is left is little, or until they turn out to be in vain: then nothing of them stays
+ * here.
+ */
+export async function runPrecopy(
+  agent: AgentContext,
+  context: PrecopyContext,
+  stepTimer: StepTimer,
+): Promise<PrecopyOutcome> {
+  const { tree, root } = context;
+  const outcome = await runRounds(agent, context, stepTimer).catch((error: unknown) => ({
+    rounds: [],
+    isWorthwhile: false,
+    reason: error instanceof Error ? error.message : String(error),
+  }));
+  const rate = dirtyRate(outcome.rounds);
+  if (rate !== undefined) agent.dirtyRates.record(root, rate);
+  tree.precopyRounds = outcome.isWorthwhile ? outcome.rounds.length : 0;
+  if (!outcome.isWorthwhile) {
+    stopPrecopy(tree);
+    removeRounds(tree.directory);
+    stepTimer.end('give up');
+  }
+  return { isWorthwhile: outcome.isWorthwhile, reason: outcome.reason };
+}
+
+/**
+ * For a unit whose memory does not go ahead: what CRIU reads about its mappings is read before it is frozen, where that
+ * takes long. CRIU can do without.
+ */
+export async function prescanMappings(
+  agent: AgentContext,
+  context: PrecopyContext,
+  stepTimer: StepTimer,
+): Promise<void> {
+  const { tree, root, skipFile } = context;
+  const { lazyBytes } = estimateMemory(agent.table.treeOf(root));
+  if (lazyBytes < MIN_PRESCAN_BYTES || sandboxOf(agent, root) !== undefined) return;
+  try {
+    tree.precopyTracker = await trackMemory(agent, root, { directory: tree.directory, skipFile }, false);
+    await tree.precopyTracker.prepareFreeze();
+  } catch {
+    stopPrecopy(tree);
+  }
+  stepTimer.end('look');
+}
+
+/** The unit is frozen: has CRIU spared what krg-precopy has copied. Where that fails CRIU writes all of it. */
+export async function skipCopiedPages(tree: FrozenTree): Promise<void> {
+  try {
+    await tree.precopyTracker?.notifyFrozen({ wipes: false });
+  } catch {
+    stopPrecopy(tree);
+    tree.precopyRounds = 0;
+  }
+}
+
+/** CRIU has written its images: they build on those rounds. */
+export async function linkImagesToRounds({ precopyRounds, precopyTracker }: FrozenTree): Promise<void> {
+  if (precopyRounds > 0) await precopyTracker?.linkToRounds();
+}
+
+/** Nothing of krg-precopy's is needed any more. */
+export function stopPrecopy(tree: FrozenTree | undefined): void {
+  if (tree?.precopyTracker === undefined) return;
+  tree.precopyTracker.stop();
+  tree.precopyTracker = undefined;
+}
+
+async function runRounds(
+  agent: AgentContext,
+  context: PrecopyContext,
+  stepTimer: StepTimer,
+): Promise<PrecopyOutcome & { rounds: readonly Round[] }> {
+  const { tree, root, skipFile } = context;
+  const startMs = performance.now();
+  const rounds: Round[] = [];
+  if (!agent.criuFeatures.has(DIRTY_TRACKING))
+    tree.precopyTracker = await trackMemory(agent, root, { directory: tree.directory, skipFile });
+  let releasedAtMs = startMs;
+  for (;;) {
+    const input = {
+      bandwidthBytesPerS: agent.bandwidth.estimateFor(context.tree.record.target),
+      copyWithinMs: agent.config.move.copy_within_ms,
+      elapsedMs: performance.now() - startMs,
+    };
+    const next = decideNextRound(rounds, input);
+    if (next.kind !== 'round') {
+      await tree.precopyTracker?.prepareFreeze();
+      return { rounds, isWorthwhile: next.kind === 'final', reason: next.reason };
+    }
+    const result = await (tree.precopyTracker === undefined
+      ? runPreDumpRound(agent, context, rounds.length + 1)
+      : runTrackedRound(agent, context, tree.precopyTracker, rounds.length + 1));
+    rounds.push({ bytes: result.bytes, intervalMs: result.releasedAtMs - releasedAtMs });
+    releasedAtMs = result.releasedAtMs;
+    stepTimer.end(`round ${rounds.length}`);
+    await agent.failpoints.trigger('source-round');
+  }
+}
+
+// Nothing of the unit stands still for it.
+async function runTrackedRound(
+  agent: AgentContext,
+  context: PrecopyContext,
+  memory: PrecopyHelper,
+  round: number,
+): Promise<{ bytes: number; releasedAtMs: number }> {
+  const releasedAtMs = performance.now();
+  const bytes = await memory.copyRound();
+  await transferRound(agent, context, round, roundDirectory(context.tree.directory, round));
+  return { bytes, releasedAtMs };
+}
+
+async function runPreDumpRound(
+  agent: AgentContext,
+  context: PrecopyContext,
+  round: number,
+): Promise<{ bytes: number; releasedAtMs: number }> {
+  const { tree } = context;
+  const directory = roundDirectory(tree.directory, round);
+  rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { mode: 0o700 });
+  const worker = startWorker(agent, context.root.kind === 'guest'); // before the unit is frozen
+  let releasedAtMs: number;
+  try {
+    await freezeOutsideTimedWait(agent, context);
+    releasedAtMs = await preDump(context, worker, round, directory);
+  } catch (error) {
+    worker.stop();
+    throw error;
+  } finally {
+    Cgroups.thaw(tree.freezeCgroup);
+  }
+  const bytes = readDumpedBytes(directory);
+  if (bytes === undefined) throw new Error('CRIU left no figures of the round');
+  await transferRound(agent, context, round, directory);
+  return { bytes, releasedAtMs };
+}
+
+// CRIU works in the main thread of each process, whose wait with a time limit ends with EINTR when it leaves.
+// So the unit is frozen again until no main thread is in such a wait, which stays so while it is frozen.
+async function freezeOutsideTimedWait(
+  agent: AgentContext,
+  { frozen, tree, root }: PrecopyContext,
+): Promise<void> {
+  for (let attempts = 1; attempts <= MAX_ATTEMPTS; attempts++) {
+    await freezeTree(agent, frozen, tree, root);
+    if (
+      !agent.table
+        .treeOf(root)
+        .some(({ outerPid }) => wouldFailWithEintr(readThreadSyscall(outerPid, outerPid)))
+    )
+      return;
+    Cgroups.thaw(tree.freezeCgroup);
+    await pause(RETRY_DELAY_MS * attempts);
+  }
+  throw new Error('its main thread is always in a wait with a time limit, which a round would end early');
+}
+
+// Resolves when CRIU has everything in its images. The unit is thawed as soon as CRIU has let go of it, which
+// is when its pages begin to be read.
+async function preDump(
+  { frozen, tree, root }: PrecopyContext,
+  worker: CriuWorker,
+  round: number,
+  directory: string,
+): Promise<number> {
+  const pid = root.kind === 'guest' ? root.pid : root.outerPid;
+  const previous = previousRound(round);
+  let releasedAtMs: number | undefined;
+  const stop = onCriuDetached(directory, () => {
+    releasedAtMs = performance.now();
+    Cgroups.thaw(tree.freezeCgroup);
+  });
+  const status = await withFreezerLink(frozen, tree, (freezeCgroup) =>
+    worker.request(preDumpRequest({ pid, directory, freezeCgroup, previous }), ROUND_TIMEOUT_MS),
+  ).finally(stop);
+  if (status !== 0)
+    throw new Error(
+      `CRIU: ${firstError(preDumpLog(directory)) ?? `criu pre-dump ended with status ${status ?? 'unknown'}`}`,
+    );
+  return releasedAtMs ?? performance.now();
+}
+
+function startWorker(
+  { nativeDirectory, guestNamespace, failpoints, config }: AgentContext,
+  inGuest: boolean,
+): CriuWorker {
+  return new CriuWorker({
+    nativeDirectory,
+    commandPrefix: inGuest ? guestNamespace.commandPrefix : [],
+    command: failpoints.command('criu-predump', config.criu.command),
+  });
+}
+
+// Calls `act` once, as soon as CRIU has let go; never after the function that is returned was called.
+function onCriuDetached(directory: string, callback: () => void): () => void {
+  const stop = (): void => {
+    watcher.close();
+    clearInterval(timer);
+  };
+  const check = (): void => {
+    if (!hasReleasedProcesses(directory)) return;
+    stop();
+    callback();
+  };
+  const watcher = watch(directory, check).on('error', () => undefined); // the timer looks as well
+  const timer = setInterval(check, POLL_INTERVAL_MS);
+  return stop;
+}
+
+async function transferRound(
+  agent: AgentContext,
+  { tree, targetRef }: PrecopyContext,
+  round: number,
+  directory: string,
+): Promise<void> {
+  const { target } = tree.record;
+  const startMs = performance.now();
+  const refusal = await sendRound(agent.peers, target, targetRef, directory, round);
+  if (refusal !== undefined) throw new Error(refusal.message);
+  agent.bandwidth.record(target, imageBytes(directory), performance.now() - startMs);
+  truncatePages(directory);
+}

@@ -1,0 +1,64 @@
+// Connections and ports of a frozen unit that has them wherever it goes: its home keeps the sockets, and is told who has
+// them next.
+import { homeNode, type TreeRef } from '../../../proto';
+import { refusal, RefusalError, withContext } from '../../../proto/errors';
+import { refusalOfResult } from '../../cluster/rpc/peer-client';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import type { TreeFacts } from '../preflight/tree-facts';
+import type { AgentContext } from '../../context';
+import { formatSocketArg } from '../common/socket-argument';
+
+const HANDOVER_TIMEOUT_MS = 12_000;
+
+/**
+ * Cuts a frozen unit's connections to the system's log, which CRIU cannot carry. Whoever writes there connects again when
+ * he is told that he is not connected: logs are started anew.
+ */
+export async function disconnectSyslog(
+  { files }: Pick<AgentContext, 'files'>,
+  { processes, syslogSockets }: Pick<TreeFacts, 'processes' | 'syslogSockets'>,
+): Promise<void> {
+  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const args = syslogSockets.map(({ pid, fd }) => `${outerPids.get(pid)}:${fd.fd}`);
+  if (args.length > 0) await files.run(['disconnect', ...args]);
+}
+
+/** Resolves when they can be had at the target. Rejects with why not. */
+export async function handOverSockets(
+  agent: AgentContext,
+  root: NodeProcess,
+  facts: TreeFacts,
+  tree: TreeRef,
+): Promise<void> {
+  const { processes } = facts;
+  const sockets = facts.sockets.filter(({ state }) => state !== 'ping');
+  if (sockets.length === 0) return;
+  const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
+  const argsFor = (isOwn: boolean): string[] =>
+    sockets
+      .filter((socket) => socket.isDirect === isOwn)
+      .map((socket) => formatSocketArg(outerPids.get(socket.pid), socket));
+  const directSockets = argsFor(true);
+  const proxiedSockets = argsFor(false);
+  const sandbox = agent.guests.get(root.pid)?.record.sandbox;
+  const handOver = async (): Promise<void> => {
+    if (directSockets.length > 0) await agent.homeSockets.takeFromLocal(root.pid, directSockets);
+    if (sandbox !== undefined && proxiedSockets.length > 0)
+      await agent.sandboxes.detachSockets(sandbox, root.pid, proxiedSockets);
+  };
+  await handOver().catch((error: unknown) => {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new RefusalError(
+      withContext(
+        `${root.pid} (${root.stat.comm}) cannot migrate`,
+        refusal('socket-transfer-failed', { error: reason }),
+      ),
+    );
+  });
+  if (proxiedSockets.length === 0) return;
+  const home = homeNode(root.pid) ?? 0;
+  const rejection = refusalOfResult(
+    await agent.peers.call(home, 'TransferSockets', tree, HANDOVER_TIMEOUT_MS),
+  );
+  if (rejection !== undefined) throw new RefusalError(rejection);
+}

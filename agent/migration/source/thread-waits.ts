@@ -1,0 +1,184 @@
+// The waits in which a move finds the threads of a unit: noted while it is frozen, put back into CRIU's
+// images after the dump.
+import { join } from 'node:path';
+import { execFileSync } from '../../platform/linux/child-process';
+import { rewriteRegisters } from '../../platform/criu/image-registers';
+import { coreOf, interruptionOf, type ThreadImage } from '../../platform/criu/image-signals';
+import {
+  registersToResumeSyscall,
+  syscallToReissue,
+  type FrozenThread,
+} from '../../platform/criu/syscall-restart';
+import { listTasks } from '../../platform/linux/proc/proc';
+import {
+  readThreadSyscall,
+  readSignals,
+  readThreadTimes,
+  type ThreadSyscall,
+} from '../../platform/linux/proc/threads';
+import type { SleepTimes } from '../../platform/linux/sleep-times';
+import type { UserFiles } from '../../platform/native/user-files';
+
+const NANOSLEEP = 35;
+const CLOCK_NANOSLEEP = 230;
+const RESUME_WAITS_TIMEOUT_MS = 3000;
+const MAX_THREADS_CHECKED = 64;
+
+/** A thread of a frozen process `hostPid`, and the call it was in. */
+export interface ThreadWait extends FrozenThread {
+  readonly outerPid: number;
+  readonly tid: number;
+  readonly call: ThreadSyscall | undefined;
+  /** The signals it blocks, signal 1 lowest. */
+  readonly blocked: bigint;
+}
+
+/**
+ * Before frozen processes go on for a moment: remembers which calls their threads go on with, which the kernel does
+ * not tell afterwards.
+ */
+export function recordInterruptedWaits(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
+  const nowMs = performance.now();
+  for (const outerPid of outerPids)
+    for (const tid of listTasks(outerPid)) {
+      const { call, restartedSyscall, asleepMs } = readWait(sleepTimes, outerPid, tid, nowMs);
+      if (call === undefined) continue;
+      const number = restartedSyscall ?? call.number;
+      sleepTimes.recordInterrupted(tid, { call: { ...call, number }, startMs: nowMs - asleepMs });
+    }
+}
+
+/**
+ * A thread of a running process that can be interrupted for a moment: one that is in no call, or else the first, whose
+ * wait is remembered as above. `asleepMs`: how long it has waited.
+ */
+export function pickThreadToInterrupt(
+  sleepTimes: SleepTimes,
+  outerPid: number,
+): { readonly tid: number; readonly asleepMs: number } {
+  const tids = listTasks(outerPid).slice(0, MAX_THREADS_CHECKED);
+  const running = tids.find((tid) => readThreadSyscall(outerPid, tid, 1) === undefined);
+  if (running !== undefined) return { tid: running, asleepMs: 0 };
+  const [tid = outerPid] = tids;
+  const nowMs = performance.now();
+  const call = readThreadSyscall(outerPid, tid, 1);
+  if (call === undefined) return { tid, asleepMs: 0 };
+  const earlier = sleepTimes.interruptedCall(tid, call);
+  const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1; // as if it had been frozen
+  const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
+  sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });
+  return { tid, asleepMs: nowMs - startMs };
+}
+
+function readWait(
+  sleepTimes: SleepTimes,
+  outerPid: number,
+  tid: number,
+  nowMs: number,
+): Pick<ThreadWait, 'call' | 'restartedSyscall' | 'asleepMs'> {
+  const call = readThreadSyscall(outerPid, tid);
+  const earlier = call === undefined ? undefined : sleepTimes.interruptedCall(tid, call);
+  if (earlier !== undefined)
+    return { call, restartedSyscall: earlier.call.number, asleepMs: nowMs - earlier.startMs };
+  const runs = readThreadTimes(outerPid, tid)?.runs ?? 0;
+  return { call, restartedSyscall: undefined, asleepMs: sleepTimes.asleepMs(tid, runs, nowMs) };
+}
+
+/**
+ * The threads of frozen processes, by the number CRIU knows each by: the one in the unit's own PID namespace.
+ * Rejects when their memory is that of a file system that does not answer.
+ */
+export async function readWaits(
+  {
+    files,
+    sleepTimes,
+  }: { readonly files: Pick<UserFiles, 'readTimespecs'>; readonly sleepTimes: SleepTimes },
+  outerPids: readonly number[],
+): Promise<Map<number, ThreadWait>> {
+  const nowMs = performance.now();
+  const waits = new Map<number, ThreadWait>();
+  for (const outerPid of outerPids) {
+    for (const tid of listTasks(outerPid)) {
+      const signals = readSignals(outerPid, tid);
+      if (signals === undefined) continue;
+      const wait = readWait(sleepTimes, outerPid, tid, nowMs);
+      waits.set(signals.innerTid, {
+        ...wait,
+        outerPid,
+        tid,
+        ip: wait.call?.args.at(-1),
+        blocked: signals.blocked,
+        sleepMs: undefined,
+      });
+    }
+  }
+  const sleeping = [...waits].flatMap(([innerTid, thread]) => {
+    const address = timespecAddress(thread);
+    return address === undefined ? [] : [{ innerTid, thread, outerPid: thread.outerPid, address }];
+  });
+  const times = await files.readTimespecs(sleeping);
+  for (const [index, { innerTid, thread }] of sleeping.entries())
+    waits.set(innerTid, { ...thread, sleepMs: times[index] });
+  return waits;
+}
+
+function timespecAddress({ call, restartedSyscall = call?.number }: ThreadWait): bigint | undefined {
+  if (restartedSyscall === NANOSLEEP) return call?.args[0];
+  return restartedSyscall === CLOCK_NANOSLEEP ? call?.args[2] : undefined;
+}
+
+/**
+ * Makes the threads go on waiting after the restore for what is left of their time, unless a signal that
+ * waits in the images ends that: it may have come when they were frozen already.
+ */
+export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number, ThreadWait>): void {
+  const imageOf = (tid: number, { blocked }: ThreadWait): ThreadImage => ({
+    core: coreOf(directory, tid),
+    blocked,
+  });
+  const leaders = new Map<number, ThreadImage>();
+  for (const [tid, thread] of waits)
+    if (thread.tid === thread.outerPid) leaders.set(thread.outerPid, imageOf(tid, thread));
+  for (const [tid, thread] of waits) {
+    const leader = leaders.get(thread.outerPid);
+    const image = thread.tid === thread.outerPid ? leader : imageOf(tid, thread);
+    if (leader === undefined || image === undefined) continue;
+    const interruption = interruptionOf(image, leader);
+    rewriteRegisters(directory, tid, (registers) =>
+      registersToResumeSyscall(registers, thread, interruption),
+    );
+  }
+}
+
+/** What the threads of a unit waited for when CRIU began with it; `atMs` on performance.now()'s clock. */
+export interface DumpedWaits {
+  readonly threads: ReadonlyMap<number, ThreadWait>;
+  readonly atMs: number;
+}
+
+/**
+ * Before a frozen unit that CRIU has been in goes on here: has its threads wait on, for what is left of their
+ * time. Throws when that cannot be done.
+ */
+export function resumeWaitsLocally(nativeDirectory: string, { threads, atMs }: DumpedWaits): void {
+  const elapsedMs = performance.now() - atMs;
+  const lines = new Map<number, string>();
+  for (const thread of threads.values()) {
+    const { outerPid, tid, call } = thread;
+    const restartedCall =
+      call === undefined
+        ? undefined
+        : syscallToReissue(call, { ...thread, asleepMs: thread.asleepMs + elapsedMs });
+    if (restartedCall !== undefined)
+      lines.set(
+        outerPid,
+        `${lines.get(outerPid) ?? ''}${[tid, call?.number, restartedCall.number, ...restartedCall.args].join(' ')}\n`,
+      );
+  }
+  for (const [outerPid, input] of lines)
+    execFileSync(join(nativeDirectory, 'krg-resume-wait'), [String(outerPid)], {
+      input,
+      timeout: RESUME_WAITS_TIMEOUT_MS,
+      stdio: ['pipe', 'ignore', 'pipe'],
+    });
+}

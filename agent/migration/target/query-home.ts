@@ -1,0 +1,26 @@
+// The question of a target to the home of a unit of whose move it hears nothing.
+import { decidePaused, type PausedVerdict } from '../protocol/in-doubt';
+import type { AgentContext } from '../../context';
+import { awakeMs } from '../../platform/daemon/awake-clock';
+import { queryLocation } from '../common/query-location';
+import { toPendingRef, type IncomingTree } from './incoming-tree';
+
+const RPC_TIMEOUT_MS = 2000;
+
+/** Asks once, and notes in the unit since when nobody answers. */
+export async function queryHomeForVerdict(
+  agent: AgentContext,
+  incomingTree: IncomingTree,
+): Promise<PausedVerdict> {
+  const { generation } = incomingTree;
+  const { peers, config } = agent;
+  const answer = await queryLocation(agent, incomingTree, RPC_TIMEOUT_MS);
+  incomingTree.silentSinceMs = answer === undefined ? (incomingTree.silentSinceMs ?? awakeMs()) : undefined;
+  const silentMs = awakeMs() - (incomingTree.silentSinceMs ?? awakeMs());
+  return decidePaused(
+    { node: peers.self.id, generation, isPaused: toPendingRef(incomingTree).isPaused },
+    answer,
+    silentMs,
+    1000 * config.limits.home_lost_s,
+  );
+}

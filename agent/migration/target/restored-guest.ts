@@ -1,0 +1,77 @@
+// A restored, held body as seen from outside: PIDs of its members on this node, their cgroups, channels and
+// files.
+import type { TreeDescription__Output } from '../../../proto';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { channelKey } from '../preflight/plan-descriptors';
+import { type ChannelKind } from '../../platform/native/channel';
+import { readStatus, type ProcFd } from '../../platform/linux/proc/proc';
+import type { ChannelRecord } from '../../platform/daemon/record-store';
+import type { UserFiles } from '../../platform/native/user-files';
+import type { AgentContext } from '../../context';
+
+interface RestoredTree {
+  readonly pid: number;
+  readonly generation: number;
+  readonly description: TreeDescription__Output;
+}
+
+function guestCgroup(tree: RestoredTree): string {
+  return `bodies/${tree.pid}.${tree.generation}`;
+}
+
+/** Outer PID of every member, by cluster PID, from the cgroup CRIU restored into. */
+export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map<number, number> {
+  const found = new Map<number, number>();
+  for (const name of cgroups.childNames(guestCgroup(tree))) {
+    for (const outerPid of Cgroups.pidsIn(cgroups.path(`${guestCgroup(tree)}/${name}`))) {
+      found.set(readStatus(outerPid)?.nsPids[1] ?? 0, outerPid);
+    }
+  }
+  return found;
+}
+
+/** CRIU puts all members into the root's capability cgroup; those with sets of their own go into theirs. */
+export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): void {
+  const outerPids = readRestoredOuterPids(cgroups, tree);
+  const rootName = tree.description.processes[0]?.capabilities ?? '';
+  for (const process of tree.description.processes) {
+    const outerPid = outerPids.get(process.pid);
+    if (outerPid === undefined || process.capabilities === rootName) continue;
+    Cgroups.add(cgroups.make(`${guestCgroup(tree)}/${process.capabilities || 'none'}`), outerPid);
+  }
+}
+
+/** The channels with the names their ends have now: the shim made new pipes and terminals. */
+export async function channelsAfterRestore(
+  { cgroups, files }: Pick<AgentContext, 'cgroups' | 'files'>,
+  tree: RestoredTree,
+): Promise<ChannelRecord[]> {
+  const { channels } = tree.description;
+  if (channels.length === 0) return [];
+  const outerPids = readRestoredOuterPids(cgroups, tree);
+  const descriptors = await readDescriptors(files, [...outerPids.values()]);
+  return channels.map((channel) => {
+    const { id, kind, direction, fd, pid, path, shared } = channel;
+    const descriptor = descriptors.get(outerPids.get(pid) ?? 0)?.find((candidate) => candidate.fd === fd);
+    return {
+      id,
+      kind,
+      direction,
+      fd,
+      pid,
+      path,
+      shared,
+      key: descriptor === undefined ? '' : channelKey(kind as ChannelKind, descriptor),
+    };
+  });
+}
+
+// What cannot be looked at here could not have been restored.
+async function readDescriptors(
+  files: UserFiles,
+  outerPids: readonly number[],
+): Promise<Map<number, readonly ProcFd[]>> {
+  const found = await files.descriptors(outerPids);
+  if ('reason' in found) throw new Error(found.reason.message);
+  return new Map(outerPids.map((outerPid, index) => [outerPid, found.open[index] ?? []]));
+}

@@ -1,0 +1,340 @@
+// All tasks whose home is this node, by the PID of their krgrun: hands them over to it, shows them and moves
+// them.
+import { basename } from 'node:path';
+import { randomBytes } from 'node:crypto';
+import { loadPackageDefinition, type ServerDuplexStream } from '@grpc/grpc-js';
+import {
+  alias,
+  localRange,
+  ok,
+  packageDefinition,
+  legacyRefuse,
+  type MigrateReply,
+  type Process,
+  type Refusal,
+  type Result,
+  type TaskChunk,
+  type TaskChunk__Output,
+  type TaskPackage,
+  type TaskStart__Output,
+} from '../../../proto';
+import type { PlacedDecision } from '../../../scheduler/state/decisions';
+import type { PlacementSpec } from '../../../scheduler/state/requests';
+import { truncateArguments } from '../../platform/native/proc-memory-reader';
+import type { Caller } from '../../platform/native/peer-credentials';
+import { HomeTask } from './home-task';
+import type { TaskHostContext } from './task-generation';
+import type { ServiceBinding } from '../../cluster/rpc/handlers';
+import type { Journal } from '../../platform/daemon/log';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { readStat, readStatus, readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import { terminalName } from '../../platform/linux/terminal';
+import { failure } from '../../../proto/errors';
+import { reportedUserName } from '../../platform/linux/user-names';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
+import type { TaskMemoryQuota } from './task-memory';
+import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
+import type { ReadCredentials } from './task-credentials';
+
+const KEY_BYTES = 32;
+const UNKNOWN_BYTES = 0; // nobody knows what it will need
+const OVERDUE_THRESHOLD_MS = 1000; // a task has the state ready sooner, or is worth a word
+
+/** A task and its krgrun. */
+interface TaskEntry {
+  readonly task: HomeTask;
+  readonly outerPid: number;
+  readonly uid: number;
+  readonly file: string;
+  readonly args: readonly string[];
+}
+
+/** Where a task begins. */
+interface TaskPlacement {
+  readonly node: ClusterNode;
+  /** The node refuses when it has more runnable tasks; 0: come what may. */
+  readonly limitRunnable: number;
+}
+
+export class HomeTasks {
+  private readonly entries = new Map<number, TaskEntry>();
+
+  /** `place`: where a task is to begin whose user has not said it. */
+  constructor(
+    private readonly hostContext: TaskHostContext,
+    private readonly journal: Journal,
+    private readonly choosePlacement: (spec: PlacementSpec) => Promise<PlacedDecision>,
+    private readonly quota: TaskMemoryQuota,
+    private readonly readCredentials: ReadCredentials,
+  ) {}
+
+  /** Answers a krgrun --task: the very process that has made the connection. */
+  serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, caller: Caller): void {
+    const send = (message: TaskMessage): boolean =>
+      sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
+    const freeBytes = (): number => this.quota.freeBytesFor(caller.uid);
+    let task: HomeTask | undefined;
+    let state: Buffer | undefined;
+    const chunks = new ChunkReader((message) => {
+      if (message.kind === 'state') state = message.data;
+      if (message.kind === 'end') task?.signal(message.signal ?? 'SIGTERM');
+      if (message.kind !== 'launch' || message.start === undefined || task !== undefined) return;
+      const start = this.buildTaskStart(message.start, caller);
+      if (!start.ok)
+        return void send({
+          kind: 'refused',
+          refusalKind: start.error.kind,
+          refusalCode: start.error.code,
+          text: start.error.message,
+        });
+      const persistsState = message.start.key.length > 0; // and has to be sealed with the key of whoever keeps it
+      const bundle = message.data ?? Buffer.alloc(0);
+      task = new HomeTask(this.hostContext, {
+        start: start.value,
+        bundle,
+        send,
+        state,
+        persistsState,
+        freeBytes,
+      });
+      state = undefined;
+      void this.launch(caller, task);
+    }, freeBytes);
+    const holder = {
+      uid: caller.uid,
+      get bufferedBytes() {
+        return chunks.bufferedBytes + (state?.length ?? 0) + (task?.bufferedBytes ?? 0);
+      },
+    };
+    this.quota.add(holder);
+    stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.onDrain());
+    for (const event of ['end', 'cancelled', 'error', 'close'] as const)
+      stream.on(event, () => {
+        this.quota.remove(holder);
+        chunks.close();
+        state = undefined;
+        task?.close(); // nobody waits for it any more
+      });
+    stream.once('end', () => stream.end());
+  }
+
+  // As it is told to nodes, whatever krgrun says of itself.
+  private buildTaskStart(requested: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
+    const pid = this.clusterPid(caller.pid);
+    if (this.entries.has(pid)) return legacyRefuse('busy', `${pid} has a task already`);
+    const credentials = this.readCredentials(caller);
+    const { uid, gid } = this.hostContext.peers.self.owner ?? caller; // as machines know him
+    const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
+    const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';
+    return credentials.ok
+      ? ok({ ...requested, pid, uid, gid, userName, credentials: credentials.value, key })
+      : credentials;
+  }
+
+  private async launch({ pid: outerPid, uid }: Caller, task: HomeTask): Promise<void> {
+    const { start, send } = task.launch;
+    const { pid, args } = start;
+    const file = basename(start.file);
+    this.entries.set(pid, {
+      task,
+      outerPid,
+      uid,
+      file,
+      args: truncateArguments(['krgrun', '--task', start.file, ...args]),
+    });
+    task.on('ended', () => this.entries.delete(pid));
+    task.on('note', (text) => this.journal.add('note', `${pid} (${file}): ${text}`, { pid }));
+    const refusal = await this.placeAndStart(task).catch((error: unknown) =>
+      failure('it cannot begin', error),
+    );
+    if (refusal === undefined) return;
+    send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.message });
+    task.close();
+  }
+
+  private async placeAndStart(task: HomeTask): Promise<Refusal | undefined> {
+    const placement = await this.resolvePlacement(task.launch.start);
+    return placement.ok ? this.startOnNode(task, placement.value) : placement.error;
+  }
+
+  // Where nobody has asked for a node there is always this one.
+  private async startOnNode(
+    task: HomeTask,
+    { node, limitRunnable }: TaskPlacement,
+  ): Promise<Refusal | undefined> {
+    const { self } = this.hostContext.peers;
+    const refusal = await task.start(node.id, limitRunnable);
+    if (refusal === undefined) return undefined;
+    const message = `${node.name} did not take the task: ${refusal.message}`;
+    if (node.id === self.id || limitRunnable === 0) return { ...refusal, message };
+    this.journal.add('note', `${task.launch.start.pid} begins here: ${message}`);
+    return task.start(self.id);
+  }
+
+  private async resolvePlacement({
+    node,
+    placement,
+    pid,
+    uid,
+  }: TaskStart__Output): Promise<Result<TaskPlacement>> {
+    const { peers } = this.hostContext;
+    if (node !== '') {
+      const found = peers.findMember(node);
+      return found.ok
+        ? ok({ node: found.value, limitRunnable: 0 })
+        : legacyRefuse('bad-input', found.error.message);
+    }
+    const decision =
+      placement === 'home'
+        ? undefined
+        : await this.choosePlacement({
+            mode: placement === 'best' ? 'best' : 'auto',
+            pid,
+            rssBytes: UNKNOWN_BYTES,
+            ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }),
+          });
+    return ok({
+      node: peers.nodes.find(({ id }) => id === decision?.nodeId) ?? peers.self,
+      limitRunnable: decision?.limitRunnable ?? 0,
+    });
+  }
+
+  get count(): number {
+    return this.entries.size;
+  }
+
+  /** Those that run on other nodes. */
+  get remoteTasks(): readonly { readonly pid: number; readonly comm: string }[] {
+    return [...this.entries]
+      .filter(([, { task }]) => task.node !== this.hostContext.peers.self.id)
+      .map(([pid, { file }]) => ({ pid, comm: file }));
+  }
+
+  /** Id of the node on which a task of this home runs; undefined when there is none of this PID. */
+  nodeOf(pid: number): number | undefined {
+    return this.entries.get(pid)?.task.node;
+  }
+
+  /** CPU time of a task of this home, on all nodes, in ms; undefined when there is none of this PID. */
+  cpuMsOf(pid: number): number | undefined {
+    return this.entries.get(pid)?.task.cpuMs;
+  }
+
+  /** The PID under which the cluster sees a process of this node. */
+  clusterPid(outerPid: number): number {
+    const { id } = this.hostContext.peers.self;
+    const { low, high } = localRange(id);
+    return outerPid >= low && outerPid <= high ? outerPid : alias(id, outerPid);
+  }
+
+  /** The PID here of a task's krgrun; undefined when it is none. */
+  outerPid(pid: number): number | undefined {
+    return this.entries.get(pid)?.outerPid;
+  }
+
+  /**
+   * Calls back when a task of this home has ended, as HomeTask's `ended` does; returns what takes that back,
+   * undefined when there is no such task.
+   */
+  onceEnded(pid: number, listener: (status: number | undefined) => void): (() => void) | undefined {
+    const task = this.entries.get(pid)?.task;
+    task?.once('ended', listener);
+    return task === undefined ? undefined : () => void task.off('ended', listener);
+  }
+
+  /**
+   * Has a task go on at another node, which refuses when it has more runnable tasks than `limitRunnable`; 0:
+   * come what may.
+   */
+  async migrate(
+    pid: number,
+    target: ClusterNode,
+    reason: string,
+    limitRunnable: number,
+  ): Promise<MigrateReply> {
+    const entry = this.entries.get(pid);
+    if (entry === undefined)
+      return { refusal: toRefusalMessage(legacyRefuse('not-found', `there is no task ${pid}`).error) };
+    const source = entry.task.node;
+    const result = await entry.task.migrate(target.id, limitRunnable);
+    const name = `${pid} (${entry.file})`;
+    if (!result.ok) {
+      this.journal.add(
+        'refused',
+        `${name} was not moved to ${target.name} (${reason}): ${result.error.message}`,
+        { pid },
+      );
+      return {
+        refusal: toRefusalMessage({
+          ...result.error,
+          message: `${pid} was not moved to ${target.name}: ${result.error.message}`,
+        }),
+      };
+    }
+    const { downtimeMs, totalMs } = result.value;
+    const loggedMigration = { pid, comm: entry.file, source, target: target.id, reason, downtimeMs };
+    if (totalMs > 0)
+      this.journal.add(
+        'migration',
+        `${name} moved to ${target.name}, ${reason}: stood still for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms`,
+        { pid },
+        loggedMigration,
+      );
+    return { node: target.id, downtimeMs, totalMs };
+  }
+
+  /** One task as krgps shows it; undefined when there is none of this PID. */
+  rowOf(pid: number): Process | undefined {
+    const entry = this.entries.get(pid);
+    return entry === undefined ? undefined : this.toRow(pid, entry);
+  }
+
+  /** All tasks, or those asked for, as krgps shows them. */
+  list(pids: readonly number[]): Process[] {
+    const wantedPids = new Set(pids);
+    return [...this.entries]
+      .filter(([pid]) => wantedPids.size === 0 || wantedPids.has(pid))
+      .map(([pid, entry]) => this.toRow(pid, entry));
+  }
+
+  private toRow(pid: number, { task, outerPid, uid, file, args }: TaskEntry): Process {
+    const stat = readStat(outerPid);
+    const overdueMs = task.overdueMs(performance.now());
+    return {
+      pid,
+      ppid: stat === undefined ? 0 : this.clusterPid(stat.ppid),
+      node: task.node,
+      home: this.hostContext.peers.self.id,
+      nmigs: task.nmigs,
+      state: 'R',
+      uid: readStatus(outerPid)?.uid ?? uid,
+      cpuMs: task.cpuMs,
+      rssBytes: task.usage.rssBytes,
+      comm: file,
+      args: [...args],
+      load: 1,
+      autoMigratable: true,
+      treeRoot: pid,
+      tty: terminalName(stat?.ttyNr ?? 0),
+      ageMs: stat === undefined ? 0 : readUptimeMs() - stat.startTicks * TICK_MS,
+      progress: task.progress,
+      cantmove:
+        overdueMs < OVERDUE_THRESHOLD_MS
+          ? ''
+          : `has not reached a checkpoint for ${Math.round(overdueMs / 1000)} s`,
+    };
+  }
+
+  close(): void {
+    for (const { task } of this.entries.values()) task.close();
+  }
+}
+
+type LaunchStream = ServerDuplexStream<TaskChunk__Output, TaskChunk>;
+
+/** What krgrun --task asks, as one caller is offered it. */
+export function createTasksService(tasks: HomeTasks, caller: Caller): ServiceBinding {
+  const { service } = (loadPackageDefinition(packageDefinition) as unknown as TaskPackage).krg.Tasks;
+  return { service, createPeerHandlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
+}

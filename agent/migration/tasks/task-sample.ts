@@ -1,0 +1,66 @@
+// A task as its host shows it: to the scheduler a process like any other, but that what travels is its state.
+// Pure but for the clock.
+import { homeOf, type Process } from '../../../proto';
+import type { ProcessSample } from '../../../scheduler/load/samples';
+import { truncateArguments } from '../../platform/native/proc-memory-reader';
+import type { RunningTask } from './hosted-task';
+import type { Usage } from '../../../scheduler/load/samples';
+
+const OVERDUE_THRESHOLD_MS = 2000; // one that has not come to a checkpoint for so long would only keep a move waiting
+
+interface SampleTimes {
+  /** What a move costs it. */
+  readonly costMs: number;
+  /** Monotonic. */
+  readonly nowMs: number;
+  readonly unixMs: number;
+}
+
+/** `usage` is that of the last second. */
+export function taskSample(
+  { start, runningSinceMs, overdueSinceMs, usage: used }: RunningTask,
+  usage: Usage,
+  { costMs, nowMs, unixMs }: SampleTimes,
+): ProcessSample {
+  const overdueMs = overdueSinceMs === undefined ? 0 : nowMs - overdueSinceMs;
+  const blockedReason =
+    overdueMs < OVERDUE_THRESHOLD_MS
+      ? undefined
+      : `has not reached a checkpoint for ${Math.round(overdueMs / 1000)} s`;
+  return {
+    pid: start.pid,
+    name: start.file,
+    load: usage.cpus,
+    runnable: usage.runnable,
+    migratable: blockedReason === undefined,
+    blockedReason,
+    rssBytes: used.rssBytes,
+    startedAtMs: nowMs - Math.max(0, unixMs - start.startTimeMs),
+    cpuMs: start.cpuMs + used.cpuMs,
+    migrationCount: start.migrations,
+    migrationCostMs: costMs,
+    arrivedAtMs: runningSinceMs,
+    lastMigratedAtMs: start.migrations === 0 ? undefined : runningSinceMs,
+  };
+}
+
+/** A task of another home, as krgps shows it. */
+export function guestTaskRow({ start, usage }: RunningTask, selfId: number): Process {
+  const { pid, file, args, migrations, uid, startTimeMs, cpuMs } = start;
+  return {
+    pid,
+    node: selfId,
+    home: homeOf(pid) ?? selfId,
+    nmigs: migrations,
+    state: 'R',
+    uid,
+    comm: file,
+    args: truncateArguments(['krgrun', '--task', file, ...args]),
+    treeRoot: pid,
+    autoMigratable: true,
+    cpuMs: cpuMs + usage.cpuMs,
+    rssBytes: usage.rssBytes,
+    load: usage.cpus,
+    ageMs: Math.max(0, Date.now() - startTimeMs),
+  };
+}

@@ -1,0 +1,49 @@
+// Keeps the limits of bodies what the cgroups of their deputies allow at home: `systemctl set-property` tells nobody,
+// so it is looked at.
+import type { SetLimitsRequest__Output, Outcome } from '../../../proto';
+import { refusal } from '../../../proto/errors';
+import { limitLevels, limitTexts, type CgroupLimits } from '../../platform/linux/cgroup-limits';
+import type { RemoteTree } from './remote-tree';
+import type { AgentContext } from '../../context';
+
+const RPC_TIMEOUT_MS = 2_000;
+
+export class LimitSync {
+  constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>) {}
+
+  /** Has the bodies of deputies whose cgroups have other limits now follow. A node that cannot be told is told next time. */
+  async poll(): Promise<void> {
+    const { remoteTrees, cgroups } = this.agent;
+    const limitsByCgroup = new Map<string, CgroupLimits | undefined>(); // many programs of one service are in the same
+    const updates = remoteTrees.all().map(async (tree) => {
+      const { pid, pids: processes, limits } = tree.record;
+      const cgroup = processes.includes(pid) ? cgroups.pathOf(tree.outerPid(pid)) : undefined;
+      if (cgroup === undefined) return;
+      if (!limitsByCgroup.has(cgroup)) limitsByCgroup.set(cgroup, cgroups.limitsAt(cgroup));
+      const current = limitsByCgroup.get(cgroup);
+      if (serializeLimits(current) !== serializeLimits(limits)) await this.sendLimits(tree, current);
+    });
+    await Promise.all(updates);
+  }
+
+  private async sendLimits(tree: RemoteTree, limits: CgroupLimits | undefined): Promise<void> {
+    const { remoteTrees, peers } = this.agent;
+    const { pid, generation, node } = tree.record;
+    const request = { tree: { pid, generation }, limits: limits ?? {} };
+    const answer = await peers.call(node, 'SetLimits', request, RPC_TIMEOUT_MS);
+    const isCurrent = remoteTrees.get(pid) === tree && tree.record.generation === generation;
+    if (answer.ok && answer.value.refusal === null && isCurrent)
+      remoteTrees.commit({ ...tree.record, limits });
+  }
+
+  /** The home of a body that runs here says what its cgroups allow by now. */
+  applyLimits({ tree, limits }: SetLimitsRequest__Output): Outcome {
+    const isApplied = tree !== null && this.agent.guests.setLimits(tree, limits ?? {});
+    return isApplied ? {} : { refusal: refusal('guest-not-found', { pid: tree?.pid ?? 0 }) };
+  }
+}
+
+function serializeLimits(limits: CgroupLimits | undefined): string {
+  const shared = limitLevels(limits ?? {}).map((level) => [level.cgroup, limitTexts(level, 0)]);
+  return JSON.stringify([limitTexts(limits ?? {}, 0), shared]);
+}

@@ -1,0 +1,256 @@
+// What krg.toml may say: text in, values or one sentence out. Reads no file.
+import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
+import * as v from 'valibot';
+import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { REQUESTED_MODES } from '../../../proto/migration-mode';
+import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
+import { POLICY_NAMES } from '../../../scheduler/config/config';
+import { parseDuration } from '../../../cli/format/time';
+import { defaultReason, defaults } from './defaults';
+import { keyLines, lineOf } from './key-lines';
+import { type UserEnvironment, userRunDirectory, userDirectory } from '../../../proto/user-directory';
+// The package ships CommonJS too, but its types say ESM only, so that TypeScript refuses a plain import.
+// oxlint-disable-next-line typescript/no-require-imports
+const { parse, stringify, TomlError } = require('smol-toml') as typeof Toml;
+
+const text = (expected: string): v.GenericSchema<string> =>
+  v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
+const path = v.pipe(v.string('an absolute path'), v.regex(/^\/[^\0]*$/, 'an absolute path'));
+const hiddenPath = v.pipe(
+  v.string('an absolute path, or one that begins with ~/'),
+  v.regex(/^~?\/[^\0]+$/, 'an absolute path, or one that begins with ~/'),
+);
+const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
+  const expected = `a whole number from ${low} to ${high}`;
+  return v.pipe(
+    v.number(expected),
+    v.integer(expected),
+    v.minValue(low, expected),
+    v.maxValue(high, expected),
+  );
+};
+const nodeId = integerBetween(MIN_NODE, MAX_NODE);
+// No digits only: on a command line a number is always an id.
+const nodeName = v.pipe(text('a name without spaces'), v.regex(/[^\d]/, 'a name that is not only digits'));
+const address = text('a host name or an IP address');
+const port = v.optional(integerBetween(1, 65535), defaults.node.port);
+const speed = v.pipe(
+  v.number('a number above 0'),
+  v.finite('a number above 0'),
+  v.gtValue(0, 'a number above 0'),
+);
+
+const durationOr = (keyword: string): v.GenericSchema<string> => {
+  const expected = `"${keyword}" or a time such as "30min"`;
+  return v.pipe(
+    v.string(expected),
+    v.check((text) => text === keyword || parseDuration(text) !== undefined, expected),
+  );
+};
+
+const configSchema = v.strictObject({
+  node: v.strictObject({ id: nodeId, name: nodeName, address, port }),
+  // authority_key: on the node that has the cluster's authority, its key.
+  tls: v.strictObject({ ca: path, cert: path, key: path, authority_key: v.optional(path) }),
+  peers: v.optional(
+    v.array(v.strictObject({ id: nodeId, name: nodeName, address, port }), 'a list, [[peers]]'),
+    [],
+  ),
+  paths: v.optional(
+    v.strictObject({
+      run: v.optional(path, defaults.paths.run),
+      state: v.optional(path, defaults.paths.state),
+      lib: v.optional(path, defaults.paths.lib),
+    }),
+    {},
+  ),
+  criu: v.optional(v.strictObject({ command: v.optional(path, defaults.criu.command) }), {}),
+  balance: v.optional(
+    v.strictObject({
+      enabled: v.optional(v.boolean('true or false'), defaults.balance.enabled),
+      // So many nodes must have been seen once before processes move by themselves.
+      nbmin: v.optional(integerBetween(1, MAX_NODE), defaults.balance.nbmin),
+      // Below 50 ms the agent would mostly measure itself; above an hour nothing is balanced.
+      interval_ms: v.optional(integerBetween(50, 3_600_000), defaults.balance.interval_ms),
+      policy: v.optional(
+        v.picklist(POLICY_NAMES, '"balance", "mosix", "round-robin" or "none"'),
+        defaults.balance.policy,
+      ),
+      // None: measured once (agent/scheduling/balancing/cpu-benchmark.ts).
+      speed: v.optional(speed),
+      // Whether somebody sits at this node; auto: a terminal was typed on a short while ago.
+      person: v.optional(v.picklist(['auto', 'yes', 'no'], '"auto", "yes" or "no"'), defaults.balance.person),
+      person_factor: v.optional(
+        v.pipe(
+          v.number('a number from 1 to 100'),
+          v.minValue(1, 'a number from 1 to 100'),
+          v.maxValue(100, 'a number from 1 to 100'),
+        ),
+        defaults.balance.person_factor,
+      ),
+      max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
+    }),
+    {},
+  ),
+  limits: v.optional(
+    v.strictObject({
+      // Seconds without a word after which the node a unit runs on, or the home of a body, is taken for dead.
+      host_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.host_lost_s),
+      home_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_lost_s),
+      // Of the node's memory, what may be on its way to it at once; one program alone may always come.
+      arriving_percent: v.optional(integerBetween(1, 100), defaults.limits.arriving_percent),
+      // Of the disk with paths.lib, for each user but root.
+      saved_percent: v.optional(integerBetween(0, 100), defaults.limits.saved_percent),
+    }),
+    {},
+  ),
+  // Programs that are saved while they run, and begun again.
+  survive: v.optional(
+    v.strictObject({
+      after: v.optional(durationOr('never'), defaults.survive.after),
+      interval: v.optional(durationOr('auto'), defaults.survive.interval),
+    }),
+    {},
+  ),
+  // Whether `krgadm discover` finds the cluster while machines may join it; of the first node.
+  join: v.optional(
+    v.strictObject({ announce: v.optional(v.boolean('true or false'), defaults.join.announce) }),
+    {},
+  ),
+  // What programs that run elsewhere see of the files here.
+  rooms: v.optional(
+    v.strictObject({
+      root: v.optional(v.boolean('true or false'), defaults.rooms.root),
+      network: v.optional(v.boolean('true or false'), defaults.rooms.network),
+      hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.rooms.hidden]),
+      keep_s: v.optional(integerBetween(0, 86_400), defaults.rooms.keep_s),
+    }),
+    {},
+  ),
+  // Where Prometheus asks; without this table nobody can.
+  metrics: v.optional(
+    v.strictObject({
+      address: v.optional(address, defaults.metrics.address),
+      port: v.optional(integerBetween(1, 65535), defaults.metrics.port),
+    }),
+  ),
+  // How memory travels; agent/migration/policy/transfer-mode.ts says what each figure does.
+  move: v.optional(
+    v.strictObject({
+      mode: v.optional(
+        v.picklist(REQUESTED_MODES, '"auto", "copy", "postcopy" or "precopy"'),
+        defaults.move.mode,
+      ),
+      postcopy: v.optional(v.picklist(['auto', 'never'], '"auto" or "never"'), defaults.move.postcopy),
+      postcopy_min_mib: v.optional(integerBetween(0, 1 << 30), defaults.move.postcopy_min_mib),
+      copy_within_ms: v.optional(integerBetween(0, 3_600_000), defaults.move.copy_within_ms),
+    }),
+    {},
+  ),
+});
+
+export type Config = v.InferOutput<typeof configSchema>;
+
+/**
+ * Reads a configuration. `fileName` only appears in sentences. Refuses with `bad-input` and one sentence
+ * naming the file, the key (the line for a syntax error) and what is wanted.
+ */
+export function parseConfig(toml: string, fileName: string): Result<Config> {
+  const table = parseToml(toml, fileName);
+  if (!table.ok) return table;
+  const checked = v.safeParse(configSchema, table.value, { abortEarly: true });
+  if (!checked.success)
+    return legacyRefuse(
+      'bad-input',
+      withLocation(fileName, toml, keyOf(checked.issues[0]), describeIssue(checked.issues[0])),
+    );
+  const conflict = findPeerConflict(checked.output);
+  return conflict === undefined
+    ? ok(checked.output)
+    : legacyRefuse('bad-input', withLocation(fileName, toml, conflict.split(' ')[0] ?? '', conflict));
+}
+
+// With the line of the key, or of the table that it is missing from.
+function withLocation(fileName: string, toml: string, key: string, message: string): string {
+  const line = lineOf(key, keyLines(toml));
+  return line === undefined ? `${fileName}: ${message}` : `${fileName}: line ${line}: ${message}`;
+}
+
+/** Writes a configuration as TOML that `parseConfig` reads back to the same value. */
+export function renderConfig(config: Config): string {
+  return `${stringify(config).trimEnd()}\n`;
+}
+
+function parseToml(toml: string, fileName: string): Result<unknown> {
+  try {
+    return ok(parse(toml));
+  } catch (error) {
+    // Anything else than a syntax error would be a fault of the parser, not of the file.
+    if (!(error instanceof TomlError)) throw error;
+    return syntaxError(error, fileName);
+  }
+}
+
+// The message's first line says what is wrong; the rest draws the place, which a sentence cannot.
+function syntaxError(error: Toml.TomlError, fileName: string): Refused {
+  const reason = (error.message.split('\n')[0] ?? '').replace(/^Invalid TOML document: /, '');
+  return legacyRefuse(
+    'bad-input',
+    `${fileName}: line ${error.line}, column ${error.column} is not TOML: ${reason}`,
+  );
+}
+
+function describeIssue(issue: v.BaseIssue<unknown>): string {
+  const key = keyOf(issue);
+  if (issue.kind === 'schema' && issue.type === 'strict_object') return describeTableIssue(issue, key);
+  return `${key} is ${formatValue(issue.input)}, wanted ${issue.message}`;
+}
+
+function keyOf(issue: v.BaseIssue<unknown>): string {
+  return (v.getDotPath(issue) ?? '').replace(/\.(\d+)/g, '[$1]');
+}
+
+// A strict object complains about a missing key, about an unknown one, and about not being a table.
+function describeTableIssue(issue: v.BaseIssue<unknown>, key: string): string {
+  if (issue.expected === 'never') return `${key} is no key krg knows${suggestKey(key)}`;
+  if (issue.input === undefined) return `${key} is missing`;
+  return `${key} is ${formatValue(issue.input)}, wanted a table, [${key}]`;
+}
+
+// For those who write keys as other programs have them, and balance.interval_ms as it was called once.
+function suggestKey(key: string): string {
+  const snakeCase = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
+  return snakeCase === key || defaultReason(snakeCase) === undefined ? '' : `; it is called ${snakeCase}`;
+}
+
+function formatValue(input: unknown): string {
+  if (input === undefined) return 'missing';
+  const formatted =
+    typeof input === 'bigint' || input instanceof Date ? String(input) : JSON.stringify(input);
+  return formatted.length > 60 ? `${formatted.slice(0, 60)}...` : formatted;
+}
+
+// What no single key shows: ids and names must tell all nodes of the cluster apart.
+function findPeerConflict(config: Config): string | undefined {
+  const seen = [config.node];
+  for (const [index, peer] of config.peers.entries()) {
+    if (peer.id === config.node.id)
+      return `peers[${index}].id is ${peer.id}, this node's own: list only the other nodes`;
+    if (seen.some((other) => other.id === peer.id))
+      return `peers[${index}].id is ${peer.id}, which another peer has`;
+    if (seen.some((other) => other.name === peer.name))
+      return `peers[${index}].name is ${formatValue(peer.name)}, which another node has`;
+    seen.push(peer);
+  }
+  return undefined;
+}
+
+// The configuration of an agent without root (krgd --user): its directories are its user's. Pure.
+
+/** The configuration with the user's own places where it names none. */
+export function withUserPaths(config: Config, environment: UserEnvironment): Config {
+  const run = config.paths.run === defaults.paths.run ? userRunDirectory(environment) : config.paths.run;
+  const state = config.paths.state === defaults.paths.state ? `${run}/state` : config.paths.state;
+  const lib = config.paths.lib === defaults.paths.lib ? userDirectory(environment) : config.paths.lib;
+  return { ...config, paths: { run, state, lib } };
+}

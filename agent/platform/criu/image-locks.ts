@@ -1,0 +1,93 @@
+// Locks on files in images: CRIU takes them again when it restores.
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Writer } from 'protobufjs/minimal';
+import { redirectOpenFile, type InheritedFile } from './image-root-opened';
+import { changeImage, entriesOf, imageOf, numberIn, readImage } from './image-format';
+
+const FILE_LOCKS = 'filelocks.img';
+const EMPTY_IMAGE = Buffer.from('1943565416363254', 'hex'); // IMG_COMMON_MAGIC and FILE_LOCKS_MAGIC of criu/include/magic.h
+const LOCK = { flag: 1, type: 2, pid: 3, fd: 4, start: 5, length: 6 } as const; // file_lock_entry of images/file-lock.proto
+const IDS_FILES = 2; // task_kobj_ids_entry of images/core.proto
+const FDINFO_FIELD = { id: 1, fd: 4 } as const; // fdinfo_entry of images/fdinfo.proto
+const FLAGS: Readonly<Record<string, number>> = { POSIX: 1, FLOCK: 2, OFDLCK: 4 }; // criu/include/file-lock.h
+const READ = 0;
+const WRITE = 1;
+
+/** A lock, and the descriptor by which it is taken. */
+export interface ImageLock {
+  readonly pid: number;
+  readonly fd: number;
+  /** POSIX, FLOCK or OFDLCK. */
+  readonly kind: string;
+  readonly write: boolean;
+  readonly start: number;
+  /** 0: to the end of the file. */
+  readonly length: number;
+}
+
+/** Of those in the images only the ones that go along stay, by descriptor; `added` CRIU did not see. */
+export function changeFileLocks(
+  directory: string,
+  shouldKeep: (pid: number, fd: number) => boolean,
+  added: readonly ImageLock[],
+): void {
+  const image = join(directory, FILE_LOCKS);
+  if (added.length > 0 && !existsSync(image)) writeFileSync(image, EMPTY_IMAGE);
+  changeImage(directory, FILE_LOCKS, (before) => withFileLocks(before, shouldKeep, added));
+}
+
+/** The same on the bytes of the image. */
+export function withFileLocks(
+  image: Buffer,
+  shouldKeep: (pid: number, fd: number) => boolean,
+  added: readonly ImageLock[],
+): Buffer {
+  const retained = entriesOf(image).filter(({ message }) =>
+    shouldKeep(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
+  );
+  // Whole files first: an open file's lock on a range goes with the one on the whole.
+  const order = [...added].sort(
+    (one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'),
+  );
+  return imageOf(image, [
+    ...retained,
+    ...order.map((lock) => ({ message: encodeLock(lock), raw: Buffer.alloc(0) })),
+  ]);
+}
+
+/**
+ * Has open files that are locked come from the krg-homefs that holds the locks for a program on its way home: nobody
+ * else can take them meanwhile.
+ */
+export function inheritLockedFiles(
+  directory: string,
+  locks: readonly (Pick<ImageLock, 'pid' | 'fd'> & { readonly ownerId: number })[],
+  address: string,
+): InheritedFile[] {
+  const files = new Map(locks.map((lock) => [fileIdOf(directory, lock), lock.ownerId]));
+  return [...files].flatMap(
+    ([id, number]) => redirectOpenFile(directory, id, { dev: 0, inode: number, path: `@${address}` }) ?? [],
+  );
+}
+
+// Its number in files.img.
+function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
+  const read = (name: string): Buffer[] =>
+    entriesOf(readImage(join(directory, name))).map(({ message }) => message);
+  const [ids = Buffer.alloc(0)] = read(`ids-${pid}.img`);
+  const descriptors = read(`fdinfo-${numberIn(ids, IDS_FILES) ?? 0}.img`);
+  return (
+    numberIn(
+      descriptors.find((entry) => numberIn(entry, FDINFO_FIELD.fd) === fd) ?? Buffer.alloc(0),
+      FDINFO_FIELD.id,
+    ) ?? 0
+  );
+}
+
+function encodeLock({ pid, fd, kind, write, start, length }: ImageLock): Buffer {
+  const values = [FLAGS[kind] ?? 0, write ? WRITE : READ, pid, fd, start, length];
+  const writer = Writer.create();
+  for (const [index, value] of values.entries()) writer.uint32((index + 1) << 3).uint64(value);
+  return Buffer.from(writer.finish());
+}

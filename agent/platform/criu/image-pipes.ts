@@ -1,0 +1,150 @@
+// The part of CRIU's images about pipes: those that the shim replaces go by other names at restore.
+import { constants } from 'node:fs';
+import type { ChannelPlan } from '../native/channel';
+import { textOf } from '../../../proto/byte-text';
+import {
+  bytesIn,
+  changeEntries,
+  changeField,
+  changeImage,
+  entriesOf,
+  imageOf,
+  numberIn,
+  withFields,
+} from './image-format';
+
+const FILES = 'files.img';
+const FILE_REG = 3; // file_entry of images/fdinfo.proto
+const FILE_FIFO = 17;
+const FILE_PIPE = 18;
+const PIPE_ID = 2; // pipe_entry of images/pipe.proto
+const PIPE_FLAGS = 3;
+const REG_ID = 1; // reg_file_entry of images/regfile.proto
+const REG_FLAGS = 2;
+const REG_POS = 3;
+const REG_NAME = 6;
+const REG_SIZE = 8;
+const REG_MODE = 10;
+const FIFO_PIPE_ID = 2; // fifo_entry of images/fifo.proto
+const FIFO_REG_ID = 3;
+const FIFO_DATA = 'fifo-data.img';
+const DATA_PIPE_ID = 1; // pipe_data_entry of images/pipe-data.proto; as many raw bytes stand behind it
+const DATA_BYTES = 2;
+const O_WRONLY = 1;
+const O_RDWR = 2;
+const NO_POSITION = 0xffff_ffff_ffff_ffffn;
+
+// CRIU opens anew what it inherits, by a link.
+const { O_NOFOLLOW } = constants;
+// Marks a pipe that is to be opened anew, for reading and writing (native/preload/read-write-pipes.c).
+const READ_WRITE_MARKER = constants.O_NOATIME;
+
+type Channel = Pick<ChannelPlan, 'kind' | 'key' | 'restoreKey'>;
+
+/**
+ * Marks pipes without a name that are open for reading and writing at once, and prepares those that the shim will
+ * replace: a writing end gets the name under which it is inherited, a named pipe may look different there (it becomes
+ * an unnamed one), and what is in it stays where it is. So may a file that is a stream there.
+ */
+export function renamePipes(directory: string, channels: readonly Channel[]): void {
+  // A named pipe that is open for both becomes a socket, which has no size.
+  const sockets = channels.filter(({ kind, key }) => kind === 'sock' && key.startsWith('file['));
+  const pipes = [...channels.filter(({ kind }) => kind === 'pipe'), ...sockets];
+  let emptiedPipes: ReadonlySet<number> = new Set();
+  let removedPipes: ReadonlySet<number> = new Set();
+  changeImage(directory, FILES, (image) => {
+    emptiedPipes = namedPipes(image, new Set(pipes.map(({ key }) => key)));
+    removedPipes = namedPipes(image, new Set(sockets.map(({ key }) => key)));
+    return withRenamedPipes(image, pipes);
+  });
+  if (emptiedPipes.size > 0)
+    changeImage(directory, FIFO_DATA, (image) => withoutContents(image, emptiedPipes, removedPipes));
+}
+
+/** CRIU's numbers of the named pipes in files.img that go by one of these names. */
+export function namedPipes(image: Buffer, keys: ReadonlySet<string>): Set<number> {
+  const messages = entriesOf(image).map((entry) => entry.message);
+  const files = new Set(
+    messages
+      .map((message) => bytesIn(message, FILE_REG))
+      .filter((file) => file !== undefined && keys.has(nameOf(file)))
+      .map((file) => numberIn(file ?? Buffer.alloc(0), REG_ID)),
+  );
+  const pipes = messages
+    .map((message) => bytesIn(message, FILE_FIFO))
+    .filter((pipe) => pipe !== undefined && files.has(numberIn(pipe, FIFO_REG_ID)));
+  return new Set(pipes.map((pipe) => numberIn(pipe ?? Buffer.alloc(0), FIFO_PIPE_ID) ?? 0));
+}
+
+function nameOf(file: Buffer): string {
+  return textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
+}
+
+/** files.img with the names that the ends of these pipes have at restore, and those marked that are open both ways. */
+export function withRenamedPipes(image: Buffer, pipes: readonly Channel[]): Buffer {
+  const channelKeys = new Set(pipes.map((channel) => channel.key));
+  const writers = new Map(
+    pipes
+      .filter((channel) => channel.restoreKey !== channel.key)
+      .map((channel) => [channel.key, channel.restoreKey]),
+  );
+  return changeEntries(image, (entry) =>
+    changeField(
+      changeField(entry, FILE_PIPE, (pipe) => renamedPipe(pipe, writers)),
+      FILE_REG,
+      (file) => (channelKeys.has(nameOf(file)) ? renamedFifo(file, writers) : file),
+    ),
+  );
+}
+
+function isWriteOnly(flags: number | undefined): boolean {
+  return ((flags ?? 0) & O_WRONLY) !== 0;
+}
+
+// Of a file that was open for both, only output is a stream: who reads it is told so, and gets nothing of his own.
+function streamFlags(flags: number): number {
+  const isReadWrite = (flags & O_RDWR) !== 0;
+  return (flags & ~O_NOFOLLOW & ~(isReadWrite ? O_RDWR : 0)) | (isReadWrite ? O_WRONLY : 0);
+}
+
+function renamedPipe(pipe: Buffer, writers: ReadonlyMap<string, string>): Buffer {
+  const flags = numberIn(pipe, PIPE_FLAGS) ?? 0;
+  const marked = (flags & O_RDWR) === 0 ? flags & ~READ_WRITE_MARKER : flags | READ_WRITE_MARKER;
+  if (marked !== flags) return withFields(pipe, new Map([[PIPE_FLAGS, marked]]));
+  const name = writers.get(`pipe:[${numberIn(pipe, PIPE_ID) ?? 0}]`);
+  if (name === undefined || !isWriteOnly(flags)) return pipe;
+  return withFields(pipe, new Map([[PIPE_ID, Number(/\d+/.exec(name)?.[0])]]));
+}
+
+function renamedFifo(file: Buffer, writers: ReadonlyMap<string, string>): Buffer {
+  const name = nameOf(file);
+  const renamed = isWriteOnly(numberIn(file, REG_FLAGS)) ? (writers.get(name) ?? name) : name;
+  return withFields(
+    file,
+    new Map<number, Buffer | number | bigint | undefined>([
+      [REG_NAME, Buffer.from(renamed)],
+      [REG_FLAGS, streamFlags(numberIn(file, REG_FLAGS) ?? 0)],
+      [REG_POS, NO_POSITION],
+      [REG_SIZE, undefined],
+      [REG_MODE, undefined],
+    ]),
+  );
+}
+
+/** fifo-data.img without the contents of these pipes, and without those that are `gone`. */
+export function withoutContents(
+  image: Buffer,
+  pipes: ReadonlySet<number>,
+  removedPipes: ReadonlySet<number> = new Set(),
+): Buffer {
+  const entries = entriesOf(image, (message) => numberIn(message, DATA_BYTES) ?? 0);
+  const retained = entries.filter(({ message }) => !removedPipes.has(numberIn(message, DATA_PIPE_ID) ?? 0));
+  return imageOf(
+    image,
+    retained.map(({ message, raw }) =>
+      pipes.has(numberIn(message, DATA_PIPE_ID) ?? 0)
+        ? { message: withFields(message, new Map([[DATA_BYTES, 0]])), raw: Buffer.alloc(0) }
+        : { message, raw },
+    ),
+  );
+}

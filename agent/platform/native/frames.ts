@@ -1,0 +1,267 @@
+// The frames that deputies, shims, krg-pages and krg-homefs speak (docs/native-protocol.md): encoding, decoding,
+// and where a frame belongs. Knows the bytes; opens no socket.
+
+export const FRAME = {
+  hello: 1,
+  data: 2,
+  ack: 3,
+  eof: 4,
+  hup: 5,
+  signal: 6,
+  signalAck: 7,
+  tty: 8,
+  stopped: 9,
+  continued: 10,
+  exit: 11,
+  offset: 12,
+  stop: 13,
+  demand: 14,
+  groupSignal: 15,
+  deputies: 16,
+  lease: 17,
+  link: 32,
+  unlink: 33,
+  status: 34,
+  keepAppend: 35,
+  watchGroup: 36,
+  deputyKilled: 37,
+  checkpoint: 38,
+  replayFull: 39,
+  start: 40,
+  paused: 41,
+  failed: 42,
+  release: 43,
+  abort: 44,
+  running: 45,
+  detach: 46,
+  state: 47,
+  reattach: 48,
+  quit: 49,
+  plan: 50,
+  program: 51,
+  planned: 52,
+  listen: 64,
+  listening: 65,
+  connect: 66,
+  connected: 67,
+  disconnected: 68,
+  images: 69,
+  imagesReceived: 70,
+  memory: 71,
+  opened: 72,
+  expect: 73,
+  beginFill: 74,
+  progress: 75,
+  complete: 76,
+  shutdown: 77,
+  fatal: 78,
+  sandbox: 79,
+  join: 80,
+  joined: 81,
+  refused: 82,
+  ping: 83,
+  pong: 84,
+  locks: 85,
+  stats: 86,
+  migrationBegin: 87,
+  migrationEnd: 88,
+  spawn: 89,
+  spawned: 90,
+  savepoint: 91,
+  fence: 92,
+  exportPaths: 93,
+  rollback: 94,
+} as const;
+
+/** First field of a STATE frame that is followed by another one: the state was too long for one frame. */
+export const STATE_CONTINUES = 0xffffffff;
+
+// What a deputy says of a channel, and of its process.
+const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
+  FRAME.data,
+  FRAME.ack,
+  FRAME.eof,
+  FRAME.hup,
+  FRAME.tty,
+]);
+const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.groupSignal]);
+
+const FIRST_AGENT_FRAME = 32;
+const HEADER_BYTES = 5;
+const ROUTING_PREFIX_BYTES = 10; // a DATA frame's channel and offset, the longest there is before the bytes themselves
+const HELLO_HEAD_BYTES = 5; // version, no PIDs, how many channels
+const HELLO_CHANNEL_BYTES = 11;
+/** The protocol's bound; a longer one means that the stream is out of step. */
+export const MAX_FRAME_BYTES = 1 << 20;
+
+export interface Frame {
+  readonly type: number;
+  readonly payload: Buffer;
+}
+
+export interface JoinTarget {
+  readonly pid: number;
+  readonly generation: number;
+}
+
+export function encodeFrame(type: number, payload: Buffer = Buffer.alloc(0)): Buffer {
+  const head = Buffer.alloc(5);
+  head.writeUInt32LE(payload.length + 1, 0);
+  head.writeUInt8(type, 4);
+  return Buffer.concat([head, payload]);
+}
+
+/** A frame as it came: the pieces of the chunks it was in, so that it goes on without having been copied. */
+export class ReceivedFrame implements Frame {
+  constructor(
+    readonly type: number,
+    readonly pieces: readonly Buffer[],
+  ) {}
+
+  get payload(): Buffer {
+    const [first = Buffer.alloc(0)] = this.pieces;
+    return (this.pieces.length === 1 ? first : Buffer.concat(this.pieces)).subarray(HEADER_BYTES);
+  }
+
+  /** Enough of it to see whom it is for. */
+  get routingPrefix(): Frame {
+    const [first] = this.pieces;
+    return first === undefined || first.length < HEADER_BYTES + ROUTING_PREFIX_BYTES
+      ? this
+      : { type: this.type, payload: first.subarray(HEADER_BYTES) };
+  }
+}
+
+// Header and payload; throws when the length is impossible.
+function readFrameLength(header: Buffer, offset: number): number {
+  const length = header.readUInt32LE(offset);
+  const type = header.readUInt8(offset + 4);
+  if (length < 1 || length > MAX_FRAME_BYTES)
+    throw new Error(`frame of type ${type} with impossible length ${length}`);
+  return 4 + length;
+}
+
+/** Cuts a byte stream into frames; `push` returns the complete ones. Throws when a length is impossible. */
+export class FrameReader {
+  private pieces: Buffer[] = [];
+  private bufferedBytes = 0;
+  private frameLength: number | undefined; // of the frame that has begun; undefined until its header is whole
+
+  push(chunk: Buffer): ReceivedFrame[] {
+    const frames: ReceivedFrame[] = [];
+    for (let offset = 0; offset < chunk.length;) {
+      offset += this.consume(chunk, offset);
+      if (this.bufferedBytes === this.frameLength) frames.push(this.finishFrame());
+    }
+    return frames;
+  }
+
+  private consume(chunk: Buffer, offset: number): number {
+    if (this.bufferedBytes === 0 && chunk.length - offset >= HEADER_BYTES)
+      this.frameLength = readFrameLength(chunk, offset);
+    const piece = chunk.subarray(offset, offset + (this.frameLength ?? HEADER_BYTES) - this.bufferedBytes);
+    this.pieces.push(piece);
+    this.bufferedBytes += piece.length;
+    if (this.frameLength === undefined && this.bufferedBytes === HEADER_BYTES) {
+      this.pieces = [Buffer.concat(this.pieces)];
+      this.frameLength = readFrameLength(this.pieces[0] as Buffer, 0);
+    }
+    return piece.length;
+  }
+
+  private finishFrame(): ReceivedFrame {
+    const frame = new ReceivedFrame((this.pieces[0] as Buffer).readUInt8(4), this.pieces);
+    this.pieces = [];
+    this.bufferedBytes = 0;
+    this.frameLength = undefined;
+    return frame;
+  }
+}
+
+/** True for frames between deputy and shim, which agents only carry. */
+export function isEndToEnd(frame: Frame): boolean {
+  return frame.type < FIRST_AGENT_FRAME;
+}
+
+/**
+ * Which deputy a frame of a shim is for: the one that holds this channel, the one of this PID, or every one.
+ */
+export type Route = { readonly channel: number } | { readonly pid: number } | 'all';
+
+export function routeOf(frame: Frame): Route {
+  switch (frame.type) {
+    case FRAME.data:
+    case FRAME.ack:
+    case FRAME.eof:
+    case FRAME.hup:
+    case FRAME.tty:
+    case FRAME.offset:
+    case FRAME.demand:
+      return { channel: frame.payload.readUInt16LE(0) };
+    case FRAME.stopped:
+    case FRAME.continued:
+    case FRAME.exit:
+    case FRAME.signalAck:
+      return { pid: frame.payload.readUInt32LE(0) };
+    default:
+      return 'all';
+  }
+}
+
+/**
+ * Whether a deputy may say this: of its own process and its own channels alone, for its user can have it say
+ * anything, and the unit may have programs of others.
+ */
+export function isAllowedFromDeputy(
+  frame: ReceivedFrame,
+  pid: number,
+  ownsChannel: (channel: number) => boolean,
+): boolean {
+  if (frame.type === FRAME.hello) return helloChannels(frame.payload)?.every(ownsChannel) === true;
+  const { payload } = frame.routingPrefix;
+  if (DEPUTY_CHANNEL_FRAMES.has(frame.type))
+    return payload.length >= 2 && ownsChannel(payload.readUInt16LE(0));
+  return DEPUTY_PROCESS_FRAMES.has(frame.type) && payload.length >= 8 && payload.readUInt32LE(4) === pid;
+}
+
+// The channels that a HELLO names; undefined when it is none of a deputy.
+function helloChannels(payload: Buffer): number[] | undefined {
+  if (payload.length < HELLO_HEAD_BYTES || payload.readUInt16LE(1) !== 0) return undefined;
+  const count = payload.readUInt16LE(3);
+  if (payload.length < HELLO_HEAD_BYTES + count * HELLO_CHANNEL_BYTES) return undefined;
+  return Array.from({ length: count }, (_, index) =>
+    payload.readUInt16LE(HELLO_HEAD_BYTES + index * HELLO_CHANNEL_BYTES),
+  );
+}
+
+/** A JOIN frame: which body a home wants to be joined to. */
+export function encodeJoin(target: JoinTarget): Buffer {
+  const payload = Buffer.alloc(8);
+  payload.writeUInt32LE(target.pid, 0);
+  payload.writeUInt32LE(target.generation, 4);
+  return payload;
+}
+
+export function readJoin(frame: Frame): JoinTarget {
+  return { pid: frame.payload.readUInt32LE(0), generation: frame.payload.readUInt32LE(4) };
+}
+
+/** A REFUSED frame: whether the body is gone for good, and a sentence. */
+export function encodeRefused(permanent: boolean, message: string): Buffer {
+  return Buffer.concat([Buffer.from([permanent ? 1 : 0]), Buffer.from(message)]);
+}
+
+export function readRefused(frame: Frame): { permanent: boolean; message: string } {
+  return { permanent: frame.payload.readUInt8(0) !== 0, message: frame.payload.subarray(1).toString() };
+}
+
+/** PID and wait status of an EXIT or STATUS frame. */
+export function readExit(frame: Frame): { pid: number; status: number } {
+  return { pid: frame.payload.readUInt32LE(0), status: frame.payload.readUInt32LE(4) };
+}
+
+/** "exit status 3" or "signal 9", of a status as waitpid(2) gives it. */
+export function describeStatus(status: number): string {
+  const signal = status & 0x7f;
+  return signal === 0 ? `exit status ${(status >> 8) & 0xff}` : `signal ${signal}`;
+}

@@ -1,0 +1,53 @@
+// Who may do something to a process of this node: whom the kernel would let signal it, for it is asked.
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type { Actor__Output, Refusal } from '../../../proto';
+import { execFile } from '../linux/child-process';
+import { legacyRefusal, failure } from '../../../proto/errors';
+
+const CHECK_TIMEOUT_MS = 5_000;
+const { EPERM } = constants.errno;
+const NO_SIGNAL = '0';
+const NO_SENDER = '0';
+
+/** A process by its PID in the cluster and the one it has here. */
+export interface SignalTarget {
+  readonly pid: number;
+  readonly outerPid: number;
+}
+
+/** Krg itself: what it does of its own accord. */
+export const SYSTEM_ACTOR: Actor__Output = { uid: 0, gid: 0, pid: 0 };
+
+/**
+ * Why this user may not do anything to one of these processes; undefined: he may. One that has ended forbids
+ * nothing.
+ */
+export async function checkSignalPermission(
+  { nativeDirectory }: { readonly nativeDirectory: string },
+  actor: Actor__Output | null,
+  processes: readonly SignalTarget[],
+): Promise<Refusal | undefined> {
+  if (actor === null) return legacyRefusal('not-permitted', 'nobody says in whose name this is asked');
+  if (actor.uid === 0 || processes.length === 0) return undefined;
+  const pidArguments = processes.map(({ outerPid }) => String(outerPid));
+  try {
+    const { stdout } = await execFile(
+      join(nativeDirectory, 'krg-procctl'),
+      ['kill', String(actor.uid), String(actor.gid), NO_SENDER, NO_SIGNAL, ...pidArguments],
+      { timeout: CHECK_TIMEOUT_MS },
+    );
+    const errors = stdout
+      .trim()
+      .split('\n')
+      .map((line) => Number.parseInt(line, 10));
+    if (errors.length < processes.length || errors.some(Number.isNaN))
+      throw new Error('krg-procctl did not answer for all of them');
+    const forbidden = processes.find((_, index) => errors[index] === EPERM);
+    return forbidden === undefined
+      ? undefined
+      : legacyRefusal('not-permitted', `(${forbidden.pid}): Operation not permitted`);
+  } catch (error) {
+    return failure(`nobody could say whether user ${actor.uid} may do this`, error);
+  }
+}

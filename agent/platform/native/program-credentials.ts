@@ -1,0 +1,125 @@
+// The rights of a program that begins on another node, as the kernel tells them of the krgrun that becomes
+// it. Of krgrun's own text only what gives nobody anything is believed. Pure.
+import { ok, legacyRefuse, type Result } from '../../../proto';
+import type { Caller } from './peer-credentials';
+import { bytesOf } from '../../../proto/byte-text';
+import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
+import type { ProcessSnapshot } from '../linux/proc/process-snapshot';
+
+/**
+ * Keys of PROGRAM that a process may say of itself. Descriptors it may not: they are opened elsewhere by
+ * root.
+ */
+const SELF_REPORTED_KEYS = new Set([
+  'arg',
+  'exec',
+  'env',
+  'umask',
+  'timer',
+  'ignored',
+  'mask',
+  'filter',
+  'attributes',
+  'leads',
+  'background',
+]);
+/** And these, if it is root's: in more words than /proc has, and nothing that root could not do by itself. */
+const ROOT_REPORTED_KEYS = new Set([...SELF_REPORTED_KEYS, 'cwd', 'limit', 'nice', 'schedule', 'oom']);
+const CAN_SET_SECUREBITS = 1n << 8n; // CAP_SETPCAP
+const UNLIMITED = '18446744073709551615';
+const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // proc(5), stat
+
+/** The text as the home answers for it, or why this process must not be born elsewhere as it is now. */
+export function withKernelCredentials(
+  text: Buffer,
+  snapshot: ProcessSnapshot,
+  caller: Caller,
+): Result<Buffer> {
+  const strings = text.toString('latin1').split('\0').slice(0, -1);
+  const secure = Number(
+    /^secure=(-?\d+):/.exec(strings.find((string) => string.startsWith('secure=')) ?? '')?.[1] ?? 0,
+  );
+  if (secure !== 0 && (BigInt(`0x${statusField(snapshot.status, 'CapPrm')}`) & CAN_SET_SECUREBITS) === 0n)
+    return legacyRefuse('cannot-move', 'it has securebits, which the kernel tells nobody but itself');
+  const credentials = kernelCredentials(snapshot, caller, secure);
+  if (!credentials.ok) return credentials;
+  const allowedKeys = caller.uid === 0 ? ROOT_REPORTED_KEYS : SELF_REPORTED_KEYS;
+  const selfReported = strings.filter((string) => allowedKeys.has(string.slice(0, string.indexOf('='))));
+  const cwd = `cwd=${bytesOf(snapshot.cwd).toString('latin1')}`;
+  const fromKernel = [...credentials.value, ...(caller.uid === 0 ? [] : [cwd, ...kernelLimits(snapshot)])];
+  return ok(Buffer.from([...selfReported, ...fromKernel].map((string) => `${string}\0`).join(''), 'latin1'));
+}
+
+/**
+ * Users, groups and capabilities of a process, as PROGRAM has them; refused where whoever made its connection
+ * does not speak for it.
+ */
+export function kernelCredentials(
+  { status }: ProcessSnapshot,
+  caller: Caller,
+  secure: number,
+): Result<string[]> {
+  const mismatch = callerMismatchReason(status, caller);
+  return mismatch === undefined ? ok(credentialLines(status, secure)) : legacyRefuse('cannot-move', mismatch);
+}
+
+// A program that has another user's or group's rights, or capabilities, was executed since: whoever still
+// holds the connection may not speak for it.
+function callerMismatchReason(status: string, { uid, gid }: Caller): string | undefined {
+  if (uid === 0) return undefined;
+  if (
+    statusNumbers(status, 'Uid').some((other) => other !== String(uid)) ||
+    statusNumbers(status, 'Gid').some((other) => other !== String(gid))
+  )
+    return 'it has rights of several users or groups';
+  return ['CapPrm', 'CapEff', 'CapAmb'].some(
+    (set) => (BigInt(`0x${statusField(status, set)}`) & ~HARMLESS_CAPABILITIES) !== 0n,
+  )
+    ? 'it has capabilities that its user has not'
+    : undefined;
+}
+
+function credentialLines(status: string, secure: number): string[] {
+  const [users, groups] = ['Uid', 'Gid'].map((key) => statusNumbers(status, key).slice(0, 3).join(':'));
+  const supplementaryGroups = statusField(status, 'Groups')
+    .trim()
+    .split(' ')
+    .filter((group) => group !== '')
+    .map((group) => `group=${group}`);
+  const capabilities = ['CapInh', 'CapPrm', 'CapEff', 'CapBnd', 'CapAmb']
+    .map((set) => statusField(status, set))
+    .join(':');
+  return [
+    `users=${users}`,
+    `groups=${groups}`,
+    ...supplementaryGroups,
+    `capabilities=${capabilities}`,
+    `secure=${secure}:${statusField(status, 'NoNewPrivs') === '1' ? 1 : 0}`,
+  ];
+}
+
+/** What limits and ranks a process, as PROGRAM has it. */
+export function kernelLimits({ stat, limits, oomScoreAdj }: ProcessSnapshot): string[] {
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const field = (number: number): string => fields[number - 3] ?? '0';
+  const rows = limits
+    .split('\n')
+    .slice(1)
+    .map((row) => /^.{25} *(\S+) +(\S+)/.exec(row))
+    .filter((row) => row !== null); // in the order of their numbers
+  const value = (token = ''): string => (token === 'unlimited' ? UNLIMITED : token);
+  return [
+    ...rows.map(([, soft, hard], number) => `limit=${number}:${value(soft)}:${value(hard)}`),
+    `nice=${field(FIELD.nice)}`,
+    `schedule=${field(FIELD.policy)}:${field(FIELD.priority)}`,
+    `oom=${oomScoreAdj}`,
+  ];
+}
+
+function statusField(status: string, key: string): string {
+  return new RegExp(`^${key}:\\t(.*)$`, 'm').exec(status)?.[1] ?? '0';
+}
+
+function statusNumbers(status: string, key: string): string[] {
+  return statusField(status, key).split('\t');
+}

@@ -1,0 +1,590 @@
+// The agent of a machine with root, from its start to its stop: every part of it is built here.
+import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { localRange, type Refusal, type TaskStart__Output } from '../proto';
+import { mayRunOn } from '../proto/node-sets';
+import { legacyRefusal } from '../proto/errors';
+import { Signals } from './api/processes/signals';
+import type { RootAgentContext } from './root-context';
+import { ProcessWaits } from './api/processes/waits';
+import { Balancer } from './scheduling/balancing/balancer';
+import { Bandwidth } from './migration/trees/migration-history';
+import { isKrgrun } from './platform/linux/proc/proc';
+import { RemoteExec } from './scheduling/remote-exec/remote-exec';
+import { awakeMs } from './platform/daemon/awake-clock';
+import { Guests } from './migration/trees/guests';
+import { PostcopyClient } from './migration/target/postcopy-client';
+import { calibrate } from './scheduling/balancing/cpu-benchmark';
+import { CapabilityStore } from './migration/trees/capability-store';
+import { Cgroups } from './platform/linux/cgroups';
+import { setProgramStarter } from './platform/linux/child-process';
+import { Checkpoints } from './checkpoint/checkpoints';
+import { Jobs, openJobStore } from './checkpoint/jobs/jobs';
+import type { Config } from './platform/config/config';
+import { runtimeOverrides } from './scheduling/balancing/overrides';
+import { Coordinator } from './migration/home/coordinator';
+import { CriuFeatures } from './platform/criu/features';
+import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
+import { OutgoingMigrations } from './migration/source/outgoing-migrations';
+import { SourceOutcome } from './migration/source/source-outcome';
+import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
+import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
+import { NativeSockets } from './platform/native/native-sockets';
+import { SocketListener } from './platform/native/socket-listener';
+import { DrainService } from './scheduling/drain/drain-service';
+import { PostcopyServer } from './migration/source/postcopy-server';
+import { FrozenTrees } from './migration/source/frozen-trees';
+import { InDoubtResolver } from './migration/recovery/in-doubt-resolver';
+import { openGuestNamespace } from './platform/linux/guest-namespace';
+import { Inventory } from './api/inventory/inventory';
+import { ReservedPids } from './migration/recovery/reserved-pids';
+import { RemoteTrees } from './migration/trees/remote-trees';
+import { HomeTasks, createTasksService } from './migration/tasks/home-tasks';
+import { removeLeftovers } from './migration/recovery/leftovers';
+import { findLeastLoadedNode } from './scheduling/balancing/balancer';
+import { ProcessListing } from './api/processes/listing';
+import type { LiveConfig } from './platform/config/live-config';
+import { CommandServer } from './api/services/command-server';
+import { LocalService, localServiceFactory } from './api/services/local-service';
+import { startMembership, createClusterContext } from './cluster/membership/membership';
+import { serveMetrics } from './api/services/metrics-server';
+import { MigratableProcesses } from './scheduling/balancing/migratable-processes';
+import { MigrationMetrics } from './migration/trees/migration-metrics';
+import { servePeers } from './api/services/peer-service';
+import { Failover } from './migration/recovery/failover';
+import { OrphanedGuests } from './migration/recovery/orphaned-guests';
+import { Spawner } from './platform/native/spawner';
+import { UserFiles } from './platform/native/user-files';
+import { StoppedDeputies } from './migration/trees/stopped-deputies';
+import { readBootId } from './platform/linux/proc/machine';
+import { raiseAgentPriority } from './platform/linux/agent-priority';
+import { applyUntrustedRestrictions } from './cluster/rpc/untrusted-placement';
+import { type ClusterNode } from './cluster/rpc/member-names';
+import { ensureReserveFile, releaseReserveIfFull } from './platform/daemon/private-directory';
+import { replaceFile } from './platform/daemon/replace-file';
+import { every } from './platform/daemon/ticker';
+import { PidCursor } from './platform/linux/pid-cursor';
+import { PowerControl } from './scheduling/drain/power';
+import { Netboot } from './cluster/netboot/netboot';
+import { userMismatchReason } from './platform/linux/user-names';
+import { LimitSync } from './migration/trees/limit-sync';
+import { PrioritySync } from './migration/trees/priority-sync';
+import { ProcessTable, type NodeProcess } from './platform/linux/process-table';
+import { MigrationRequests } from './api/processes/migration-requests';
+import { ProcessRequests } from './api/processes/process-requests';
+import { FileServers } from './migration/sandbox/file-servers';
+import { HomeLocks } from './migration/sandbox/home-locks';
+import { HomeSockets } from './migration/sandbox/home-sockets';
+import { Sandboxes } from './migration/sandbox/sandboxes';
+import { Restarts } from './checkpoint/restarts';
+import { PreExecMigrations } from './scheduling/remote-exec/pre-exec-migrations';
+import { RunServer } from './scheduling/remote-exec/run-server';
+import { Sampler } from './scheduling/balancing/sampler';
+import { AutoMigration } from './scheduling/balancing/auto-migration';
+import { SchedulerRequests } from './scheduling/balancing/scheduler-requests';
+import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
+import { acquireInstanceLock } from './platform/daemon/instance-lock';
+import { SleepTimes } from './platform/linux/sleep-times';
+import { TreeInspector } from './migration/source/tree-inspector';
+import { IncomingMigrations } from './migration/target/incoming-migrations';
+import { USAGE_REPORT_INTERVAL_MS, TaskHost } from './migration/tasks/task-host';
+import { TaskMemoryQuota } from './migration/tasks/task-memory';
+import { buildRunAsCommand, readTaskCredentials } from './migration/tasks/task-credentials';
+import { ClusterProcfs } from './api/procfs/cluster-procfs';
+import { SmoothedUsage } from './scheduling/balancing/smoothed-usage';
+import { ClusterWatch } from './api/watch/cluster-watch';
+import { RootAgentProcessSource } from './api/watch/process-source';
+import { NodeWatch } from './api/watch/node-watch';
+import { RootWorkload } from './scheduling/balancing/workload';
+
+const RESERVE_INTERVAL_MS = 10_000;
+const READY_INTERVAL_MS = 100; // while some node is not seen; somebody may be waiting for it
+
+/**
+ * Starts the agent of a machine with root, in four steps, each of which needs what those before it have made.
+ * Resolves when it serves; the result stops it (processes, deputies and bodies go on). `removed` is called
+ * when this node does not belong to the cluster any more and nothing is left that needs an agent.
+ */
+export async function startRootAgent(
+  liveConfig: LiveConfig,
+  nativeDirectory: string,
+  onRemoved: () => void,
+): Promise<() => Promise<void>> {
+  const node = await openNode(liveConfig.config, nativeDirectory);
+  const components = buildComponents(node);
+  const reservedPids = await recover(components);
+  const stopServing = await serve(components, reservedPids, liveConfig, onRemoved);
+  return async () => {
+    await stopServing();
+    closeComponents(components);
+    node.peers.close();
+  };
+}
+
+// 1. The node: its directories, who it is in the cluster, and what it uses of the kernel.
+async function openNode(config: Config, nativeDirectory: string) {
+  mkdirSync(config.paths.run, { recursive: true, mode: 0o755 });
+  acquireInstanceLock(config.paths.run); // first, for another agent may be running on these directories
+  for (const directory of reserveDirectories(config)) releaseReserveIfFull(directory);
+  mkdirSync(config.paths.state, { recursive: true });
+  // everything in it is root's alone, but that there is a record of a unit (record-store.ts)
+  chmodSync(config.paths.state, 0o711);
+  const member = createClusterContext(config);
+  raiseAgentPriority(member.log); // before a program is started, for children begin without it
+  const pidCursor = new PidCursor(localRange(config.node.id), member.log);
+  pidCursor.start(); // before a program is started, so that its PID is one of this node's
+  pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId())); // and none that a saved job wants back
+  setProgramStarter(new Spawner(nativeDirectory).start);
+  const guestNamespace = await openGuestNamespace(config.paths.run, nativeDirectory, config.node.id);
+  const table = new ProcessTable(nativeDirectory, config.node.id);
+  table.setGuestNamespace(guestNamespace.pidNamespace);
+  const cgroups = new Cgroups();
+  return {
+    ...member,
+    nativeDirectory,
+    nativeSockets: new NativeSockets(nativeDirectory, config.paths.state),
+    pidCursor,
+    guestNamespace,
+    table,
+    cgroups,
+    sleepTimes: new SleepTimes(),
+    files: new UserFiles(nativeDirectory),
+  };
+}
+
+// 2. The parts that move programs, each handed what it needs. Nothing is read, asked or started yet.
+function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
+  const { config, peers, journal, log, cgroups, failpoints, nativeSockets } = node;
+  const frozenTrees = new FrozenTrees(config.paths, cgroups);
+  const isOriginal = (pid: number): boolean => frozenTrees.hasOriginal(pid) || isKrgrun(pid);
+  // The scheduler looks at tasks and programs, and they ask it: where it does not exist yet, a function stands
+  // for it, which is first called when the agent serves.
+  const taskMemory = new TaskMemoryQuota();
+  const taskHost = new TaskHost(
+    {
+      admit: (start) => userMismatchRefusal(start) ?? balancer.admitTask(start),
+      recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
+    },
+    taskMemory,
+    (start) => buildRunAsCommand(node.nativeDirectory, cgroups, peers.self.id, start),
+  );
+  const sandboxes = new Sandboxes(node, (id) =>
+    agent.guests.allWithLeftBehind().some(({ record }) => record.sandbox?.id === id),
+  );
+  const fileServers = new FileServers(node, () => agent.remoteTrees.all().map(({ record }) => record));
+  const agent: RootAgentContext = {
+    ...node,
+    sandboxes,
+    fileServers,
+    homeLocks: new HomeLocks(node, fileServers),
+    homeSockets: new HomeSockets(node, fileServers),
+    guests: new Guests(config.paths.state, nativeSockets, cgroups, journal, log),
+    remoteTrees: new RemoteTrees(
+      config.paths.state,
+      nativeSockets,
+      isOriginal,
+      cgroups,
+      peers,
+      config.limits,
+      journal,
+      log,
+      (tree, reason) => failedNodes.tryRestart(tree, reason),
+    ),
+    bandwidth: new Bandwidth(),
+    dirtyRates: new DirtyRates(),
+    homeCooldowns: new HomeCooldowns(),
+    migrationMetrics: new MigrationMetrics(),
+    criuFeatures: new CriuFeatures(failpoints.command('criu-check', config.criu.command), journal, [
+      join(node.nativeDirectory, 'krg-precopy'),
+      'check',
+    ]),
+    taskHost,
+    tasks: new HomeTasks(
+      { peers, localHost: taskHost },
+      journal,
+      (spec) => balancer.place(spec),
+      taskMemory,
+      (krgrun) => readTaskCredentials(cgroups, krgrun),
+    ),
+  };
+
+  const isMigrating = (process: NodeProcess): boolean => frozenTrees.containsProcess(process);
+  const settings = new SchedulerSettings(config, calibrate);
+  const automaticMigrations = new AutoMigration(
+    () => settings.automatic,
+    () => node.table,
+    isMigrating,
+  );
+  const capabilities = new CapabilityStore(
+    cgroups,
+    () => peers.nodes.map(({ id }) => id),
+    isMigrating,
+    automaticMigrations,
+  );
+  const postcopyServer = new PostcopyServer(agent, frozenTrees);
+  const postcopyClient = new PostcopyClient(agent);
+  const treeInspector = new TreeInspector(agent, frozenTrees, postcopyClient, automaticMigrations);
+  const sourceOutcome = new SourceOutcome(agent, frozenTrees, postcopyServer);
+  const outgoingMigrations = new OutgoingMigrations(agent, frozenTrees, treeInspector, sourceOutcome);
+  const frozenTreesWatch = new InDoubtResolver(agent, frozenTrees, sourceOutcome, postcopyServer);
+  const incomingMigrations = new IncomingMigrations(agent, postcopyClient, postcopyServer, () => balancer);
+
+  const usage = new SmoothedUsage();
+  const workload = new RootWorkload(
+    agent,
+    new Sampler(agent.table, agent.sleepTimes),
+    new MigratableProcesses(agent, treeInspector, capabilities, (id) => balancer.featuresOf(id)),
+    incomingMigrations,
+    usage,
+  );
+  const balancer: Balancer = new Balancer(agent, settings, workload, (decision) => {
+    // what a move costs is another thing for a task than for a process
+    const costEstimator = taskHost.isRunning(decision.pid) ? taskHost : agent.bandwidth;
+    return executeMigrationDecision(
+      {
+        context: agent,
+        requests: migrations,
+        balancer,
+        recordDowntime: (downtimeMs) => costEstimator.recordMigration(downtimeMs),
+      },
+      decision,
+    );
+  });
+
+  const listing = new ProcessListing(agent, treeInspector, capabilities, (pid) => balancer.loadOf(pid), {
+    frozenTrees,
+    incomingMigrations,
+    postcopyClient,
+  });
+  const execPlacement = new ExecPlacement(agent, balancer, capabilities);
+  const requests = new ProcessRequests(agent, listing, balancer, capabilities, execPlacement);
+  const coordinator = new Coordinator(agent, sourceOutcome, (pid) =>
+    chooseNode(agent, requests, balancer, pid),
+  );
+  const failedNodes = new Failover(agent, coordinator, (isFit) => findLeastLoadedNode(balancer, isFit));
+  const migrations: MigrationRequests = new MigrationRequests(agent, coordinator, requests);
+  const preExecMigrations = new PreExecMigrations(
+    agent,
+    migrations,
+    requests,
+    (pid) => frozenTrees.get(pid) !== undefined,
+  );
+  const restarts = new Restarts(agent, requests);
+  const nodeWatch = new NodeWatch(
+    agent,
+    new RootAgentProcessSource(agent, listing, usage, coordinator, capabilities),
+  );
+  const runServer = new RunServer(
+    agent,
+    capabilities,
+    new RemoteExec(agent),
+    execPlacement,
+    balancer,
+    preExecMigrations,
+    restarts,
+  );
+  return {
+    agent,
+    frozenTrees,
+    capabilities,
+    postcopyServer,
+    postcopyClient,
+    treeInspector,
+    sourceOutcome,
+    outgoingMigrations,
+    frozenTreesWatch,
+    incomingMigrations,
+    balancer,
+    listing,
+    execPlacement,
+    requests,
+    migrations,
+    preExecMigrations,
+    restarts,
+    runServer,
+    nodeWatch,
+    clusterWatch: new ClusterWatch(agent, balancer, nodeWatch),
+  };
+}
+
+type Components = ReturnType<typeof buildComponents>;
+
+// The connections to deputies, bodies and their memory; all of them go on, and the next agent finds them.
+function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: Components): void {
+  for (const part of [
+    runServer,
+    agent.files,
+    agent.tasks,
+    agent.taskHost,
+    agent.remoteTrees,
+    agent.guests,
+    agent.sandboxes,
+    agent.fileServers,
+    postcopyClient,
+    postcopyServer,
+    agent.nativeSockets,
+  ])
+    part.close();
+}
+
+// 3. What an earlier agent left: its records are read and the programs in them found again, then what no record
+// speaks of is ended. Before anybody is served: who asks meanwhile would hear that a program is not here.
+async function recover({
+  agent,
+  frozenTrees,
+  frozenTreesWatch,
+  postcopyServer,
+  incomingMigrations,
+}: Components): Promise<ReservedPids> {
+  agent.remoteTrees.load(); // where units of this home are: all others ask that
+  await agent.fileServers.adopt();
+  await agent.homeSockets.adopt(agent.remoteTrees.all().map(({ record }) => record));
+  frozenTrees.adopt();
+  // after the frozen ones, for whose memory may be let go depends on who is not a deputy yet
+  await postcopyServer.adopt();
+  await agent.guests.adopt(
+    async ({ sandbox, pid }) => {
+      if (sandbox !== undefined) await agent.sandboxes.adopt(sandbox, pid);
+    },
+    (record, shim) => incomingMigrations.adoptPaused(record, shim),
+    (record, shim) => incomingMigrations.adoptRunning(record, shim),
+  );
+  // after all three, for it ends shims, bodies and krg-pages that none of them knows
+  await removeLeftovers(agent, { frozen: frozenTrees, postcopyServer });
+  // after the bodies, for those that are frozen without a record are thawed
+  await frozenTreesWatch.adopt();
+  return ReservedPids.start(agent); // PIDs of this home that others still use are not given out again
+}
+
+// 4. The doors, other agents' first, and what is done from time to time. Returns what ends both.
+async function serve(
+  components: Components,
+  reservedPids: ReservedPids,
+  liveConfig: LiveConfig,
+  onRemoved: () => void,
+): Promise<() => Promise<void>> {
+  const { agent, balancer, capabilities, requests, migrations, preExecMigrations, restarts, runServer } =
+    components;
+  const { remoteTrees, guests, config, gossip, journal, tasks, taskHost } = agent;
+  const isIdle = (): boolean =>
+    guests.allWithLeftBehind().length + remoteTrees.all().length + tasks.count + taskHost.count === 0;
+  const membership = await startMembership(agent, isIdle, onRemoved);
+  const drainService = new DrainService(components);
+  const priorities = new PrioritySync(agent);
+  const homeLimits = new LimitSync(agent);
+  const checkpoints = new Checkpoints(agent, components);
+  const jobs = new Jobs(agent, { ...components, checkpoints, requests });
+  const netboot = new Netboot(agent, (action) =>
+    membership.requests.manageJoinRequests({
+      action,
+      approvalCode: '',
+      machineCount: 0,
+      seconds: 0,
+      remember: false,
+    }),
+  );
+  const services = {
+    requests,
+    migrations,
+    drainService,
+    priorities,
+    homeLimits,
+    scheduler: new SchedulerRequests(agent, balancer, capabilities),
+    membership: membership.requests,
+    signals: new Signals(agent, priorities),
+    waits: new ProcessWaits(agent),
+    power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
+    inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),
+    checkpoints,
+    jobs,
+    netboot,
+  };
+  const clusterProcfs = new ClusterProcfs(agent, components.listing);
+  const peerServer = await servePeers(
+    { ...components, ...services, viewSource: clusterProcfs.source, roster: membership.exchange },
+    agent.identity,
+  );
+  const toolServices = localServiceFactory({
+    ...services,
+    liveConfig,
+    restarts,
+    clusterWatch: components.clusterWatch,
+  });
+  const localService = new LocalService(toolServices, (caller) => [createTasksService(tasks, caller)]);
+  const krgdSocket = join(config.paths.run, 'krgd.sock');
+  const socketListener = new SocketListener(
+    agent.nativeDirectory,
+    [
+      { path: krgdSocket, service: localService },
+      { path: join(config.paths.run, 'command.sock'), service: new CommandServer(toolServices, krgdSocket) },
+      { path: join(config.paths.run, 'run.sock'), service: runServer },
+      { path: join(config.paths.run, 'view.sock'), service: clusterProcfs.server },
+    ],
+    agent.log,
+  );
+  await socketListener.open();
+  clusterProcfs.mount(); // over view.sock
+  balancer.start(); // others hear of this node now, and may call it at once
+  await remoteTrees.adopt(); // joins deputies to their bodies, some of which this very agent serves
+  preExecMigrations.recover(); // who waited for a move is told where the program is
+  void agent.criuFeatures.probe();
+  netboot.resume();
+  liveConfig.attach({
+    journal,
+    setBalance: (on) => requests.setLocalBalance(on),
+    configure: () => balancer.configure(),
+    runtimeOverrides: () => runtimeOverrides(config, balancer),
+  });
+  const stops = [
+    ...periodicWork(components, reservedPids, priorities, homeLimits).map(({ intervalMs, work, isActive }) =>
+      every(intervalMs, agent.log, work, isActive),
+    ),
+    ...membership.loops,
+    jobs.start(),
+    components.nodeWatch.start(agent.log),
+    components.clusterWatch.start(),
+    announceReady(agent, balancer),
+    serveMetrics(agent, {
+      nodes: () => balancer.nodes(),
+      frozenCount: () => components.frozenTrees.all().length,
+    }),
+  ];
+  journal.add(
+    'node',
+    `${config.node.name} is up, automatic migration is ${balancer.schedulerState.balance ? 'on' : 'off'}`,
+  );
+  return async () => {
+    for (const stop of stops) stop();
+    balancer.stop();
+    await netboot.close();
+    await gossip.stop();
+    for (const listener of [socketListener, localService, peerServer, membership]) listener.close();
+  };
+}
+
+function reserveDirectories({ paths }: Config): string[] {
+  return [paths.run, paths.lib].filter((directory) => existsSync(directory));
+}
+
+interface PeriodicWork {
+  readonly intervalMs: number;
+  readonly work: () => void | Promise<void>;
+  /** While it is not, once a second is enough. */
+  readonly isActive?: () => boolean;
+}
+
+function periodicWork(
+  {
+    agent,
+    balancer,
+    frozenTrees,
+    frozenTreesWatch,
+    postcopyClient,
+    postcopyServer,
+    capabilities,
+    execPlacement,
+  }: Components,
+  reservedPids: ReservedPids,
+  priorities: PrioritySync,
+  homeLimits: LimitSync,
+): PeriodicWork[] {
+  const { remoteTrees, fileServers, peers, sandboxes, taskHost } = agent;
+  const orphans = new OrphanedGuests(agent, frozenTrees);
+  const stoppedDeputies = new StoppedDeputies(remoteTrees, agent.table, agent.nativeDirectory);
+  return [
+    {
+      intervalMs: RESERVE_INTERVAL_MS,
+      work: () => reserveDirectories(agent.config).forEach(ensureReserveFile),
+    },
+    // a stopped deputy's body runs on for at most this
+    {
+      intervalMs: 200,
+      work: () => stoppedDeputies.forwardStops(),
+      isActive: () => remoteTrees.all().length > 0,
+    },
+    // units that are frozen stand still until somebody decides
+    {
+      intervalMs: 250,
+      work: () => frozenTreesWatch.check(performance.now()),
+      isActive: () => frozenTrees.all().length > 0,
+    },
+    // a body follows a renice of its deputy within this
+    { intervalMs: 1000, work: () => priorities.poll() },
+    { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
+    { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
+    { intervalMs: 1000, work: () => orphans.check(awakeMs()) },
+    // memory that nobody needs any more is let go, where nobody says so
+    { intervalMs: 1000, work: () => postcopyClient.check(awakeMs()) },
+    { intervalMs: 1000, work: () => postcopyServer.check() },
+    // a home's files are served for as long as a program of it needs them there
+    {
+      intervalMs: 500,
+      work: () => fileServers.stopIdle(performance.now()),
+      isActive: () => fileServers.count > 0,
+    },
+    {
+      intervalMs: 1000,
+      work: () => sandboxes.stopAbandoned(performance.now()),
+      isActive: () => sandboxes.count > 0,
+    },
+    { intervalMs: 1000, work: () => sandboxes.sampleFileWaits(), isActive: () => sandboxes.count > 0 },
+    // a node that has just been started is asked again until it answers
+    {
+      intervalMs: 1000,
+      work: () => reservedPids.poll(awakeMs(), (id, sinceMs) => balancer.guestCountOf(id, sinceMs)),
+    },
+    // also looks at the clock, while the others wait for answers
+    { intervalMs: 1000, work: () => void (awakeMs(), peers.dropStuckClients(performance.now())) },
+    {
+      intervalMs: USAGE_REPORT_INTERVAL_MS,
+      work: () => taskHost.reportUsage(),
+      isActive: () => taskHost.count > 0,
+    },
+    { intervalMs: 10_000, work: () => balancer.persistMacAddresses() },
+    // empty capability cgroups cost nothing but a name
+    {
+      intervalMs: 10_000,
+      work: () => (capabilities.removeEmptyCgroups(frozenTrees.origins()), execPlacement.refresh()),
+    },
+  ];
+}
+
+function userMismatchRefusal({ uid, userName }: TaskStart__Output): Refusal | undefined {
+  const reason = userMismatchReason(uid, userName)?.message;
+  return reason === undefined ? undefined : legacyRefusal('not-permitted', reason);
+}
+
+// For `migrate PID balance`: of the online nodes that it may run on the one with the least load per CPU and
+// speed, if it is not the one it is on.
+async function chooseNode(
+  agent: RootAgentContext,
+  requests: ProcessRequests,
+  balancer: Balancer,
+  pid: number,
+): Promise<ClusterNode | undefined> {
+  const {
+    allow = [],
+    deny = [],
+    uid,
+  } = (await requests.clusterProcesses({ pids: [pid], withReasons: false, withRelatives: false, node: 0 }))
+    .processes?.[0] ?? {};
+  const userSets = { deny, ...(allow.length === 0 ? {} : { allow }) };
+  const sets = applyUntrustedRestrictions(userSets, agent.peers, { pid, isRootOwned: uid === 0 });
+  const best = findLeastLoadedNode(balancer, (id) => mayRunOn(sets, id));
+  return agent.peers.nodes.find(({ id }) => id === best);
+}
+
+// The file `ready` holds the names of the nodes this agent sees, one a line; it exists once the agent serves.
+function announceReady({ config, log, peers }: RootAgentContext, balancer: Balancer): () => void {
+  const file = join(config.paths.run, 'ready');
+  rmSync(file, { force: true });
+  let written: readonly string[] | undefined;
+  const write = (): void => {
+    const names = balancer.onlineNodeNames().map((name) => `${name}\n`);
+    if (names.join('') === written?.join('')) return;
+    replaceFile(file, names.join(''), { mode: 0o644 });
+    written = names;
+  };
+  write();
+  return every(READY_INTERVAL_MS, log, write, () => (written?.length ?? 0) < peers.nodes.length);
+}

@@ -1,0 +1,311 @@
+// The table of contents of an agent without root: it hosts tasks and nothing else, and needs no CRIU, no
+// cgroups and no namespaces.
+import { chmodSync, mkdirSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import {
+  loadPackageDefinition,
+  status,
+  type ServiceDefinition,
+  type UntypedServiceImplementation,
+} from '@grpc/grpc-js';
+import {
+  ok,
+  packageDefinition,
+  type LocalHandlers,
+  type LocalPackage,
+  type PeerHandlers,
+  type PeerPackage,
+  type Refusal,
+  type RefusedCall,
+  type TaskPackage,
+} from '../proto';
+import { legacyRefusal } from '../proto/errors';
+import type { ClusterContext } from './cluster/membership/cluster-context';
+import { Balancer } from './scheduling/balancing/balancer';
+import { calibrate } from './scheduling/balancing/cpu-benchmark';
+import type { Caller } from './platform/native/peer-credentials';
+import { RpcServer } from './cluster/rpc/rpc-server';
+import { type Gossip } from './cluster/gossip/gossip';
+import { runtimeOverrides } from './scheduling/balancing/overrides';
+import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
+import { SocketListener } from './platform/native/socket-listener';
+import { HomeTasks, createTasksService } from './migration/tasks/home-tasks';
+import { actorOf, LocalService, viewerOf } from './api/services/local-service';
+import { Inventory } from './api/inventory/inventory';
+import type { LiveConfig } from './platform/config/live-config';
+import { guardMessages } from './cluster/rpc/message-validation';
+import { startMembership, createClusterContext, type Membership } from './cluster/membership/membership';
+import { memberOf, type Owner } from './cluster/rpc/member-names';
+import { isOwnerOrRoot, memberKindDenialReason } from './cluster/rpc/peer-authorization';
+import { listenForPeers, type PeerListener } from './cluster/rpc/peer-listener';
+import { every } from './platform/daemon/ticker';
+import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
+import { SettingsRequests } from './scheduling/balancing/settings-requests';
+import { acquireInstanceLock } from './platform/daemon/instance-lock';
+import {
+  USAGE_REPORT_INTERVAL_MS,
+  guardTaskHost,
+  taskHostHandlers,
+  TaskHost,
+} from './migration/tasks/task-host';
+import { TaskMemoryQuota } from './migration/tasks/task-memory';
+import { TaskRequests } from './api/processes/task-requests';
+import { refuseService, unary, type ServiceBinding } from './cluster/rpc/handlers';
+import { ClusterWatch } from './api/watch/cluster-watch';
+import { NodeWatch } from './api/watch/node-watch';
+import { TaskProcessSource } from './api/watch/task-source';
+import { RootlessWorkload } from './scheduling/balancing/rootless-workload';
+
+// In a cluster of machines those answer no questions of a user's agent, for room or for work: they judge each
+// task when it comes.
+const NO_NEGOTIATION = { reserve: false, pull: false };
+const TASKS_ONLY = {
+  code: status.PERMISSION_DENIED,
+  details: 'this agent runs without root (krgd --user): it hosts tasks and does nothing else',
+};
+const services = loadPackageDefinition(packageDefinition) as unknown as LocalPackage &
+  PeerPackage &
+  TaskPackage;
+
+/**
+ * Starts an agent of the user who runs this; resolves, once it serves, with what stops it. `removed` as of
+ * beMember.
+ */
+export async function startRootlessAgent(
+  liveConfig: LiveConfig,
+  nativeDirectory: string,
+  onRemoved: () => void,
+): Promise<() => Promise<void>> {
+  const { config } = liveConfig;
+  const { run } = config.paths;
+  mkdirSync(config.paths.state, { recursive: true, mode: 0o700 });
+  chmodSync(run, 0o700); // whoever reaches the socket runs programs as this user
+  acquireInstanceLock(run);
+  const context = createClusterContext(config);
+  const { journal, peers, gossip, log } = context;
+  // the scheduler looks at tasks, and they ask it: first when this serves
+  const memory = new TaskMemoryQuota();
+  const taskHost = new TaskHost(
+    {
+      admit: (start) => balancer.admitTask(start),
+      recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
+    },
+    memory,
+    ({ directory }) => [join(nativeDirectory, 'krg-run-as'), `directory=${directory}`, '--'],
+  );
+  const tasks = new HomeTasks(
+    { peers, localHost: taskHost },
+    journal,
+    (spec) => balancer.place(spec),
+    memory,
+    () => ok([]),
+  );
+  const membership = await startMembership(context, () => taskHost.count + tasks.count === 0, onRemoved);
+  const balancer: Balancer = new Balancer(
+    context,
+    new SchedulerSettings(config, calibrate, peers.self.owner === undefined ? {} : NO_NEGOTIATION),
+    new RootlessWorkload(peers.self.id, taskHost, tasks),
+    (decision) =>
+      executeMigrationDecision(
+        { context, requests, balancer, recordDowntime: (downtimeMs) => taskHost.recordMigration(downtimeMs) },
+        decision,
+      ),
+  );
+  const requests: TaskRequests = new TaskRequests(context, balancer, tasks);
+  const scheduler = new SettingsRequests(context, balancer);
+  const nodeWatch = new NodeWatch(context, new TaskProcessSource(tasks));
+  const clusterWatch = new ClusterWatch(context, balancer, nodeWatch);
+  const inventory = new Inventory(peers, (id) => gossip.failureDetector.isReachable(id));
+  const listener = await serveTaskPeers(context, [
+    {
+      service: services.krg.Peer.service,
+      createPeerHandlers: peerHandlers({
+        requests,
+        inventory,
+        gossip,
+        membership,
+        balancer,
+        scheduler,
+        nodeWatch,
+        owner: peers.self.owner,
+      }),
+    },
+    { service: services.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(taskHost) },
+  ]);
+  const server = new LocalService((caller) => [
+    {
+      service: services.krg.Local.service,
+      createPeerHandlers: localHandlers(
+        { requests, inventory, liveConfig, membership, scheduler, clusterWatch },
+        caller,
+      ),
+    },
+    createTasksService(tasks, caller),
+  ]);
+  const socketListener = new SocketListener(
+    nativeDirectory,
+    [{ path: join(run, 'krgd.sock'), service: server }],
+    log,
+  );
+  await socketListener.open();
+  balancer.start();
+  liveConfig.attach({
+    journal,
+    setBalance: (on) => balancer.setBalance(on),
+    configure: () => balancer.configure(),
+    runtimeOverrides: () => runtimeOverrides(config, balancer),
+  });
+  const loops = [
+    every(
+      USAGE_REPORT_INTERVAL_MS,
+      log,
+      () => taskHost.reportUsage(),
+      () => taskHost.count > 0,
+    ),
+    ...membership.loops,
+    nodeWatch.start(log),
+    clusterWatch.start(),
+  ];
+  journal.add('node', `${config.node.name} is up and hosts tasks`);
+  return async () => {
+    for (const stop of loops) stop();
+    balancer.stop();
+    tasks.close();
+    await gossip.stop();
+    for (const part of [socketListener, server, membership, listener, taskHost, peers]) part.close();
+  };
+}
+
+// What is not among the answers is told that it is not to be had here.
+function tasksOnly(service: ServiceDefinition, handlers: object): UntypedServiceImplementation {
+  return { ...refuseService(service, TASKS_ONLY), ...handlers };
+}
+
+interface SharedServices {
+  readonly requests: TaskRequests;
+  readonly inventory: Inventory;
+  readonly membership: Membership;
+  readonly scheduler: SettingsRequests;
+}
+
+interface PeerServices extends SharedServices {
+  readonly gossip: Gossip;
+  readonly balancer: Balancer;
+  readonly nodeWatch: NodeWatch;
+  /** Whose agent this is in a cluster of machines, where others have users too. */
+  readonly owner: Owner | undefined;
+}
+
+function peerHandlers({
+  requests,
+  inventory,
+  gossip,
+  membership: { exchange },
+  scheduler,
+  balancer,
+  nodeWatch,
+  owner,
+}: PeerServices): UntypedServiceImplementation {
+  const forbidden = (pid: number): { refusal: Refusal } => ({
+    refusal: legacyRefusal('not-permitted', `(${pid}): Operation not permitted`),
+  });
+  const handlers: Partial<PeerHandlers> = {
+    Gossip: (stream) =>
+      gossip.streams.accept(
+        stream,
+        memberOf(stream.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0,
+      ),
+    Roster: unary((request) => exchange.handleRoster(request)),
+    ListProcesses: unary(async (request) => ({
+      processes: await requests.localProcesses(request),
+      unreachable: [],
+    })),
+    Log: unary((request) => requests.localLog(request)),
+    Watch: (stream) => nodeWatch.serve(stream),
+    History: unary((request) => requests.localHistory(request)),
+    Inventory: unary(() => inventory.ofLocalNode()),
+    Migrate: unary((request) =>
+      isOwnerOrRoot(request.actor, owner) ? requests.migrate(request) : forbidden(request.pid),
+    ),
+    Control: unary((request) =>
+      isOwnerOrRoot(request.actor, owner)
+        ? requests.act(request)
+        : { results: request.targets.map(() => ({ errno: constants.errno.EPERM })) },
+    ),
+    Reserve: unary((request) => balancer.reservations.handleReserve(request)),
+    Steal: unary((request) => balancer.reservations.handleSteal(request)),
+    Scheduler: unary((request) => scheduler.handleLocal(request)),
+    SetBalance: unary(({ on }) => {
+      balancer.setBalance(on);
+      return {};
+    }),
+    Why: unary(({ pid }) => requests.explainLocalPlacement(pid)),
+    AwaitExit: (call, callback) =>
+      isOwnerOrRoot(call.request.actor, owner)
+        ? requests.waitForExit(call, callback)
+        : callback(null, forbidden(call.request.pid)),
+  };
+  return tasksOnly(services.krg.Peer.service, handlers);
+}
+
+function localHandlers(
+  {
+    requests,
+    inventory,
+    liveConfig,
+    membership: { requests: members },
+    scheduler,
+    clusterWatch,
+  }: SharedServices & { readonly liveConfig: LiveConfig; readonly clusterWatch: ClusterWatch },
+  caller: Caller,
+): UntypedServiceImplementation {
+  const actor = actorOf(caller);
+  const { service } = services.krg.Local;
+  const refused = (): RefusedCall[] =>
+    Object.keys(service)
+      .filter((call) => !(call in handlers))
+      .map((call) => ({ call, message: TASKS_ONLY.details }));
+  const handlers: Partial<LocalHandlers> = {
+    ListProcesses: unary((request) => requests.clusterProcesses(request)),
+    Migrate: unary((request) => requests.migrate({ ...request, actor })),
+    Control: unary((request) => requests.act({ ...request, actor })),
+    Nodes: unary(() => requests.nodes()),
+    Inventories: unary(() => inventory.ofCluster()),
+    Log: unary((request) => requests.clusterLog(request)),
+    Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor, refused())),
+    History: unary((request) => requests.clusterHistory(request)),
+    Scheduler: unary((request) => scheduler.handleCluster(request)),
+    Balance: unary(async ({ on }) => ({ unreachable: await requests.setClusterBalance(on) })),
+    Why: unary(({ pid }) => requests.explainPlacement(pid)),
+    AwaitExit: (call, callback) => requests.waitForExit(call, callback),
+    Config: unary(() => liveConfig.describeAll()),
+    CreateToken: unary((request) => members.createToken(request)),
+    ListTokens: unary(() => members.listTokens()),
+    RevokeToken: unary(({ id }) => members.revokeToken(id)),
+    Remove: unary(({ node }) => members.remove(node)),
+  };
+  return tasksOnly(service, handlers);
+}
+
+async function serveTaskPeers(
+  { identity: tls, roster, peers, log }: ClusterContext,
+  offers: readonly ServiceBinding[],
+): Promise<PeerListener> {
+  const { address, port, owner } = peers.self;
+  const calls = new RpcServer(
+    offers,
+    [guardMessages('Peer', memberKindDenialReason), guardTaskHost(owner)],
+    log,
+  );
+  const listener = await listenForPeers(address, port, tls, roster, {
+    call: (socket, isRestricted) => calls.accept(socket, isRestricted),
+    relay: (socket) => socket.destroy(),
+  });
+  return {
+    close: () => {
+      calls.close();
+      listener.close();
+    },
+  };
+}

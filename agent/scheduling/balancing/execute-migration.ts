@@ -1,0 +1,59 @@
+// Makes a move that the scheduler has decided: it goes to the home of the process like anybody else's wish,
+// and its outcome back into the scheduler.
+import { homeOf, type MigrateReply, type MigrateRequest__Output, type Refusal } from '../../../proto';
+import { formatRefusal } from '../../../proto/errors';
+import type { MigrateDecision } from '../../../scheduler/state/decisions';
+import type { ClusterContext } from '../../cluster/membership/cluster-context';
+import type { Balancer } from './balancer';
+import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
+import { refusalIn } from '../../cluster/rpc/peer-client';
+
+/** Who moves things, and who learns by it. */
+export interface MigrationExecutorDeps {
+  readonly context: ClusterContext;
+  readonly balancer: Pick<Balancer, 'onMigrationFinished' | 'reservations'>;
+  readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
+  /** Told how long one stood still, in ms. */
+  readonly recordDowntime: (downtimeMs: number) => void;
+}
+
+export async function executeMigrationDecision(
+  { context, balancer, requests, recordDowntime }: MigrationExecutorDeps,
+  { pid, target, limitRunnable, forFiles = false }: MigrateDecision,
+): Promise<void> {
+  const reply = await requests.migrate({
+    pid,
+    target: String(target),
+    reason: 'balancing',
+    automatic: true,
+    limitRunnable,
+    mode: '',
+    awaitMemory: false,
+    nodeFiles: false,
+    nodeNetwork: false,
+    ioBound: forFiles,
+    actor: SYSTEM_ACTOR,
+  });
+  const refusal = refusalIn(reply);
+  if (refusal === undefined) recordDowntime(Number(reply.downtimeMs ?? 0));
+  balancer.onMigrationFinished({
+    kind: 'migration-finished',
+    pid,
+    target,
+    ok: refusal === undefined,
+    code: refusal?.kind,
+    targetRunnable: runnableOf(refusal),
+  });
+  if (refusal === undefined) return;
+  balancer.reservations.rejections.store(pid, {
+    node: context.peers.name(target),
+    reason: formatRefusal(refusal),
+    timeMs: Date.now(),
+    wasAttempted: true,
+  });
+  context.log.warn({ pid, home: homeOf(pid), sentence: refusal.message }, 'a decided move was refused');
+}
+
+function runnableOf(refusal: Refusal | undefined): number | undefined {
+  return refusal?.facts?.runnable === undefined ? undefined : Number(refusal.facts.runnable);
+}

@@ -1,0 +1,284 @@
+// Which processes of this node the scheduler may move, and what it must know of each: load, memory, age,
+// obstacles.
+import { homeNode } from '../../../proto';
+import { hasCapability } from '../../../proto/capabilities';
+import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
+import { formatRefusal } from '../../../proto/errors';
+import { estimateMigrationCostMs } from '../../../scheduler/load/migration-cost';
+import { isFileBound } from '../../../scheduler/load/file-waits';
+import { distributesChildren } from '../../../scheduler/load/program-lifetimes';
+import type { ProcessSample } from '../../../scheduler/load/samples';
+import { isNetworkBound, trafficRate, type Traffic } from '../../../scheduler/load/traffic';
+import { formatRate } from '../../../scheduler/state/format';
+import type { RootAgentContext } from '../../root-context';
+import type { CapabilityStore, MigrationPermissions } from '../../migration/trees/capability-store';
+import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import { readPosixLocks } from '../../platform/linux/proc/machine';
+import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
+import { readIoBytes } from '../../platform/linux/proc/threads';
+import type { LoadSample } from './sampler';
+import { spawnsPrograms, findOneWayNodes } from '../../migration/source/required-cpu-features';
+import type { TreeInspector } from '../../migration/source/tree-inspector';
+import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
+import { userLockReason } from '../../migration/preflight/tree-facts';
+
+const BLOCKER_TTL_MS = 5000; // obstacles are looked up at most this often; the move itself checks again
+const TRAFFIC_RECHECK_MS = 1000; // only then it is known how much a program talks
+const NOT_INSPECTED_YET = 'it has just begun to compute';
+const BUSY_CPUS = 0.05; // an idle process is no candidate, so nothing of it needs to be read
+
+interface CachedBlocker {
+  readonly startTicks: number;
+  readonly expiresAtMs: number;
+  readonly text: string | undefined;
+  readonly traffic?: Traffic;
+}
+
+interface IoCounter {
+  readonly startTicks: number;
+  readonly atMs: number;
+  readonly bytes: number;
+}
+
+export class MigratableProcesses {
+  private readonly blockerCache = new Map<number, CachedBlocker>();
+  private readonly ioCounters = new Map<number, IoCounter>();
+  private readonly permissionCache = new WeakMap<NodeProcess, MigrationPermissions>();
+  /** Nodes without a way back, by the home; for one look at all. */
+  private readonly incompatibleNodes = new Map<number, readonly number[]>();
+
+  constructor(
+    private readonly agent: RootAgentContext,
+    private readonly treeInspector: TreeInspector,
+    private readonly capabilities: CapabilityStore,
+    /** Instructions that programs of a node may rely on. */
+    private readonly featuresOf: (node: number) => readonly string[],
+  ) {
+    capabilities.on('changed', (process) => this.permissionCache.delete(process));
+  }
+
+  // What begins programs stays where those could come home from.
+  private denyIncompatibleCpus(nodes: NodeSets, root: NodeProcess, tree: readonly NodeProcess[]): NodeSets {
+    if (!spawnsPrograms([root, ...tree.filter((treeProcess) => treeProcess !== root)])) return nodes;
+    const { nodes: all, self } = this.agent.peers;
+    const home = homeNode(root.pid) ?? self.id;
+    const incompatibleNodes =
+      this.incompatibleNodes.get(home) ?? findOneWayNodes(home, all, self.id, this.featuresOf);
+    this.incompatibleNodes.set(home, incompatibleNodes);
+    return incompatibleNodes.length === 0
+      ? nodes
+      : { ...nodes, deny: [...(nodes.deny ?? []), ...incompatibleNodes] };
+  }
+
+  /** One sample a unit that is allowed to move by itself; `nowMs` is the scheduler's clock. */
+  samples(load: LoadSample, nowMs: number): ProcessSample[] {
+    this.incompatibleNodes.clear();
+    const trees = this.agent.table
+      .all()
+      .filter((process) => this.isRoot(process))
+      .map((root) => ({ root, processes: this.agent.table.treeOf(root) }));
+    const isBusy = (process: NodeProcess): boolean => (load.usage.get(process.outerPid)?.runnable ?? 0) > 0;
+    const allowed = trees.filter(
+      ({ root, processes }) => this.currentPermissions(root, processes.some(isBusy)).mayMigrate,
+    );
+    let index: DescriptorIndex | undefined;
+    const getDescriptorIndex = (): DescriptorIndex => (index ??= new DescriptorIndex(this.agent));
+    const uptimeMs = readUptimeMs();
+    const samples = allowed.map(({ root, processes }) =>
+      this.sample(root, processes, load, { nowMs, uptimeMs }, getDescriptorIndex),
+    );
+    this.pruneExited(new Set(allowed.map(({ root }) => root.outerPid)));
+    return samples;
+  }
+
+  // A body moves as a whole, so only its root counts; natives each head a unit of their own.
+  private isRoot(process: NodeProcess): boolean {
+    // a krgrun whose task moves without it
+    if (process.kind === 'native') return this.agent.tasks.nodeOf(process.pid) === undefined;
+    return process.kind === 'guest' && this.agent.guests.get(process.pid) !== undefined;
+  }
+
+  // Read again while it runs: it may have been put into another cgroup by others than the store, as one that
+  // moves is.
+  private currentPermissions(process: NodeProcess, isBusy: boolean): MigrationPermissions {
+    const cached = isBusy ? undefined : this.permissionCache.get(process);
+    const permissionCache = cached ?? this.capabilities.permissions(process);
+    this.permissionCache.set(process, permissionCache);
+    return permissionCache;
+  }
+
+  private sample(
+    root: NodeProcess,
+    tree: readonly NodeProcess[],
+    load: LoadSample,
+    { nowMs, uptimeMs }: { nowMs: number; uptimeMs: number },
+    index: () => DescriptorIndex,
+  ): ProcessSample {
+    const cpus = tree.reduce(
+      (sum, treeProcess) => sum + (load.usage.get(treeProcess.outerPid)?.cpus ?? 0),
+      0,
+    );
+    const runnable = tree.reduce(
+      (sum, treeProcess) => sum + (load.usage.get(treeProcess.outerPid)?.runnable ?? 0),
+      0,
+    );
+    const nodes = intersectNodeSets(
+      tree.map((treeProcess) => this.currentPermissions(treeProcess, false).nodes),
+    );
+    const fileWaitShare = this.fileWaitShare(root.pid);
+    const needsToLeave = !mayRunOn(nodes, this.agent.peers.self.id) || isFileBound(fileWaitShare, cpus);
+    const blockedReason =
+      runnable >= BUSY_CPUS || needsToLeave
+        ? this.findBlocker(root, tree, { load, nodes }, () => this.cachedBlocker(root, nowMs, index))
+        : undefined;
+    const guest = this.agent.guests.get(root.pid)?.record;
+    const ageMs = uptimeMs - root.stat.startTicks * TICK_MS;
+    const rssBytes = tree.reduce((sum, treeProcess) => sum + treeProcess.stat.rssBytes, 0);
+    return {
+      pid: root.pid,
+      name: root.stat.comm,
+      load: cpus,
+      migratable: blockedReason === undefined,
+      blockedReason,
+      rssBytes,
+      runnable,
+      startedAtMs: nowMs - (guest === undefined ? ageMs : Date.now() - guest.startTimeMs),
+      cpuMs:
+        (guest?.cpuMsBefore ?? 0) +
+        tree.reduce((sum, treeProcess) => sum + treeProcess.stat.cpuTicks * TICK_MS, 0),
+      ...applyUntrustedRestrictions(this.denyIncompatibleCpus(nodes, root, tree), this.agent.peers, {
+        pid: root.pid,
+        isRootOwned: tree.some(({ uid }) => uid === 0),
+      }),
+      migrationCount: guest?.nmigs ?? 0,
+      migrationCostMs: estimateMigrationCostMs(
+        rssBytes,
+        this.agent.bandwidth.average,
+        this.agent.bandwidth.fixedMigrationCostMs,
+      ),
+      priority: root.stat.nice,
+      fileWaitShare,
+      ioBytesPerS: this.ioBytesPerS(root, runnable, nowMs),
+      arrivedAtMs: nowMs - (guest === undefined ? ageMs : Date.now() - guest.arrivedMs),
+      lastMigratedAtMs: guest === undefined ? undefined : nowMs - (Date.now() - guest.arrivedMs),
+    };
+  }
+
+  // Each has its part: the room does not tell them apart.
+  private fileWaitShare(pid: number): number | undefined {
+    const { guests, sandboxes } = this.agent;
+    const { sandbox: { id: room } = {}, filesNode } = guests.get(pid)?.record ?? {};
+    if (room === undefined || filesNode !== undefined) return undefined; // its home does not take it back
+    return (
+      sandboxes.fileWaitFraction(room) /
+      guests.all().filter(({ record }) => record.sandbox?.id === room).length
+    );
+  }
+
+  // Since it was busy last; undefined the first time.
+  private ioBytesPerS({ outerPid, stat }: NodeProcess, runnable: number, nowMs: number): number | undefined {
+    if (runnable < BUSY_CPUS) return undefined;
+    const bytes = readIoBytes(outerPid);
+    const before = this.ioCounters.get(outerPid);
+    if (bytes === undefined) return undefined;
+    this.ioCounters.set(outerPid, { startTicks: stat.startTicks, atMs: nowMs, bytes });
+    if (before === undefined || before.startTicks !== stat.startTicks || nowMs <= before.atMs)
+      return undefined;
+    return (1000 * Math.max(0, bytes - before.bytes)) / (nowMs - before.atMs);
+  }
+
+  private findBlocker(
+    root: NodeProcess,
+    tree: readonly NodeProcess[],
+    { load, nodes }: { load: LoadSample; nodes: NodeSets },
+    cachedBlocker: () => string | undefined,
+  ): string | undefined {
+    const mayStay = mayRunOn(nodes, this.agent.peers.self.id);
+    return (
+      (mayStay
+        ? (this.jobBlocker(root) ??
+          this.remoteExecBlocker(root, tree, load) ??
+          this.agent.homeCooldowns.reasonFor(root.pid, performance.now()))
+        : undefined) ?? cachedBlocker()
+    );
+  }
+
+  private jobBlocker(root: NodeProcess): string | undefined {
+    const job = findEnclosingJob(this.agent.table, this.capabilities, root);
+    return job && `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that (SURVIVE)`;
+  }
+
+  private remoteExecBlocker(
+    root: NodeProcess,
+    tree: readonly NodeProcess[],
+    load: LoadSample,
+  ): string | undefined {
+    if (tree.length < 2 || root.kind !== 'native') return undefined;
+    const { effective } = this.capabilities.sets(root);
+    if (!hasCapability(effective, 'DISTANT_FORK') || hasCapability(effective, 'SURVIVE')) return undefined;
+    const running = tree.filter(
+      (treeProcess) => (load.usage.get(treeProcess.outerPid)?.runnable ?? 0) >= BUSY_CPUS,
+    ).length;
+    return distributesChildren(
+      tree.map(({ stat }) => stat.comm),
+      running,
+    )
+      ? 'what it starts finds places of its own (DISTANT_FORK)'
+      : undefined;
+  }
+
+  // A sample waits for nobody: what is found counts from the next one on.
+  private cachedBlocker(root: NodeProcess, nowMs: number, index: () => DescriptorIndex): string | undefined {
+    if (this.capabilities.isLocked(root)) return formatRefusal(userLockReason(root.pid));
+    const { startTicks } = root.stat;
+    const last = this.blockerCache.get(root.outerPid);
+    const cached = last?.startTicks === startTicks ? last : undefined;
+    const text = cached === undefined ? NOT_INSPECTED_YET : cached.text;
+    if (cached !== undefined && cached.expiresAtMs > nowMs) return text;
+    const storeBlocker = (found: string | undefined, expiresAtMs: number, traffic = cached?.traffic): void =>
+      void this.blockerCache.set(root.outerPid, {
+        startTicks,
+        expiresAtMs,
+        text: found,
+        ...(traffic === undefined ? {} : { traffic }),
+      });
+    storeBlocker(text, Infinity); // nobody looks twice
+    this.treeInspector.quickCheck(root, index()).then(
+      ({ reason: cachedBlocker, socketBytes }) => {
+        const traffic = { atMs: nowMs, bytes: socketBytes };
+        const trafficReason = root.kind === 'native' ? trafficBlocker(cached?.traffic, traffic) : undefined;
+        const isInspected = trafficReason !== NOT_INSPECTED_YET;
+        const text =
+          (cachedBlocker && formatRefusal(cachedBlocker)) ?? trafficReason ?? this.fileLockBlocker(root);
+        storeBlocker(text, nowMs + (isInspected ? BLOCKER_TTL_MS : TRAFFIC_RECHECK_MS), traffic);
+      },
+      () => storeBlocker('it could not be looked at', nowMs + BLOCKER_TTL_MS),
+    );
+    return text;
+  }
+
+  // It would leave, and no node but this one could be emptied of it.
+  private fileLockBlocker(root: NodeProcess): string | undefined {
+    if (root.kind !== 'native') return undefined;
+    const writers = readPosixLocks();
+    const holdsLock = this.agent.table.treeOf(root).some(({ outerPid }) => writers.get(outerPid) === true);
+    return holdsLock ? 'it has a file locked, and could come home only when it has let go' : undefined;
+  }
+
+  private pruneExited(present: ReadonlySet<number>): void {
+    for (const outerPid of this.blockerCache.keys())
+      if (!present.has(outerPid)) this.blockerCache.delete(outerPid);
+    for (const outerPid of this.ioCounters.keys())
+      if (!present.has(outerPid)) this.ioCounters.delete(outerPid);
+  }
+}
+
+function trafficBlocker(last: Traffic | undefined, now: Traffic): string | undefined {
+  if (last === undefined) return now.bytes > 0 ? NOT_INSPECTED_YET : undefined;
+  const rate = trafficRate(last, now);
+  return isNetworkBound(rate)
+    ? `what it sends and receives, which would go by way of its home, costs as much as ${formatRate(rate)}`
+    : undefined;
+}

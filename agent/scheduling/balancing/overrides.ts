@@ -1,0 +1,25 @@
+// What this agent goes by that its file does not say: set by krgadm at run time, or measured. For `krgadm
+// config show`.
+import type { Balancer } from './balancer';
+import type { Config } from '../../platform/config/config';
+
+type Overrides = ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
+
+export function runtimeOverrides({ balance }: Config, { settings, schedulerState }: Balancer): Overrides {
+  const overrides = new Map<string, { value: unknown; setBy: string }>();
+  const { speed, reason } = settings.speed;
+  if (schedulerState.balance !== balance.enabled)
+    overrides.set('balance.enabled', {
+      value: schedulerState.balance,
+      setBy: schedulerState.balance ? 'krgadm cluster start' : 'krgadm cluster stop',
+    });
+  if (settings.policyName !== balance.policy)
+    overrides.set('balance.policy', { value: settings.policyName, setBy: 'krgadm scheduler set' });
+  if (settings.policy.interactiveFactor !== balance.person_factor)
+    overrides.set('balance.person_factor', {
+      value: settings.policy.interactiveFactor,
+      setBy: 'krgadm scheduler set',
+    });
+  if (speed !== balance.speed) overrides.set('balance.speed', { value: speed, setBy: reason });
+  return overrides;
+}

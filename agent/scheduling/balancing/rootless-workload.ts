@@ -1,0 +1,106 @@
+// What runs on a machine where nobody is root, as the scheduler sees it: tasks, beside programs of which only
+// the load is known.
+import { cpus } from 'node:os';
+import { estimateMachineRunnable } from '../../../scheduler/load/machine-load';
+import { DEFAULT_BYTES_PER_S } from '../../../scheduler/load/migration-cost';
+import type { HomeTasks } from '../../migration/tasks/home-tasks';
+import type { RunningTask } from '../../migration/tasks/hosted-task';
+import { attempt } from '../../platform/linux/proc/proc';
+import { readAllowedCpus, readRunnable } from '../../platform/linux/proc/machine';
+import type { Usage } from '../../../scheduler/load/samples';
+import type { TaskHost } from '../../migration/tasks/task-host';
+import type { ActiveProcess } from './load-history';
+import { taskToActiveProcess, type WorkloadSample, type Workload } from './workload';
+
+interface CpuTimes {
+  readonly busyMs: number;
+  readonly totalMs: number;
+}
+
+export class RootlessWorkload implements Workload {
+  private last = readCpuTimes();
+
+  constructor(
+    private readonly self: number,
+    private readonly taskRunner: TaskHost,
+    private readonly tasks: HomeTasks,
+  ) {}
+
+  sample(nowMs: number): WorkloadSample {
+    const count = allowedCpus().length;
+    const running = this.taskRunner.runningTasks();
+    const usedCpus = this.usedCpus(count);
+    const runnable = estimateMachineRunnable({
+      cpus: count,
+      usedCpus,
+      runnableNow: attempt(readRunnable),
+      tasks: running.map(({ usage }) => usage.cpus),
+    });
+    const isSaturated = runnable > usedCpus;
+    const usageOf = ({ usage }: RunningTask): Usage => ({
+      cpus: usage.cpus,
+      runnable: isSaturated && usage.cpus > 0 ? Math.max(1, usage.cpus) : usage.cpus,
+    });
+    const processes = this.taskRunner.samples(usageOf, DEFAULT_BYTES_PER_S, nowMs);
+    const guestRunnable = processes
+      .filter(({ pid }) => this.tasks.nodeOf(pid) === undefined)
+      .reduce((sum, process) => sum + (process.runnable ?? 0), 0);
+    return { load: { runnable, guestRunnable, usedCpus, cpus: count }, processes };
+  }
+
+  private usedCpus(count: number): number {
+    const now = readCpuTimes();
+    const { last } = this;
+    this.last = now;
+    return now.totalMs > last.totalMs
+      ? (count * (now.busyMs - last.busyMs)) / (now.totalMs - last.totalMs)
+      : 0;
+  }
+
+  get guests(): number {
+    return this.taskRunner.countGuests(this.self);
+  }
+
+  get remoteCount(): number {
+    return this.tasks.remoteTasks.length;
+  }
+
+  runs(pid: number): boolean {
+    return this.taskRunner.isRunning(pid);
+  }
+
+  isIncoming(pid: number): boolean {
+    return this.taskRunner.isExpecting(pid);
+  }
+
+  has(pid: number): boolean {
+    return this.taskRunner.isRunning(pid);
+  }
+
+  activeProcesses(): ActiveProcess[] {
+    return this.taskRunner
+      .runningTasks()
+      .map((task) => taskToActiveProcess(task, this.self, Math.max(1, task.usage.cpus)));
+  }
+
+  onExit(listener: (pid: number) => void): void {
+    this.taskRunner.on('ended', listener);
+  }
+}
+
+// Its tasks have no others: what the rest of the machine does is nothing to them.
+function allowedCpus(): ReturnType<typeof cpus> {
+  const affinityMask = attempt(readAllowedCpus);
+  return cpus().filter(
+    (_cpu, number) => affinityMask === undefined || ((affinityMask >> BigInt(number)) & 1n) === 1n,
+  );
+}
+
+function readCpuTimes(): CpuTimes {
+  const times = allowedCpus().map((cpu) => cpu.times);
+  const totalMs = times.reduce(
+    (sum, { user, nice, sys, idle, irq }) => sum + user + nice + sys + idle + irq,
+    0,
+  );
+  return { totalMs, busyMs: totalMs - times.reduce((sum, { idle }) => sum + idle, 0) };
+}

@@ -1,0 +1,232 @@
+// Answers to tools and peers about the scheduler of a machine: how it is set, and why a process is where it
+// is.
+import {
+  homeNode,
+  homeOf,
+  isClusterPid,
+  parseAlias,
+  legacyRefuse,
+  type Result,
+  type WhyReply,
+} from '../../../proto';
+import { intersectNodeSets, formatNodeSets } from '../../../proto/node-sets';
+import { legacyRefusal } from '../../../proto/errors';
+import { formatMs } from '../../../scheduler/state/format';
+import type { RootAgentContext } from '../../root-context';
+import type { Balancer } from './balancer';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { clusterVisiblePid } from '../../migration/trees/process-relations';
+import { ThreadResolver } from '../../migration/trees/thread-resolver';
+import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
+import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
+import { encodeCodeMappings, requiredCpuFeatures } from '../../migration/source/required-cpu-features';
+import { readMaps } from '../../migration/preflight/tree-facts';
+import { SettingsRequests } from './settings-requests';
+
+const RPC_TIMEOUT_MS = 2000;
+
+export class SchedulerRequests extends SettingsRequests {
+  constructor(
+    private readonly agent: RootAgentContext,
+    balancer: Balancer,
+    private readonly capabilities: CapabilityStore,
+  ) {
+    super(agent, balancer);
+  }
+
+  /** Why a process is where it is, from the node where it runs. */
+  async explain(pid: number): Promise<WhyReply> {
+    const reply = await this.explainViaHome(pid);
+    if (reply.refusal?.kind !== 'not-found') return reply;
+    const [found] = await new ThreadResolver(this.agent).resolveInCluster([pid]);
+    if (found?.pid !== pid) return reply;
+    return this.explainOnNode(found.node, pid);
+  }
+
+  // Its home knows where it runs, unless it was born in a guest there and went on with that.
+  private async explainViaHome(pid: number): Promise<WhyReply> {
+    const rootlessHome = this.agent.peers.members.find(
+      ({ id, owner }) => owner !== undefined && id === homeOf(pid),
+    );
+    // it asks on, for it knows where its tasks are
+    if (rootlessHome !== undefined) return this.requestExplanation(rootlessHome.id, pid);
+    if (this.agent.remoteTrees.findByProcess(pid)?.describeOutage() !== undefined)
+      return this.explainLocal(pid);
+    const location = await this.locate(pid);
+    if (!location.ok) return { refusal: toRefusalMessage(location.error) };
+    const reply = await this.explainOnNode(location.value, pid);
+    if (reply.refusal?.kind !== 'unreachable') return reply;
+    const homeReply = await this.explainOnNode(homeNode(pid) ?? location.value, pid);
+    return homeReply.reasons === undefined || homeReply.reasons.length === 0 ? reply : homeReply;
+  }
+
+  private explainOnNode(node: number, pid: number): Promise<WhyReply> {
+    return node === this.agent.peers.self.id ? this.explainLocal(pid) : this.requestExplanation(node, pid);
+  }
+
+  private async requestExplanation(node: number, pid: number): Promise<WhyReply> {
+    const { peers } = this.agent;
+    const response = await peers.call(node, 'Why', { pid }, RPC_TIMEOUT_MS);
+    return response.ok ? { ...response.value } : { refusal: toRefusalMessage(response.error) };
+  }
+
+  private async locate(pid: number): Promise<Result<number>> {
+    const { peers } = this.agent;
+    const notFound = (explain: string): Result<number> =>
+      legacyRefuse('not-found', `there is no process ${pid}: ${explain}`);
+    const home = parseAlias(pid)?.node ?? homeNode(pid) ?? this.nodeOfPreexisting(pid);
+    if (home === undefined || !peers.nodes.some(({ id }) => id === home))
+      return notFound('its home would be no node of this cluster');
+    this.agent.table.refreshChanged();
+    const taskNode = this.agent.tasks.nodeOf(pid);
+    if (taskNode !== undefined) return { ok: true, value: taskNode };
+    if (home === peers.self.id && this.findProcess(pid) !== undefined) return { ok: true, value: home };
+    if (this.agent.guests.get(pid) !== undefined) return { ok: true, value: peers.self.id };
+    const where = await peers.call(home, 'Locate', { pid }, RPC_TIMEOUT_MS);
+    if (!where.ok) return where;
+    return { ok: true, value: where.value.node === 0 ? home : where.value.node };
+  }
+
+  // A process from before krg under the PID that it has on its node, which is this one if there is such a
+  // process here.
+  private nodeOfPreexisting(pid: number): number | undefined {
+    this.agent.table.refreshChanged();
+    return this.findProcess(pid) === undefined && !this.isKrgProcess(pid)
+      ? undefined
+      : this.agent.peers.self.id;
+  }
+
+  private isKrgProcess(pid: number): boolean {
+    const process = this.agent.table.byOuterPid(parseAlias(pid)?.pid ?? pid);
+    return process !== undefined && isHidden(process);
+  }
+
+  /**
+   * The same of a process that runs here, and of a task of this home, wherever it is: agents of users ask its
+   * home.
+   */
+  async explainLocal(pid: number): Promise<WhyReply> {
+    const { agent } = this;
+    if (agent.taskHost.isRunning(pid))
+      return { reasons: [...this.balancer.explain(pid), ...this.describeRejections(pid)] };
+    const node = agent.tasks.nodeOf(pid);
+    if (node !== undefined && node !== agent.peers.self.id) return this.requestExplanation(node, pid);
+    if (agent.taskHost.isExpecting(pid) || node !== undefined)
+      return { reasons: [`${pid} is on its way to ${agent.peers.self.name}`] };
+    agent.table.refreshChanged();
+    const process = this.findProcess(pid);
+    if (process === undefined) return this.explainMissing(pid);
+    return {
+      reasons: [
+        ...(this.describeUnbalanced(process) ?? [...this.balancer.explain(pid), this.describeRule(process)]),
+        ...this.describeFilesAndNetwork(pid),
+        ...(await this.describeCpuMismatch(process)),
+        ...this.describeNodeSets(process),
+        ...this.describeRejections(pid),
+      ],
+    };
+  }
+
+  private explainMissing(pid: number): WhyReply {
+    const { remoteTrees, peers } = this.agent;
+    const lost = remoteTrees.findByProcess(pid);
+    const explain = lost?.describeOutage();
+    if (explain !== undefined) return { reasons: [`${pid} (${lost?.record.comm ?? ''}): ${explain}`] };
+    const message = this.isKrgProcess(pid)
+      ? `${pid} is part of krg on ${peers.self.name} and does not move`
+      : `there is no process ${pid} on ${peers.self.name}`;
+    return { refusal: legacyRefusal('not-found', message) };
+  }
+
+  // Where its files are read and its packets go.
+  private describeFilesAndNetwork(pid: number): string[] {
+    const { guests, peers } = this.agent;
+    const guest = guests.get(pid)?.record;
+    if (guest === undefined) return [];
+    const { sandbox, filesNode = guest.home } = guest;
+    const files = peers.name(sandbox?.hasFiles === true ? filesNode : peers.self.id);
+    const network = peers.name(sandbox?.hasNetwork === true ? filesNode : peers.self.id);
+    return [
+      files === network
+        ? `It has the files and network of ${files}`
+        : `It has the files of ${files} and the network of ${network}`,
+    ];
+  }
+
+  private describeNodeSets(process: NodeProcess): string[] {
+    const sets = intersectNodeSets(
+      this.agent.table.treeOf(process).map((treeProcess) => this.capabilities.nodeSets(treeProcess)),
+    );
+    const description = formatNodeSets(sets, (id) => this.agent.peers.name(id));
+    return description === undefined ? [] : [`Its user ${description}`];
+  }
+
+  private describeRejections(pid: number): string[] {
+    const nowMs = Date.now();
+    return this.balancer.reservations.rejections.get(pid).map(({ node, reason, timeMs, wasAttempted }) => {
+      const ago = `${formatMs(nowMs - timeMs)} ago`;
+      return wasAttempted === true
+        ? `It was to go to ${node} ${ago} and did not: ${reason}`
+        : `${node} was asked ${ago} and did not take it: ${reason}`;
+    });
+  }
+
+  private findProcess(pid: number): NodeProcess | undefined {
+    const alias = parseAlias(pid);
+    const process =
+      alias === undefined ? this.agent.table.byPid(pid) : this.agent.table.byOuterPid(alias.pid);
+    return process?.kind === 'native' || process?.kind === 'guest' ? process : undefined;
+  }
+
+  // What begins on a newer CPU may rely on it.
+  private async describeCpuMismatch(process: NodeProcess): Promise<string[]> {
+    const { guests, files, peers, table } = this.agent;
+    const guest = guests.get(process.pid)?.record;
+    const homeFeatures = guest === undefined ? [] : this.balancer.featuresOf(guest.home);
+    if (guest === undefined || homeFeatures.length === 0) return [];
+    const processes = table.treeOf(process);
+    const code = encodeCodeMappings((await readMaps(files, processes)).maps);
+    const lacking = describeMissingFeatures(
+      requiredCpuFeatures({ processes, code }, guest, localCpuFeatures()),
+      homeFeatures,
+    );
+    return lacking === undefined
+      ? []
+      : [
+          `It cannot go home: it has begun a program or loaded code here, and ${peers.name(guest.home)}'s ${lacking}`,
+        ];
+  }
+
+  // What the balancer does not look at, and why.
+  private describeUnbalanced(process: NodeProcess): string[] | undefined {
+    const { self } = this.agent.peers;
+    const subject = `${clusterVisiblePid(this.agent, process)} (${process.stat.comm}) is on ${self.name}`;
+    const home = this.agent.guests.awaitedHome(process.outerPid);
+    if (home !== undefined)
+      return [`${subject} and stands still until its home ${this.agent.peers.name(home)} answers`];
+    if (!isClusterPid(process.pid))
+      return [
+        `${subject}, where its PID is ${process.outerPid}: it was started before krg, so that is not unique in the cluster and it cannot move`,
+      ];
+    const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
+    // what it has left here is on its own
+    const isDescendant =
+      guest !== undefined && guest.record.generation >= 0 && guest.record.pid !== process.pid;
+    if (process.kind === 'guest' && isDescendant)
+      return [
+        `${subject}: it belongs to the unit of ${guest.record.pid} and moves with it`,
+        ...this.balancer.explain(guest.record.pid),
+      ];
+    const { mayMigrate, reason: explain } = this.capabilities.migrationRule(process);
+    return mayMigrate
+      ? undefined
+      : [
+          `${subject}: ${explain}, so nothing moves it by itself; krgrun or krgcapset would give it CAN_MIGRATE`,
+        ];
+  }
+
+  private describeRule(process: NodeProcess): string {
+    return `The rule for it: ${this.capabilities.migrationRule(process).reason}`;
+  }
+}

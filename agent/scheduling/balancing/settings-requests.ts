@@ -1,0 +1,81 @@
+// Answers to tools and peers about how the scheduler is set, on one node or on all.
+import {
+  legacyRefuse,
+  type NodeScheduler__Output,
+  type Result,
+  type SchedulerReply,
+  type SchedulerReply__Output,
+  type SchedulerRequest__Output,
+} from '../../../proto';
+import { failure } from '../../../proto/errors';
+import type { ClusterContext } from '../../cluster/membership/cluster-context';
+import type { Balancer } from './balancer';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { toRefusalMessage } from '../../cluster/rpc/peer-client';
+
+const RPC_TIMEOUT_MS = 2000;
+const ROOTLESS_SCOPE_MESSAGE = 'this agent runs without root (krgd --user), and sets its own scheduler alone';
+
+export class SettingsRequests {
+  constructor(
+    protected readonly context: Pick<ClusterContext, 'peers' | 'journal'>,
+    protected readonly balancer: Balancer,
+  ) {}
+
+  /** Shows or changes the settings of this node. */
+  handleLocal({ settings }: Pick<SchedulerRequest__Output, 'settings'>): SchedulerReply {
+    const { balancer, context } = this;
+    if (settings.length > 0) {
+      const changed = balancer.settings.validate(settings);
+      if (!changed.ok) return { refusal: toRefusalMessage(changed.error) };
+      try {
+        balancer.settings.save(changed.value);
+      } catch (error) {
+        const failureMessage = `${context.peers.self.name} goes on as before, for it cannot write down what is set`;
+        return { refusal: toRefusalMessage(failure(failureMessage, error)) };
+      }
+      balancer.configure();
+      context.journal.add(
+        'note',
+        `the scheduler of ${context.peers.self.name} was set: ${settings.map(({ name, value }) => `${name}=${value}`).join(' ')}`,
+      );
+    }
+    return { nodes: [balancer.settings.describe(balancer.schedulerState.balance)] };
+  }
+
+  /**
+   * The same on all nodes, or the one named. What is wrong changes nothing anywhere: all nodes have the same
+   * bounds.
+   */
+  async handleCluster({ node: nodeName, settings }: SchedulerRequest__Output): Promise<SchedulerReply> {
+    const { peers } = this.context;
+    const { self } = peers;
+    if (self.owner !== undefined)
+      return ['', self.name, String(self.id)].includes(nodeName)
+        ? this.handleLocal({ settings })
+        : { refusal: toRefusalMessage(legacyRefuse('not-permitted', ROOTLESS_SCOPE_MESSAGE).error) };
+    const selected = nodeName === '' ? undefined : peers.find(nodeName);
+    if (selected !== undefined && !selected.ok) return { refusal: toRefusalMessage(selected.error) };
+    const checked = this.balancer.settings.validate(settings);
+    if (!checked.ok) return { refusal: toRefusalMessage(checked.error) };
+    const nodes = selected === undefined ? peers.nodes : [selected.value];
+    const responses = await Promise.all(
+      nodes.map(async (node) => ({ node, response: await this.callNode(node, { settings }) })),
+    );
+    const refused = responses.find(({ response }) => response.ok && response.value.refusal !== null);
+    if (refused?.response.ok === true) return { refusal: refused.response.value.refusal };
+    return {
+      nodes: responses.flatMap(({ response }): NodeScheduler__Output[] =>
+        response.ok ? response.value.nodes : [],
+      ),
+      unreachable: responses.flatMap(({ node, response }) => (response.ok ? [] : [node.name])),
+    };
+  }
+
+  private callNode(
+    node: ClusterNode,
+    request: Pick<SchedulerRequest__Output, 'settings'>,
+  ): Promise<Result<SchedulerReply__Output>> {
+    return this.context.peers.call(node.id, 'Scheduler', request, RPC_TIMEOUT_MS);
+  }
+}

@@ -1,0 +1,147 @@
+// What runs on a node, as its scheduler sees it: processes and tasks with root, tasks alone without
+// (user-workload.ts).
+import { homeNode, homeOf } from '../../../proto';
+import type { ProcessSample } from '../../../scheduler/load/samples';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import { isHidden } from '../../platform/linux/process-table';
+import type { RootAgentContext } from '../../root-context';
+import type { RunningTask } from '../../migration/tasks/hosted-task';
+import { clusterVisiblePid } from '../../migration/trees/process-relations';
+import type { SmoothedUsage } from './smoothed-usage';
+import type { MigratableProcesses } from './migratable-processes';
+import type { ActiveProcess } from './load-history';
+import type { LoadSample, Sampler } from './sampler';
+import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
+
+/** The last second. */
+export interface WorkloadSample {
+  readonly load: Omit<LoadSample, 'usage'>;
+  /** What may move by itself. */
+  readonly processes: readonly ProcessSample[];
+}
+
+export interface Workload {
+  /** Measures since the last call; `nowMs` is monotonic. */
+  sample(nowMs: number): WorkloadSample;
+  /** Programs of other homes that run here. */
+  readonly guests: number;
+  /** Programs of this home that run elsewhere. */
+  readonly remoteCount: number;
+  /** It came from elsewhere, or was born here for another home, and runs here. */
+  runs(pid: number): boolean;
+  /** It was promised a place here and does not run yet. */
+  isIncoming(pid: number): boolean;
+  /** Whether anything here bears this PID. */
+  has(pid: number): boolean;
+  /** What computes here. */
+  activeProcesses(): ActiveProcess[];
+  /** Tells of what came here and has ended. */
+  onExit(listener: (pid: number) => void): void;
+}
+
+/** A task that runs on node `self`, and how many CPUs it wants. */
+export function taskToActiveProcess(
+  { start, usage }: RunningTask,
+  self: number,
+  demand: number,
+): ActiveProcess {
+  const { pid, file, uid } = start;
+  return {
+    pid,
+    comm: file,
+    home: homeOf(pid) ?? self,
+    uid,
+    rssBytes: usage.rssBytes,
+    demand,
+    used: usage.cpus,
+  };
+}
+
+/** That of an agent with root. */
+export class RootWorkload implements Workload {
+  constructor(
+    private readonly agent: RootAgentContext,
+    private readonly sampler: Sampler,
+    private readonly migratable: MigratableProcesses,
+    private readonly incomingMigrations: Pick<IncomingMigrations, 'expected'>,
+    private readonly usage: SmoothedUsage,
+  ) {}
+
+  sample(nowMs: number): WorkloadSample {
+    const load = this.sampler.sample(nowMs);
+    this.usage.record(load.usage, nowMs);
+    const { taskHost, peers } = this.agent;
+    const tasks = taskHost.runningTasks();
+    const runnableOf = (outerPid: number): number => load.usage.get(outerPid)?.runnable ?? 0;
+    const guestTasks = tasks
+      .filter(({ start }) => homeOf(start.pid) !== peers.self.id)
+      .reduce((sum, { outerPid }) => sum + runnableOf(outerPid), 0);
+    const samples = taskHost
+      .samples(
+        (task) => load.usage.get(task.outerPid) ?? { cpus: 0, runnable: 0 },
+        this.agent.bandwidth.average,
+        nowMs,
+      )
+      .map((sample, index) => {
+        const { pid, uid } = tasks[index]?.start ?? { pid: 0, uid: 0 };
+        return { ...sample, ...applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }) };
+      });
+    return {
+      load: { ...load, guestRunnable: load.guestRunnable + guestTasks },
+      processes: [...this.migratable.samples(load, nowMs), ...samples],
+    };
+  }
+
+  get guests(): number {
+    const { guests, peers, taskHost } = this.agent;
+    const programs = guests.allWithLeftBehind().filter(({ record }) => record.home !== peers.self.id);
+    return programs.length + taskHost.countGuests(peers.self.id);
+  }
+
+  get remoteCount(): number {
+    const { remoteTrees, peers, tasks } = this.agent;
+    const programs = remoteTrees.all().filter(({ record }) => record.node !== peers.self.id);
+    return programs.length + tasks.remoteTasks.length;
+  }
+
+  runs(pid: number): boolean {
+    return this.agent.guests.get(pid) !== undefined || this.agent.taskHost.isRunning(pid);
+  }
+
+  isIncoming(pid: number): boolean {
+    return this.incomingMigrations.expected(pid) !== undefined || this.agent.taskHost.isExpecting(pid);
+  }
+
+  has(pid: number): boolean {
+    return this.agent.table.byPid(pid) !== undefined || this.agent.taskHost.isRunning(pid);
+  }
+
+  activeProcesses(): ActiveProcess[] {
+    const { table, peers, taskHost } = this.agent;
+    const tasks = new Map(taskHost.runningTasks().map((task) => [task.outerPid, task]));
+    return this.usage.busy().flatMap(([outerPid, { cpus: used, runnable: demand }]) => {
+      const task = tasks.get(outerPid);
+      if (task !== undefined) return [taskToActiveProcess(task, peers.self.id, demand)];
+      const process = table.byOuterPid(outerPid);
+      if (process === undefined || isHidden(process)) return [];
+      const { uid, stat } = process;
+      const home = homeNode(process.pid) ?? peers.self.id;
+      return [
+        {
+          pid: clusterVisiblePid(this.agent, process),
+          comm: stat.comm,
+          home,
+          uid,
+          rssBytes: stat.rssBytes,
+          demand,
+          used,
+        },
+      ];
+    });
+  }
+
+  onExit(listener: (pid: number) => void): void {
+    this.agent.guests.on('ended', (pid) => listener(pid));
+    this.agent.taskHost.on('ended', listener);
+  }
+}

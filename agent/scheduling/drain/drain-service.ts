@@ -1,0 +1,183 @@
+// Answers who asks for a node to be emptied, or for its processes to be brought home: this one, or another
+// one whose agent is asked. Both happen once at a time.
+import type { ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
+import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } from '../../../proto';
+import { bringHome, gatherHome } from './bring-home';
+import { Drain, type DrainDeps } from './drain';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { refusalIn, describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
+import { legacyRefusal, failure } from '../../../proto/errors';
+
+const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // as long as a move may take
+const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000; // nothing that is at home on a host is elsewhere
+
+type ExpelStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
+
+export class DrainService {
+  private isDrainActive = false;
+  private isShuttingDown = false;
+  private isBringingHome = false;
+
+  constructor(private readonly deps: DrainDeps) {}
+
+  /** Serves one call of the tools or of another agent. */
+  serve(stream: ExpelStream): void {
+    stream.on('error', () => undefined); // its end is what counts
+    stream.once('data', (request: DrainRequest__Output) => this.handleRequest(request, stream));
+  }
+
+  /** Whether somebody empties this node now, or has done so and holds it. */
+  get isDraining(): boolean {
+    return this.isDrainActive;
+  }
+
+  /** For a node that is about to end: it takes nobody in, also when who emptied it has gone. */
+  setShuttingDown(isShuttingDown: boolean): void {
+    this.isShuttingDown = isShuttingDown;
+    this.deps.balancer.setAdmission(isShuttingDown ? 'draining' : 'open');
+  }
+
+  private handleRequest(request: DrainRequest__Output, stream: ExpelStream): void {
+    const { peers } = this.deps.agent;
+    const node = peers.find(request.node === '' ? String(peers.self.id) : request.node);
+    if (!node.ok) return endWithRefusal(stream, node.error);
+    if (node.value.id !== peers.self.id) return this.forward(node.value, request, stream);
+    const operation = request.bringHome ? this.serveBringHome(stream) : this.serveDrain(request, stream);
+    operation.then(
+      () => stream.end(),
+      (error: unknown) =>
+        endWithRefusal(
+          stream,
+          failure(
+            `${request.bringHome ? 'bringing home what is away from' : 'emptying'} ${peers.self.name} failed`,
+            error,
+          ),
+        ),
+    );
+  }
+
+  private async serveBringHome(stream: ExpelStream): Promise<void> {
+    const { name } = this.deps.agent.peers.self;
+    if (this.isBringingHome)
+      return endWithRefusal(stream, legacyRefusal('busy', `${name} is bringing its processes home already`));
+    this.isBringingHome = true;
+    try {
+      stream.write({ nodeName: name });
+      await bringHome(
+        this.deps,
+        `${name} brings its processes home`,
+        (event) => void stream.write(event),
+        abortSignalOf(stream),
+      );
+    } finally {
+      this.isBringingHome = false;
+    }
+  }
+
+  private async serveDrain(request: DrainRequest__Output, stream: ExpelStream): Promise<void> {
+    const { leavingCluster, allGoHome, cordon } = request;
+    const { agent, balancer } = this.deps;
+    const { name } = agent.peers.self;
+    if (this.isDrainActive)
+      return endWithRefusal(stream, legacyRefusal('busy', `${name} is being emptied already`));
+    this.isDrainActive = true;
+    const abortSignal = abortSignalOf(stream);
+    balancer.setAdmission('draining');
+    agent.journal.add('note', `${name} is being emptied; it takes no processes meanwhile`);
+    try {
+      stream.write({ nodeName: name });
+      const report = (event: DrainEvent): void => void stream.write(event);
+      if (allGoHome) await gatherHome(this.deps, report, abortSignal);
+      if (leavingCluster) await bringHome(this.deps, 'its home leaves the cluster', report, abortSignal);
+      if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), report, abortSignal).run();
+      if ((leavingCluster || allGoHome || cordon) && !abortSignal.aborted) {
+        stream.write({ done: true });
+        await new Promise((resolve) => abortSignal.addEventListener('abort', resolve, { once: true }));
+      }
+    } finally {
+      this.isDrainActive = false;
+      if (!this.isShuttingDown) {
+        balancer.setAdmission('open');
+        agent.journal.add(
+          'note',
+          `${name} ${balancer.acceptsProcesses(agent.peers.self.id) ? 'takes processes again' : 'is no longer being emptied'}`,
+        );
+      }
+    }
+  }
+
+  // What the tool says goes there, what the node says comes back. A host has no say: nobody waits for it without end, and
+  // when all processes go home the others fetch theirs from it, and all goes on without its answer.
+  private forward(
+    { id, name, isUntrusted }: ClusterNode,
+    request: DrainRequest__Output,
+    stream: ExpelStream,
+  ): void {
+    const { peers, journal } = this.deps.agent;
+    const upstream = peers.client(id).drain();
+    const timeoutMs = request.allGoHome ? UNTRUSTED_GATHER_TIMEOUT_MS : UNTRUSTED_DRAIN_TIMEOUT_MS;
+    let hasTimedOut = false;
+    const onTimeout = (): void => {
+      hasTimedOut = true;
+      upstream.cancel();
+    };
+    let timer = isUntrusted === true ? setTimeout(onTimeout, timeoutMs) : undefined;
+    const clearTimer = (): void => {
+      clearTimeout(timer);
+      timer = undefined;
+    };
+    const fail = (refusal: Refusal): void => {
+      const canSkipNode = timer !== undefined && request.allGoHome;
+      clearTimer();
+      if (!canSkipNode) return endWithRefusal(stream, refusal);
+      journal.add('note', `the others do not wait for ${name}: ${refusal.message}`);
+      stream.write({ done: true });
+      stream.end();
+    };
+    stream.on('end', () => upstream.end());
+    stream.on('cancelled', () => {
+      clearTimer();
+      upstream.cancel();
+    });
+    upstream.on('data', (event: DrainEvent__Output) => {
+      if (event.done) clearTimer();
+      const refusal = refusalIn(event);
+      if (refusal === undefined) stream.write(event);
+      else fail(refusal);
+    });
+    upstream.on('error', (error: ServiceError) => {
+      const message = hasTimedOut
+        ? `${name} has not finished within ${timeoutMs / 60_000} min`
+        : describeCallError(error, name, 0);
+      fail(legacyRefusal('unreachable', message));
+    });
+    upstream.on('end', () => {
+      if (timer !== undefined && request.allGoHome)
+        return fail(legacyRefusal('failed', `${name} has not finished`));
+      clearTimer();
+      stream.end();
+    });
+    upstream.write({ ...request, node: '' });
+  }
+}
+
+function drainScopeOf({
+  all,
+  leavingCluster,
+  guestsOnly,
+}: DrainRequest__Output): 'guests' | 'movable' | 'all' {
+  if (leavingCluster || guestsOnly) return 'guests';
+  return all ? 'all' : 'movable';
+}
+
+// Whoever asks ends his stream to say that no more is to begin.
+function abortSignalOf(stream: ExpelStream): AbortSignal {
+  const controller = new AbortController();
+  stream.on('end', () => controller.abort()).on('cancelled', () => controller.abort());
+  return controller.signal;
+}
+
+function endWithRefusal(stream: ExpelStream, refusal: Refusal): void {
+  stream.write({ refusal: toRefusalMessage(refusal) });
+  stream.end();
+}

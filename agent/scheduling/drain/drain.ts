@@ -1,0 +1,237 @@
+// Empties this node: moves everything that can leave to other nodes, several units at once, while it takes
+// nobody in. Who goes where is decided in scheduler/rules/drain.ts.
+import { availableParallelism } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { homeNode, homeOf, type DrainEvent } from '../../../proto';
+import { intersectNodeSets, mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
+import { formatRefusal } from '../../../proto/errors';
+import { DEFAULT_POLICY } from '../../../scheduler/config/config';
+import {
+  startDrainMigrations,
+  finishDrainMigration,
+  maxConcurrentMigrations,
+  INITIAL_DRAIN_STATE,
+  stopped,
+  activeMigrationCount,
+  withTrees,
+  type DrainMigration,
+  type DrainState,
+} from '../../../scheduler/rules/drain';
+import { treesToDrain, type DrainCandidate } from '../../../scheduler/rules/drain-order';
+import type { RootAgentContext } from '../../root-context';
+import type { Balancer } from '../balancing/balancer';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import type { PostcopyServer } from '../../migration/source/postcopy-server';
+import type { RunningTask } from '../../migration/tasks/hosted-task';
+import { isTreeRoot } from '../../migration/trees/nested-trees';
+import { hasHome, type NodeProcess } from '../../platform/linux/process-table';
+import type { Migrator } from '../../migration/common/operations';
+import type { TreeInspector } from '../../migration/source/tree-inspector';
+import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
+
+const MAX_ROUNDS = 20; // each looks who is left: children of what stayed, and who was born or came meanwhile
+const POLL_INTERVAL_MS = 250; // who was promised a place before is awaited, looking this often
+
+type ReportEvent = (event: DrainEvent) => void;
+
+/** What is known of the node, and how its processes are moved. */
+export interface DrainDeps {
+  readonly agent: RootAgentContext;
+  readonly balancer: Balancer;
+  readonly capabilities: CapabilityStore;
+  readonly treeInspector: TreeInspector;
+  readonly incomingMigrations: IncomingMigrations;
+  readonly migrations: Pick<Migrator, 'migrateAsSystem'>;
+  readonly postcopyServer: PostcopyServer;
+}
+
+export class Drain {
+  private state: DrainState = INITIAL_DRAIN_STATE;
+  private treeCount = 0;
+
+  /** `who`: guests alone, also the node's own that may move by themselves, or all its own that can move. */
+  constructor(
+    private readonly deps: DrainDeps,
+    private readonly scope: 'guests' | 'movable' | 'all',
+    private readonly report: ReportEvent,
+    private readonly abortSignal: AbortSignal,
+  ) {}
+
+  /** Resolves when nothing more can be moved, or after `stop` when what was under way has ended. */
+  async run(): Promise<void> {
+    const { incomingMigrations } = this.deps;
+    for (let round = 0; round < MAX_ROUNDS && !this.abortSignal.aborted; round++) {
+      const trees = treesToDrain(this.listResidents(), new Set(this.state.stuck.keys()));
+      if (trees.length > 0) await this.migrateAll(trees);
+      else if (incomingMigrations.hasIncoming) await pause(POLL_INTERVAL_MS);
+      else break;
+    }
+    await this.waitForPostcopy();
+    await this.reportStuck();
+  }
+
+  // What has moved may still need memory that is here: whoever asked may mean to turn the node off.
+  private async waitForPostcopy(): Promise<void> {
+    while (this.deps.postcopyServer.isServing && !this.abortSignal.aborted) await pause(POLL_INTERVAL_MS);
+  }
+
+  private migrateAll(trees: readonly DrainCandidate[]): Promise<void> {
+    this.treeCount += trees.length;
+    this.report({ treeCount: this.treeCount });
+    this.state = withTrees(this.state, trees);
+    return new Promise((resolve) => {
+      const advance = (): void => {
+        this.startMigrations(advance);
+        if (activeMigrationCount(this.state) === 0 && this.state.waiting.length === 0) resolve();
+      };
+      this.abortSignal.addEventListener(
+        'abort',
+        () => {
+          this.state = stopped(this.state);
+          advance();
+        },
+        { once: true },
+      );
+      advance();
+    });
+  }
+
+  private startMigrations(advance: () => void): void {
+    const next = startDrainMigrations(
+      this.state,
+      this.deps.balancer.schedulerState,
+      maxConcurrentMigrations(availableParallelism()),
+      performance.now(),
+      DEFAULT_POLICY,
+      Math.random,
+    );
+    this.state = next.state;
+    for (const migration of next.migrations) void this.migrateTree(migration).then(advance);
+  }
+
+  private async migrateTree(migration: DrainMigration): Promise<void> {
+    const { agent, migrations } = this.deps;
+    const { pid, name } = migration.tree;
+    const reason = `${agent.peers.self.name} is emptied`;
+    const rejection = await migrations.migrateAsSystem(pid, String(migration.node), reason);
+    const refusal = rejection && formatRefusal(rejection);
+    this.state = finishDrainMigration(this.state, migration, refusal, performance.now(), DEFAULT_POLICY);
+    if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
+  }
+
+  // Only now: a unit that one node refused may have gone to another, or have ended.
+  private async reportStuck(): Promise<void> {
+    const { agent, treeInspector } = this.deps;
+    agent.table.refreshChanged();
+    for (const [pid, message] of this.state.stuck) {
+      const task = agent.taskHost.runningTasks().find(({ start }) => start.pid === pid);
+      const process = agent.table.byPid(pid);
+      if (task !== undefined) this.report({ pid, comm: task.start.file, reason: message, migratable: true });
+      if (task !== undefined || process === undefined) continue;
+      const { reason } = await treeInspector.facts(process);
+      const obstacle = (reason && formatRefusal(reason)) ?? this.nodeSetObstacle(process);
+      this.report({
+        pid,
+        comm: process.stat.comm,
+        reason: obstacle ?? `${message}${this.formatNodeSetNote(process)}`,
+        migratable: obstacle === undefined,
+      });
+    }
+  }
+
+  // One that may run on no other node of the cluster is as good as immovable; that one it may run on is down
+  // now will pass.
+  private nodeSetObstacle(process: NodeProcess): string | undefined {
+    const { peers } = this.deps.agent;
+    const sets = this.allowedNodeSets(process);
+    if (peers.otherNodes.some(({ id }) => mayRunOn(sets, id))) return undefined;
+    return `it may run on no other node: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
+  }
+
+  // Which nodes were not even asked.
+  private formatNodeSetNote(process: NodeProcess): string {
+    const setsDescription = formatNodeSets(this.allowedNodeSets(process), (id) =>
+      this.deps.agent.peers.name(id),
+    );
+    return setsDescription === undefined ? '' : ` (its user ${setsDescription})`;
+  }
+
+  private allowedNodeSets(process: NodeProcess): NodeSets {
+    const { peers, table } = this.deps.agent;
+    const tree = table.treeOf(process);
+    return applyUntrustedRestrictions(
+      intersectNodeSets(tree.map((treeProcess) => this.deps.capabilities.nodeSets(treeProcess))),
+      peers,
+      {
+        pid: process.pid,
+        isRootOwned: tree.some(({ uid }) => uid === 0),
+      },
+    );
+  }
+
+  private listResidents(): DrainCandidate[] {
+    const { table, taskHost } = this.deps.agent;
+    table.refreshChanged();
+    // What it got is little where many want the same CPU.
+    const cpuDemand = new Map(this.deps.balancer.activeProcesses().map((usage) => [usage.pid, usage.demand]));
+    const processes = table
+      .all()
+      .filter((process) => this.isResident(process))
+      .map((process) => this.processToResident(process, cpuDemand.get(process.pid) ?? 0));
+    return [...processes, ...taskHost.runningTasks().map((task) => this.taskToResident(task))];
+  }
+
+  private taskToResident({ start: { pid, file, uid }, usage }: RunningTask): DrainCandidate {
+    const { peers } = this.deps.agent;
+    const { self } = peers;
+    const home = homeOf(pid) ?? self.id;
+    const isGuest = home !== self.id;
+    return {
+      pid,
+      name: file,
+      home,
+      isGuest,
+      parent: undefined,
+      isTreeRoot: true,
+      mustLeave: isGuest || this.scope !== 'guests',
+      nodes: applyUntrustedRestrictions({}, peers, { pid, isRootOwned: uid === 0 }),
+      load: usage.cpus,
+      rssBytes: usage.rssBytes,
+    };
+  }
+
+  private isResident({ kind, outerPid, pid }: NodeProcess): boolean {
+    // a krgrun, whose task leaves without it
+    if (this.deps.agent.tasks.nodeOf(pid) !== undefined) return false;
+    return (
+      (kind === 'native' || (kind === 'guest' && !this.deps.incomingMigrations.hidesProcess(pid))) &&
+      outerPid !== process.pid
+    );
+  }
+
+  private processToResident(process: NodeProcess, cpuDemand: number): DrainCandidate {
+    const { agent, capabilities, balancer } = this.deps;
+    const { pid, kind, stat } = process;
+    const parent = agent.table.byOuterPid(process.parentOuterPid);
+    const home = homeNode(pid) ?? agent.peers.self.id;
+    const isRoot = kind === 'guest' && agent.guests.get(pid) !== undefined;
+    const isGuest = isRoot && home !== agent.peers.self.id;
+    return {
+      pid,
+      name: stat.comm,
+      home,
+      isGuest,
+      parent: parent !== undefined && this.isResident(parent) ? parent.pid : undefined,
+      isTreeRoot: isTreeRoot(agent, process),
+      mustLeave:
+        isGuest ||
+        (this.scope !== 'guests' &&
+          hasHome(process) &&
+          (this.scope === 'all' || capabilities.mayMigrate(process))),
+      nodes: this.allowedNodeSets(process),
+      load: Math.max(cpuDemand, balancer.loadOf(pid)),
+      rssBytes: agent.table.treeOf(process).reduce((sum, treeProcess) => sum + treeProcess.stat.rssBytes, 0),
+    };
+  }
+}

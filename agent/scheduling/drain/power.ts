@@ -1,0 +1,126 @@
+// Ends the nodes of the cluster, the one that was asked last. All are asked first whether they can, so that
+// either all go or none.
+import { setTimeout as pause } from 'node:timers/promises';
+import {
+  legacyRefuse,
+  type BalanceReply,
+  type Outcome,
+  type Outcome__Output,
+  type PowerRequest__Output,
+  type Refusal,
+  type Result,
+} from '../../../proto';
+import type { ClusterContext } from '../../cluster/membership/cluster-context';
+import type { DrainService } from './drain-service';
+import { shutDownNode, POWER_ACTIONS, detectShutdownMethod, type PowerAction } from './shutdown';
+import { loadBootImage, checkBootImage } from './kexec-image';
+import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
+
+const RPC_TIMEOUT_MS = 3000;
+const REPLY_FLUSH_MS = 300; // for an answer to leave the node before it ends
+const CLIENT_EXIT_TIMEOUT_MS = 5000; // a tool that does not end, such as one that was stopped, keeps no node up
+
+export class PowerControl {
+  constructor(
+    private readonly agent: ClusterContext,
+    private readonly drainService: DrainService,
+    /** Has the jobs of this home saved once more; never rejects. */
+    private readonly checkpointJobs: () => Promise<void>,
+  ) {}
+
+  /**
+   * This node alone: whether it can be ended, or start an image, or that it shall be, which it is after the
+   * answer.
+   */
+  shutDownLocal({ action, dryRun, image }: PowerRequest__Output): Outcome {
+    const imageRefusal = image === '' ? undefined : checkBootImage(image, this.agent.peers.self.name);
+    const refusal = imageRefusal ?? (dryRun && image !== '' ? undefined : this.findObstacle(action));
+    if (refusal === undefined && !dryRun)
+      void this.shutDown(action as PowerAction, pause(REPLY_FLUSH_MS), image);
+    return { refusal: toRefusalMessage(refusal) };
+  }
+
+  /** One other node, which somebody has emptied. */
+  async shutDownNode({ action, node: nodeName, image, dryRun }: PowerRequest__Output): Promise<BalanceReply> {
+    const { peers } = this.agent;
+    const node = peers.find(nodeName);
+    if (!node.ok) return { refusal: toRefusalMessage(node.error) };
+    const answer = await this.callPower(node.value.id, action, dryRun, image);
+    return answer.ok ? { refusal: answer.value.refusal } : { refusal: toRefusalMessage(answer.error) };
+  }
+
+  /**
+   * All nodes; this one when whoever asked has `gone`. Answers with those that could not be asked, and hosts that
+   * refuse: they are left as they are.
+   */
+  async shutDownCluster(action: string, disconnected: Promise<void>): Promise<BalanceReply> {
+    const { otherNodes } = this.agent.peers;
+    const localObstacle = this.findObstacle(action);
+    if (localObstacle !== undefined) return { refusal: toRefusalMessage(localObstacle) };
+    const dryRuns = await Promise.all(
+      otherNodes.map(async (node) => ({ node, answer: await this.callPower(node.id, action, true) })),
+    );
+    for (const { node, answer } of dryRuns)
+      if (node.isUntrusted !== true && answer.ok && refusalIn(answer.value) !== undefined)
+        return { refusal: answer.value.refusal };
+    const results = await Promise.all(
+      dryRuns.map(async ({ node, answer }) => ({
+        node,
+        done: isAccepted(answer) && isAccepted(await this.callPower(node.id, action, false)),
+      })),
+    );
+    void this.shutDown(
+      action as PowerAction,
+      Promise.race([disconnected, pause(CLIENT_EXIT_TIMEOUT_MS)]).then(() => pause(REPLY_FLUSH_MS)),
+    );
+    return { unreachable: results.filter(({ done }) => !done).map(({ node }) => node.name) };
+  }
+
+  private findObstacle(action: string): Refusal | undefined {
+    if (!POWER_ACTIONS.some((validAction) => validAction === action))
+      return legacyRefuse('bad-input', `${JSON.stringify(action)} is no way to end a node`).error;
+    const { name } = this.agent.peers.self;
+    if (!this.drainService.isDraining)
+      return legacyRefuse(
+        'busy',
+        `${name} runs, but was not emptied: try again when krgadm nodes shows it online`,
+      ).error;
+    const method = detectShutdownMethod();
+    return method.ok ? undefined : { ...method.error, message: `${name}: ${method.error.message}` };
+  }
+
+  private callPower(
+    node: number,
+    action: string,
+    dryRun: boolean,
+    image = '',
+  ): Promise<Result<Outcome__Output>> {
+    const { peers } = this.agent;
+    return peers.call(node, 'Power', { action, dryRun, image }, RPC_TIMEOUT_MS);
+  }
+
+  // What is awaited is the last that anybody hears of this node.
+  private async shutDown(action: PowerAction, lastReply: Promise<unknown>, image = ''): Promise<void> {
+    const {
+      journal,
+      log,
+      peers: { self },
+    } = this.agent;
+    journal.add('node', `${self.name} ends: krgadm ${action}`);
+    this.drainService.setShuttingDown(true);
+    await lastReply;
+    await this.checkpointJobs();
+    try {
+      if (image !== '') await loadBootImage(image);
+      await shutDownNode(action);
+    } catch (error) {
+      log.error({ error: String(error) }, `${action} failed`);
+      journal.add('error', `${self.name} runs on: ${String(error)}`);
+      this.drainService.setShuttingDown(false);
+    }
+  }
+}
+
+function isAccepted(answer: Result<Outcome__Output>): boolean {
+  return answer.ok && refusalIn(answer.value) === undefined;
+}

@@ -1,0 +1,208 @@
+// Whether and how a program can begin on another node, from the krgrun that is about to execute it. What the
+// exec closes and what krgrun has in memory does not count.
+import { legacyRefuse, ok, type Result, type TreeDescription } from '../../../proto';
+import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
+import { refused } from '../../../proto/errors';
+import type { HomeRecord } from '../../platform/daemon/record-store';
+import type { AgentContext } from '../../context';
+import { groupPossibleDuplicates, planLaunch, type LaunchPlan } from './program-descriptors';
+import type { ProgramSpec } from './program';
+import type { RunRequest } from './run-request';
+import type { ProcessFd } from '../../platform/native/channel';
+import { resolveExecutables } from './executable';
+import { findRestrictedFiles } from '../../migration/preflight/restricted-files';
+import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
+import { identifyFiles } from '../../migration/preflight/file-identity';
+import { whyUnserved } from '../../migration/trees/tree-sandbox';
+import { processRelationsOf } from '../../migration/trees/process-relations';
+import { compareOpenFiles } from '../../platform/native/open-files';
+import {
+  readFileCredentials,
+  readProcLink,
+  readUptimeMs,
+  readWorkingDirectory,
+  TICK_MS,
+  type ProcFd,
+} from '../../platform/linux/proc/proc';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import type { NodeProcess } from '../../platform/linux/process-table';
+import { reportedUserName } from '../../platform/linux/user-names';
+import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
+import { listTreeFiles } from '../../migration/preflight/tree-files';
+
+/** What a program keeps of the process that becomes it. */
+export interface LaunchFacts extends LaunchPlan {
+  readonly process: NodeProcess;
+  /** Whose rights it has; null: root's. */
+  readonly user: FileUser | null;
+  /** Descriptors with locks, which stay at home. */
+  readonly keptFds: readonly number[];
+}
+
+/**
+ * A refusal says why the program can only begin here, or be moved before it begins. `connection`: the one
+ * descriptor that the exec closes, that to the agent; /proc would show others as such that are not
+ * (of a pty opened by TIOCGPTPEER with O_CLOEXEC, for ever).
+ */
+export async function gatherLaunchFacts(
+  agent: Pick<AgentContext, 'table' | 'files' | 'remoteTrees' | 'cgroups'>,
+  process: NodeProcess,
+  { connection, nodeFiles }: Pick<RunRequest, 'connection' | 'nodeFiles'>,
+): Promise<Result<LaunchFacts>> {
+  const { table } = agent;
+  const index = new DescriptorIndex(agent);
+  const context = {
+    table,
+    index,
+    files: agent.files,
+    reference: 'self' as const,
+    record: () => decodeSets(capabilityName(agent, process)),
+    nodeName: (pid: number) => agent.remoteTrees.nodeNameOf(pid),
+  };
+  const blocker =
+    (process.kind === 'native' ? undefined : 'it was born in the guest namespace') ??
+    childrenReason(agent, process) ??
+    processesReason([process], context) ??
+    namespaceReason(process);
+  if (blocker !== undefined)
+    return typeof blocker === 'string' ? legacyRefuse('cannot-move', blocker) : refused(blocker);
+  const found = await agent.files.descriptors([process.outerPid]);
+  if ('reason' in found) return refused(found.reason);
+  const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
+  const descriptors: ProcessFd[] = inheritedFds.map((fd) => ({ pid: process.pid, fd }));
+  const credentials = readFileCredentials(process.outerPid);
+  const user = credentials.uid === 0 ? null : credentials;
+  const outside = {
+    ...(await outsideFactsOfLocal(process, descriptors, index)),
+    restrictedFiles: await findRestrictedFiles(agent.files, user, descriptors),
+  };
+  const plan = planLaunch(
+    descriptors,
+    outside,
+    await findDuplicatedFds(agent, process, inheritedFds),
+    nodeFiles,
+  );
+  if (!plan.ok) return plan;
+  return ok({
+    process,
+    user,
+    keptFds: inheritedFds.filter((fd) => fd.locks.length > 0).map((fd) => fd.fd),
+    ...plan.value,
+  });
+}
+
+// Children would have to come along, also those that only wait to be asked for.
+function childrenReason(
+  { table }: Pick<AgentContext, 'table'>,
+  { outerPid }: NodeProcess,
+): string | undefined {
+  const child = table.all().find((other) => other.parentOuterPid === outerPid);
+  return child === undefined ? undefined : `it has a child already, ${child.pid} (${child.stat.comm})`;
+}
+
+function namespaceReason({ outerPid }: NodeProcess): string | undefined {
+  const foreign = ['ipc', 'time', 'time_for_children', 'pid_for_children'].find(
+    (name) => readProcLink(outerPid, `ns/${name}`) !== readProcLink('self', `ns/${name}`),
+  );
+  return foreign === undefined ? undefined : `it runs in a namespace of its own (${foreign})`;
+}
+
+async function findDuplicatedFds(
+  { files }: Pick<AgentContext, 'files'>,
+  { outerPid }: NodeProcess,
+  inheritedFds: readonly ProcFd[],
+): Promise<Map<number, number>> {
+  const groups = groupPossibleDuplicates(inheritedFds);
+  const found = await compareOpenFiles(
+    files,
+    groups.map((group) => group.map(({ fd }) => ({ outerPid, fd }))),
+  );
+  return new Map(
+    groups
+      .flatMap((group, groupIndex) =>
+        group.map(({ fd }, index): [number, number] => [
+          fd,
+          group[found[groupIndex]?.[index] ?? index]?.fd ?? fd,
+        ]),
+      )
+      .filter(([fd, first]) => fd !== first),
+  );
+}
+
+function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: NodeProcess): string {
+  return agent.cgroups.recordAt(agent.cgroups.pathOf(outerPid));
+}
+
+// Whoever is born elsewhere is locked there: nothing is moved any more.
+function withLockFlag(name: string): string {
+  const record = decodeSets(name);
+  return record === undefined
+    ? name
+    : encodeSets(record.ownerPid, record.sets, true, record.serial, record.filtered, record.nodes);
+}
+
+/** The program as a target is asked to take it. `nodeFiles`: what is executed, and where, it finds there. */
+export async function describeLaunch(
+  agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
+  facts: LaunchFacts,
+  program: ProgramSpec,
+  options: { migrationId: number; locked: boolean; nodeFiles: boolean },
+): Promise<TreeDescription & Pick<HomeRecord, 'limits'>> {
+  const { process } = facts;
+  const { pid, outerPid, parentOuterPid, stat } = process;
+  const name = capabilityName(agent, process);
+  const user = readFileCredentials(outerPid);
+  const openFiles = listTreeFiles(
+    facts.inheritedFds.map((fd) => ({ pid, fd })),
+    [],
+    options.nodeFiles ? [] : [readWorkingDirectory(outerPid) ?? []].flat(),
+  );
+  const executed = options.nodeFiles ? [] : await resolveExecutables(agent.files, user, program);
+  const ppid = agent.table.byOuterPid(parentOuterPid)?.pid ?? 0;
+  return {
+    tree: { pid, generation: 0, migrationId: options.migrationId },
+    processes: [
+      {
+        pid,
+        ppid,
+        comm: program.comm,
+        args: program.args,
+        capabilities: options.locked ? withLockFlag(name) : name,
+        uid: user.uid,
+        userName: reportedUserName(user.uid),
+      },
+    ],
+    channels: await Promise.all(
+      facts.channels.map(async (channel) => ({
+        ...channel,
+        key: channel.restoreKey,
+        tty: channel.kind === 'tty' ? await agent.files.terminal(outerPid, channel.fd) : '',
+      })),
+    ),
+    files: [
+      ...(await identifyFiles(
+        agent.files,
+        (names, withHeader) => agent.files.follow(names, withHeader),
+        'self',
+        openFiles,
+      )),
+      ...(await identifyFiles(
+        agent.files,
+        (names, withHeader) => agent.files.find(user, '/', names, withHeader),
+        'self',
+        executed.map((path) => ({ path, use: 'executed', procPath: path })),
+      )),
+    ],
+    user: user.uid === 0 ? null : user,
+    homefsObstacle: whyUnserved([outerPid], user.uid === 0 ? null : user),
+    rssBytes: stat.rssBytes,
+    hugePagesBytes: 0,
+    cpuFeatures: [],
+    criuVersion: '',
+    cpuMs: 0,
+    ppid,
+    relations: processRelationsOf(agent, process),
+    limits: agent.cgroups.limitsAt(agent.cgroups.pathOf(outerPid)),
+    startTimeMs: Math.round(Date.now() - readUptimeMs() + stat.startTicks * TICK_MS),
+  };
+}

@@ -1,0 +1,189 @@
+// DISTANT_FORK: has programs that compute for long born on the node where they find a CPU. krg-exec-watch stops
+// each at its execve and asks here; the answer goes by what its name computed so far.
+import { basename } from 'node:path';
+import { hasCapability } from '../../../proto/capabilities';
+import { isKrgrun } from '../../platform/linux/proc/proc';
+import { decodeSets } from '../../../proto/capability-cgroup';
+import type { PlacedDecision } from '../../../scheduler/state/decisions';
+import { ProgramLifetimes } from '../../../scheduler/load/program-lifetimes';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import type { AgentContext } from '../../context';
+import type { Balancer } from '../balancing/balancer';
+import { Cgroups } from '../../platform/linux/cgroups';
+import { ExecMonitor } from '../../platform/native/exec-monitor';
+
+const RESERVATION_TTL_MS = 5_000; // a reservation is held as long
+const MONITOR_RETRY_DELAY_MS = 600_000; // one that cannot start will not in a second either; one that was killed may
+const MAX_SENT_RULES = 4_000; // native/exec-watch/agent-pipe.c keeps 4096
+const UNKNOWN_BYTES = 0; // nobody knows what it will need
+
+interface Reservation {
+  readonly placement: PlacedDecision;
+  readonly name: string;
+  readonly deadlineMs: number;
+}
+
+export class ExecPlacement {
+  private readonly programStats = new ProgramLifetimes();
+  private readonly sentRules = new Map<string, boolean>();
+  private readonly reservations = new Map<number, Reservation>();
+  private readonly placedLocally = new Set<number>();
+  private monitor: ExecMonitor | undefined;
+  private notBeforeMs = 0;
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly balancer: Pick<
+      Balancer,
+      'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'
+    >,
+    private readonly capabilities: Pick<CapabilityStore, 'sets'>,
+  ) {}
+
+  /**
+   * Starts krg-exec-watch when it is needed, ends it when it is not. Resolves when what is executed from then on is
+   * seen.
+   */
+  async refresh(nowMs = performance.now()): Promise<void> {
+    const isNeeded =
+      this.balancer.schedulerState.balance &&
+      this.agent.peers.otherNodes.length > 0 &&
+      this.hasDistantForkProcesses();
+    if (isNeeded && this.monitor === undefined && nowMs >= this.notBeforeMs) this.startMonitor();
+    if (!isNeeded) this.close();
+    await this.monitor?.ready;
+  }
+
+  /** Resolves when what is executed from then on is seen, after somebody was given DISTANT_FORK. */
+  async ensureMonitoring(): Promise<void> {
+    await (this.monitor === undefined ? this.refresh() : this.monitor.ready);
+  }
+
+  // Whoever has it is in a cgroup whose name says so.
+  private hasDistantForkProcesses(): boolean {
+    const { cgroups } = this.agent;
+    return cgroups
+      .recordPaths()
+      .some((path) => grantsDistantFork(basename(path)) && Cgroups.pidsIn(path).length > 0);
+  }
+
+  private startMonitor(): void {
+    const monitor = new ExecMonitor(this.agent.nativeDirectory);
+    const { log } = this.agent;
+    this.monitor = monitor;
+    this.sentRules.clear();
+    this.reservations.clear();
+    this.placedLocally.clear();
+    const logFailure = (error: unknown): boolean => (
+      log.error({ error: String(error) }, 'placing a program failed'),
+      false
+    );
+    monitor.on(
+      'ask',
+      (id, pid, name, workMs) =>
+        void this.decidePlacement(pid, name, workMs)
+          .catch(logFailure)
+          .then((isRemote) => monitor.answer(id, isRemote)),
+    );
+    monitor.on('life', (pid, name, workMs) => this.recordLifetime(pid, name, workMs));
+    monitor.on('gone', (pid) => this.onEnded(pid));
+    monitor.on('born', (_pid, costMs) => this.programStats.recordLaunch(costMs));
+    monitor.on('kept', (pid, message) => this.onRefused(pid, message));
+    monitor.on('close', (message, wasReady) =>
+      this.onMonitorClosed(monitor, message, wasReady ? 0 : MONITOR_RETRY_DELAY_MS),
+    );
+  }
+
+  private onMonitorClosed(monitor: ExecMonitor, message: string, waitMs: number): void {
+    if (this.monitor !== monitor) return;
+    this.monitor = undefined;
+    this.notBeforeMs = performance.now() + waitMs;
+    this.agent.journal.add('note', `programs are not placed when they are executed: ${message}`);
+  }
+
+  /** Ends krg-exec-watch; whatever waits for it goes on here. */
+  close(): void {
+    const { monitor } = this;
+    this.monitor = undefined;
+    monitor?.end();
+  }
+
+  private async decidePlacement(pid: number, name: string, workMs: number): Promise<boolean> {
+    if (isKrgrun(pid)) return false; // it has just been told where its command begins
+    const verdict = this.programStats.classify(name, workMs, performance.now());
+    if (verdict === 'never') this.sendRule(name, false);
+    if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
+    const { cgroups } = this.agent;
+    const record = decodeSets(cgroups.recordAt(cgroups.pathOf(pid)));
+    if (record === undefined) return false;
+    const { peers } = this.agent;
+    const nodes = applyUntrustedRestrictions(record.nodes, peers, { pid, isRootOwned: true });
+    const request = { mode: 'auto', pid, rssBytes: UNKNOWN_BYTES, ...nodes } as const;
+    const placement = await (this.programStats.isShortLived(name)
+      ? this.balancer.place(request)
+      : this.balancer.placeProgram(request));
+    if (placement.nodeId === this.agent.peers.self.id) this.placedLocally.add(pid);
+    if (placement.nodeId === this.agent.peers.self.id) return false;
+    this.reservations.set(pid, { placement, name, deadlineMs: performance.now() + RESERVATION_TTL_MS });
+    return true;
+  }
+
+  private isPartOfJob(outerPid: number): boolean {
+    const { table } = this.agent;
+    table.refreshChanged();
+    const process = table.byOuterPid(outerPid);
+    return process !== undefined && findEnclosingJob(table, this.capabilities, process) !== undefined;
+  }
+
+  /** Where krgrun, which the program has become, is to have it born; undefined: here. */
+  reservedPlacement(pid: number): PlacedDecision | undefined {
+    const reservation = this.reservations.get(pid);
+    return reservation === undefined || reservation.deadlineMs < performance.now()
+      ? undefined
+      : reservation.placement;
+  }
+
+  /** A program that was to go runs here. */
+  onRefused(pid: number, message: string): void {
+    const reservation = this.reservations.get(pid);
+    if (reservation === undefined) return;
+    this.reservations.delete(pid);
+    this.programStats.recordRefusal(reservation.name, performance.now());
+    this.agent.log.info({ pid, sentence: message }, 'a program was not born elsewhere');
+  }
+
+  private onEnded(pid: number): void {
+    this.reservations.delete(pid);
+    // else it would count as load until samples should have shown it
+    if (this.placedLocally.delete(pid)) this.balancer.onProcessExited(pid);
+  }
+
+  private recordLifetime(pid: number, name: string, workMs: number): void {
+    this.onEnded(pid);
+    this.programStats.recordExit(name, workMs);
+    const verdict = this.programStats.classify(name, 0, performance.now());
+    this.sendRule(name, verdict !== 'brief' && verdict !== 'never');
+  }
+
+  private clearRules(): void {
+    this.sentRules.clear();
+    this.monitor?.resetNames();
+  }
+
+  private sendRule(name: string, shouldIntercept: boolean): void {
+    if ((this.sentRules.get(name) ?? true) === shouldIntercept) return;
+    if (this.sentRules.size >= MAX_SENT_RULES) this.clearRules();
+    this.sentRules.set(name, shouldIntercept);
+    this.monitor?.setQueryForName(name, shouldIntercept);
+  }
+}
+
+/** Whether some member of this cgroup has DISTANT_FORK in force. */
+export function grantsDistantFork(cgroup: string): boolean {
+  const record = decodeSets(cgroup);
+  if (record === undefined || record.locked) return false;
+  const { effective, inheritableEffective, inheritablePermitted } = record.sets;
+  return hasCapability(effective | (inheritableEffective & inheritablePermitted), 'DISTANT_FORK');
+}

@@ -1,0 +1,49 @@
+// The files that executing a command would begin with: itself, and the interpreter that its first line names.
+// They are looked for with the rights of whoever executes it.
+import { join, resolve } from 'node:path';
+import type { FileUser } from '../../platform/linux/proc/credentials';
+import type { FoundFile, UserFiles } from '../../platform/native/user-files';
+import type { ProgramSpec } from './program';
+
+const FIRST_LINE_BYTES = 256; // BINPRM_BUF_SIZE of the kernel
+const MAX_INTERPRETERS = 4; // the kernel gives up at the fifth
+
+type SearchContext = Pick<ProgramSpec, 'path' | 'cwd'>;
+
+/**
+ * Real paths of the command and its interpreters; empty when there is no such command here. Rejects when a file
+ * system does not answer.
+ */
+export async function resolveExecutables(
+  files: UserFiles,
+  user: FileUser,
+  program: SearchContext & Pick<ProgramSpec, 'args'> & Partial<Pick<ProgramSpec, 'file'>>,
+): Promise<string[]> {
+  const find = async (command: string): Promise<string | undefined> =>
+    (await files.find(user, '/', candidatePaths(command, program))).find((file) => file?.isExecutable)?.path;
+  const found: string[] = [];
+  const { file, cwd, args } = program;
+  let next = await find(file === undefined ? (args[0] ?? '') : resolve(cwd, file));
+  while (next !== undefined && found.length <= MAX_INTERPRETERS) {
+    found.push(next);
+    const [interpreter = '', argument = ''] = parseShebang((await files.find(user, '/', [next], true))[0]);
+    next = await find(interpreter);
+    if (next !== undefined && /\/env$/.test(interpreter)) {
+      found.push(next);
+      next = await find(argument); // env(1) looks in PATH again
+    }
+  }
+  return found;
+}
+
+function candidatePaths(command: string, { path, cwd }: SearchContext): string[] {
+  if (command === '') return [];
+  return command.includes('/')
+    ? [resolve(cwd, command)]
+    : path.split(':').map((directory) => join(resolve(cwd, directory), command));
+}
+
+function parseShebang(file: FoundFile | undefined): string[] {
+  const line = file?.head.toString('latin1', 0, FIRST_LINE_BYTES).split('\n')[0] ?? '';
+  return line.startsWith('#!') ? line.slice(2).trim().split(/\s+/) : [];
+}

@@ -1,0 +1,35 @@
+// Hears from krgrun which program is to be born elsewhere, and has the kernel say which rights it has.
+import { ok, legacyRefuse, type Result } from '../../../proto';
+import { parseProgram, type ProgramSpec } from './program';
+import { withKernelCredentials } from '../../platform/native/program-credentials';
+import type { Caller } from '../../platform/native/peer-credentials';
+import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
+import type { LaunchQuota } from './launch-quota';
+import type { RunClient } from './run-client';
+
+const RECEIVE_TIMEOUT_MS = 10_000; // krgrun has nothing else to do
+
+/**
+ * A refusal says why it is no program, or one that must not be born elsewhere. `hostPid`: PID of krgrun in
+ * the agent's namespace.
+ */
+export async function receiveProgram(
+  client: RunClient,
+  outerPid: number,
+  caller: Caller,
+  quota: LaunchQuota,
+): Promise<Result<ProgramSpec>> {
+  const line = (await client.readLine(RECEIVE_TIMEOUT_MS, true)) ?? '';
+  const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0: it could not say
+  if (!quota.reserve(caller.uid, bytes, client))
+    return legacyRefuse('busy', 'too much of its user is about to begin elsewhere');
+  const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
+  const kernel = readProcessSnapshot(outerPid);
+  const verified =
+    text === undefined || kernel === undefined ? undefined : withKernelCredentials(text, kernel, caller);
+  if (verified?.ok === false) return verified;
+  const program = verified === undefined ? undefined : parseProgram(verified.value);
+  return program === undefined
+    ? legacyRefuse('cannot-move', 'it cannot say what it begins with')
+    : ok(program);
+}

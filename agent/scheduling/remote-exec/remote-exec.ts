@@ -1,0 +1,258 @@
+// The home's part of a birth on another node: a move without a source, whose krgrun becomes the deputy. Until
+// the commit any failure leaves krgrun as it is.
+import { join } from 'node:path';
+import type { Refusal, TreeDescription } from '../../../proto';
+import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
+import type { TreeRef } from '../../migration/protocol/types';
+import type { AgentContext } from '../../context';
+import { describeLaunch, type LaunchFacts } from './describe-program';
+import { withDescriptors, type ProgramSpec } from './program';
+import { formatChannelsVariable } from '../../migration/source/inject-deputies';
+import { prepareTarget } from '../../migration/home/prepare-target';
+import { sendResume } from '../../migration/home/send-resume';
+import type { BorrowedServer } from '../../migration/sandbox/file-servers';
+import { deputyId } from '../../platform/native/native-sockets';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
+import type { HomeRecord, NodeLocalResources } from '../../platform/daemon/record-store';
+import { refusalOfResult } from '../../cluster/rpc/peer-client';
+import { legacyRefusal, failure } from '../../../proto/errors';
+import type { RunClient } from './run-client';
+
+const RPC_TIMEOUT_MS = 5_000;
+const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files of a network file system may be slow to open
+// its connection ends when krgrun becomes the deputy; on a busy node a nice one may wait longer, and is found
+// later
+const DEPUTY_EXEC_TIMEOUT_MS = 2_000;
+const PAUSED_RECHECK_AFTER_MS = 5; // asking once more takes about as long
+
+/** A program that krgrun wants to begin. */
+export interface RemoteProgram extends NodeLocalResources {
+  readonly facts: LaunchFacts;
+  readonly program: ProgramSpec;
+  readonly locked: boolean;
+  readonly limitRunnable: number;
+  readonly reason: string;
+}
+
+/** A birth under way. */
+interface Launch extends RemoteProgram {
+  readonly target: ClusterNode;
+  readonly plan: MigrationPlan;
+  /** As it will be. */
+  readonly tree: TreeRef;
+  readonly description: TreeDescription & Pick<HomeRecord, 'limits'>;
+  readonly client: RunClient;
+}
+
+export class RemoteExec {
+  private lastMigrationId = 0;
+
+  constructor(private readonly agent: AgentContext) {}
+
+  /**
+   * Resolves without a refusal when the program runs there, and krgrun is told that it is a deputy. After a
+   * refusal nothing of it has ever run.
+   */
+  async launch(
+    remoteProgram: RemoteProgram,
+    target: ClusterNode,
+    client: RunClient,
+  ): Promise<Refusal | undefined> {
+    const { pid } = remoteProgram.facts.process;
+    const { remoteTrees } = this.agent;
+    if (!remoteTrees.lock(pid)) return legacyRefusal('busy', `${pid} is being moved already`);
+    const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
+      remoteTrees.unlock(pid);
+      remoteTrees.activeLaunches.delete(pid);
+    });
+    remoteTrees.activeLaunches.set(pid, launching);
+    return launching;
+  }
+
+  private async launchLocked(
+    remoteProgram: RemoteProgram,
+    target: ClusterNode,
+    client: RunClient,
+  ): Promise<Refusal | undefined> {
+    const { pid } = remoteProgram.facts.process;
+    const appendReleases: (() => void)[] = [];
+    try {
+      this.lastMigrationId = nextMigrationId(this.lastMigrationId, Date.now(), Math.random());
+      const plan = planMigration(this.agent.peers.self.id, this.agent.remoteTrees.get(pid)?.record, {
+        pid,
+        target: target.id,
+        migrationId: this.lastMigrationId,
+      });
+      const tree = plan.after;
+      const description = await describeLaunch(this.agent, remoteProgram.facts, remoteProgram.program, {
+        migrationId: this.lastMigrationId,
+        locked: remoteProgram.locked,
+        nodeFiles: remoteProgram.nodeFiles,
+      });
+      await this.agent.failpoints.trigger('birth-described');
+      return await this.commitOrAbort(
+        { ...remoteProgram, target, plan, tree, description, client },
+        appendReleases,
+      );
+    } catch (error) {
+      return failure(`starting ${remoteProgram.program.comm} on ${target.name} failed`, error);
+    } finally {
+      appendReleases.forEach((release) => release());
+    }
+  }
+
+  private async commitOrAbort(launch: Launch, appendReleases: (() => void)[]): Promise<Refusal | undefined> {
+    const refusal = await this.prepareAndCommit(launch, appendReleases).catch((error: unknown) =>
+      failure(`starting ${launch.program.comm} on ${launch.target.name} failed`, error),
+    );
+    if (refusal === undefined) await this.finish(launch);
+    else await this.abort(launch);
+    return refusal;
+  }
+
+  private async prepareAndCommit(
+    launch: Launch,
+    appendReleases: (() => void)[],
+  ): Promise<Refusal | undefined> {
+    if (!launch.client.isConnected) return clientGoneRefusal(launch);
+    const files = await this.prepare(launch);
+    try {
+      return await this.awaitPausedAndCommit(launch, appendReleases, files?.number);
+    } finally {
+      files?.release();
+    }
+  }
+
+  private async awaitPausedAndCommit(
+    launch: Launch,
+    appendReleases: (() => void)[],
+    fileServer: number | undefined,
+  ): Promise<Refusal | undefined> {
+    const { process, channels } = launch.facts;
+    await this.agent.failpoints.trigger('birth-prepared');
+    const { remoteTrees, nativeDirectory } = this.agent;
+    await remoteTrees.appended.acquire(nativeDirectory, { processes: [process], channels }, appendReleases);
+    const refusal = await this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS);
+    const pausedAtMs = performance.now();
+    if (refusal !== undefined) return refusal;
+    await this.agent.failpoints.trigger('birth-held');
+    if (!(await launch.client.send(this.buildReadyMessage(launch)))) return clientGoneRefusal(launch);
+    if ((await launch.client.readLine(AWAIT_PAUSED_TIMEOUT_MS)) !== 'waiting')
+      return clientGoneRefusal(launch);
+    await this.agent.failpoints.trigger('birth-ready');
+    const recheckRefusal =
+      performance.now() - pausedAtMs < PAUSED_RECHECK_AFTER_MS
+        ? undefined
+        : await this.callTarget(launch, 'StillPaused', RPC_TIMEOUT_MS);
+    if (recheckRefusal !== undefined) return recheckRefusal;
+    if (!launch.client.isConnected || readStat(process.outerPid)?.startTicks !== process.stat.startTicks)
+      return clientGoneRefusal(launch);
+    // it waited in vain for so long that it began here
+    if (!isKrgrun(process.outerPid)) return clientGoneRefusal(launch);
+    this.agent.remoteTrees.commitMigration(launch.plan, this.buildHomeRecord(launch, fileServer));
+    return undefined;
+  }
+
+  // Rejects with why the target does not take it.
+  private async prepare({
+    description,
+    program,
+    facts,
+    nodeFiles,
+    nodeNetwork,
+    limitRunnable,
+    target,
+    tree,
+  }: Launch): Promise<BorrowedServer | undefined> {
+    const request = {
+      description,
+      generation: tree.generation,
+      nmigs: 0,
+      limitRunnable,
+      source: this.agent.peers.self.id,
+      program: withDescriptors(program, facts.descriptors, nodeFiles),
+    };
+    const subject = { pid: tree.pid, user: facts.user, nodeFiles, nodeNetwork };
+    return (await prepareTarget(this.agent, target, subject, request)).files;
+  }
+
+  private async callTarget(
+    { target, tree }: Launch,
+    method: 'AwaitPaused' | 'StillPaused',
+    timeoutMs: number,
+  ): Promise<Refusal | undefined> {
+    return refusalOfResult(await this.agent.peers.call(target.id, method, tree, timeoutMs));
+  }
+
+  // Told before the commit, so that krgrun can do what has to be done whoever dies after it.
+  private buildReadyMessage({ tree, facts: { process, channels, keptFds } }: Launch): string {
+    const { config, nativeDirectory, nativeSockets } = this.agent;
+    const record = join(config.paths.state, 'homes', `${process.pid}.json`);
+    const address = nativeSockets.address('deputy', deputyId(process.pid, tree.migrationId));
+    return `ready\nrecord=${record}\ndeputy=${join(nativeDirectory, 'krg-deputy')}\naddress=${address}\nchannels=${formatChannelsVariable(channels, process.pid)}\nkept=${keptFds.join(',')}\n\n`;
+  }
+
+  private buildHomeRecord(
+    { tree, program, description, target, nodeFiles, nodeNetwork, facts: { process, channels } }: Launch,
+    fileServer: number | undefined,
+  ): HomeRecord {
+    const { pid, generation, migrationId } = tree;
+    return {
+      ...(fileServer === undefined ? {} : { fileServer }),
+      nodeFiles,
+      nodeNetwork,
+      pid,
+      comm: program.comm,
+      generation,
+      migrationId,
+      node: target.id,
+      nmigs: 0,
+      ppid: description.ppid ?? 0,
+      limits: description.limits,
+      pids: [pid],
+      unreportedKills: [],
+      visited: [this.agent.peers.self.id, target.id],
+      channels: channels.map(({ id, kind, direction, fd, restoreKey: key, path, shared }) => ({
+        id,
+        kind,
+        direction,
+        fd,
+        pid: process.pid,
+        key,
+        path,
+        shared,
+      })),
+    };
+  }
+
+  // Nothing here can undo the birth any more.
+  private async finish({ client, facts, program, target, tree, reason }: Launch): Promise<void> {
+    const { agent } = this;
+    try {
+      await agent.failpoints.trigger('birth-committed');
+      await client.send('away\n');
+      agent.table.invalidate(facts.process.outerPid);
+      agent.journal.add('birth', `${tree.pid} (${program.comm}) was born on ${target.name}: ${reason}`, tree);
+      const remoteTree = agent.remoteTrees.get(tree.pid);
+      await Promise.all([
+        sendResume(agent, target, tree),
+        client
+          .waitUntilClosed(DEPUTY_EXEC_TIMEOUT_MS)
+          .then(() => (remoteTree === undefined ? undefined : agent.remoteTrees.join(remoteTree))),
+      ]);
+      await agent.failpoints.trigger('birth-done');
+    } catch (error) {
+      agent.log.error({ pid: tree.pid, error: String(error) }, 'after the commit of a birth');
+    }
+  }
+
+  // One that cannot be reached now asks, and hears the same.
+  private async abort({ target, tree }: Launch): Promise<void> {
+    await this.agent.peers.call(target.id, 'Abort', tree, RPC_TIMEOUT_MS);
+  }
+}
+
+function clientGoneRefusal({ tree, program }: Launch): Refusal {
+  return legacyRefusal('not-found', `${tree.pid} (${program.comm}) was ended before it began`);
+}

@@ -1,0 +1,409 @@
+// Answers krgrun: gives a process that is about to exec its command capabilities and a lock, and says where
+// that begins: here, born on another node, or moved there first where only CRIU can carry what it has open.
+import type { Socket } from 'node:net';
+import { basename, join } from 'node:path';
+import { mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
+import { exitCodeOf, ok, legacyRefuse, type Refusal, type Result } from '../../../proto';
+import type { PlacedDecision } from '../../../scheduler/state/decisions';
+import { isLauncher } from '../../../scheduler/load/program-lifetimes';
+import { homeNode } from '../../../proto/pid';
+import { refusalOfResult } from '../../cluster/rpc/peer-client';
+import { findEnclosingJob } from '../../migration/trees/enclosing-job';
+import type { AgentContext } from '../../context';
+import type { ExecPlacement } from './exec-placement';
+import type { Balancer } from '../balancing/balancer';
+import { gatherLaunchFacts } from './describe-program';
+import type { RemoteExec } from './remote-exec';
+import type { Caller } from '../../platform/native/peer-credentials';
+import type { CapabilityStore } from '../../migration/trees/capability-store';
+import { resolveExecutables } from './executable';
+import type { ProgramSpec } from './program';
+import { LaunchQuota } from './launch-quota';
+import { receiveProgram } from './receive-program';
+import { findLeastLoadedNode } from '../balancing/balancer';
+import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
+import { readFileCredentials, readProcLink, readStatus } from '../../platform/linux/proc/proc';
+import { execFile } from '../../platform/linux/child-process';
+import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
+import { failure, formatRefusal, legacyRefusal } from '../../../proto/errors';
+import type { PreExecMigrations } from './pre-exec-migrations';
+import { RunClient } from './run-client';
+import {
+  checkNamedNodeAllowed,
+  parseRunRequest,
+  choosePlacementSource,
+  requestedNodeSets,
+  type RunRequest as RunRequest,
+} from './run-request';
+
+const FILTER_CHECK_TIMEOUT_MS = 2_000;
+const REQUEST_TIMEOUT_MS = 10_000; // krgrun has nothing else to do
+const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
+  '--node',
+  '--files',
+  '--network',
+  '--allow',
+  '--deny',
+]); // krgrun's options
+const UNKNOWN_BYTES = 0; // nobody knows what it will need
+
+/** What krgrun asks for, and who it is. */
+interface CallerRunRequest extends RunRequest {
+  readonly caller: Caller;
+}
+
+/** Where a program begins. */
+interface Placement {
+  readonly node: ClusterNode;
+  readonly reason: string;
+  /** The node declines when it has more runnable tasks; 0: come what may. */
+  readonly limitRunnable: number;
+}
+
+/**
+ * Why a program was not born on the node it wished for. `isUnfit`: nothing was tried, since it has what only
+ * CRIU could carry.
+ */
+interface LaunchFailure {
+  readonly needsMigration: boolean;
+  readonly refusal: Refusal;
+}
+
+/** Who starts saved programs again for their users (agent/checkpoint/restarts.ts). */
+export interface Restarter {
+  /** Has the connection from then on, or says why not. */
+  serve(
+    client: RunClient,
+    requester: NodeProcess,
+    caller: Caller,
+    request: { readonly pid: number; readonly version: number },
+  ): Promise<Refusal | undefined>;
+}
+
+export class RunServer {
+  private readonly quota = new LaunchQuota();
+
+  constructor(
+    private readonly agent: AgentContext,
+    private readonly capabilities: Pick<CapabilityStore, 'sets' | 'nodeSets' | 'makeMigratable' | 'adopt'>,
+    private readonly activeLaunches: RemoteExec,
+    private readonly execPlacement: ExecPlacement,
+    private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses'>,
+    private readonly preExecMigrations: PreExecMigrations,
+    private readonly restarts: Restarter,
+  ) {}
+
+  close(): void {
+    this.execPlacement.close();
+  }
+
+  /** Answers a krgrun: the very process that has made the connection, and no other that it may name. */
+  serve(socket: Socket, caller: Caller): void {
+    const client = new RunClient(socket);
+    this.handleRequest(client, caller).catch((error: unknown) =>
+      client.end(answerOf(failure('the agent failed', error))),
+    );
+  }
+
+  /** Tells a krgrun why it is not answered. */
+  refuse(socket: Socket, message: string): void {
+    new RunClient(socket).end(answerOf(legacyRefusal('busy', message)));
+  }
+
+  private async handleRequest(client: RunClient, caller: Caller): Promise<void> {
+    const line = (await client.readLine(REQUEST_TIMEOUT_MS)) ?? '';
+    const fields = new Map(
+      line
+        .split(' ')
+        .slice(1)
+        .map((part) => [part.slice(0, part.indexOf('=')), part.slice(part.indexOf('=') + 1)]),
+    );
+    this.agent.table.refreshChanged();
+    const process = caller.pid > 0 ? this.agent.table.byOuterPid(caller.pid) : undefined;
+    if (process === undefined || isHidden(process))
+      return client.end(answerOf(legacyRefusal('not-found', 'this is no process of this node')));
+    if (!isOwnedByCaller(process, caller))
+      return client.end(
+        answerOf(legacyRefusal('not-permitted', `(${process.pid}): Operation not permitted`)),
+      );
+    if (line.startsWith('why '))
+      return client.end(answerOf(this.preExecMigrations.takeFailureReason(process.pid)));
+    if (line.startsWith('late '))
+      return client.end(await this.adoptLate(parseRunRequest(fields), process, caller));
+    if (line.startsWith('restart ')) {
+      const request = { pid: Number(fields.get('pid')), version: Number(fields.get('version')) };
+      const refusal = await this.restarts.serve(client, process, caller, request);
+      return refusal === undefined ? undefined : client.end(answerOf(refusal));
+    }
+    if (!line.startsWith('run '))
+      return client.end(answerOf(legacyRefusal('bad-input', 'this is no question of krgrun')));
+    const runRequest = parseRunRequest(fields);
+    await this.run(
+      client,
+      {
+        ...runRequest,
+        filtered: await this.isFiltered(runRequest, process, caller),
+        pid: process.pid,
+        caller,
+      },
+      process,
+    );
+  }
+
+  // Which filter it is root is believed; of others the kernel says it.
+  private async isFiltered(
+    { filtered }: RunRequest,
+    { outerPid }: NodeProcess,
+    { uid }: Caller,
+  ): Promise<boolean> {
+    if (!filtered || uid === 0) return filtered;
+    const program = join(this.agent.nativeDirectory, 'krg-procctl');
+    return execFile(program, ['filtered', String(outerPid)], {
+      timeout: FILTER_CHECK_TIMEOUT_MS,
+      killSignal: 'SIGKILL',
+    }).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  // The process that asks stands for one that krgrun began while there was no agent. Unless it hears "ok" it asks again.
+  private async adoptLate(runRequest: RunRequest, helper: NodeProcess, caller: Caller): Promise<string> {
+    const { table } = this.agent;
+    const { pid, locked, capabilities } = runRequest;
+    const process = table.byPid(pid);
+    if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
+      return answerOf(legacyRefusal('not-found', `no process ${pid} of this user began without an agent`));
+    const filtered = await this.isFiltered(runRequest, process, caller);
+    const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller)); // sudo may have made others root's
+    const nodes = this.capabilities.nodeSets(process);
+    const isAdopted = this.capabilities.adopt(callerProcesses, { locked, filtered, nodes }, capabilities);
+    return isAdopted ? 'ok\n' : '';
+  }
+
+  private async run(client: RunClient, runRequest: CallerRunRequest, process: NodeProcess): Promise<void> {
+    const { self, nodes } = this.agent.peers;
+    const sets = requestedNodeSets(runRequest, this.capabilities.nodeSets(process), nodes);
+    if (!sets.ok) return client.end(answerOf(sets.error));
+    const placement = await this.resolvePlacement(runRequest, sets.value, process);
+    if (!placement.ok) return client.end(answerOf(placement.error));
+    const isHere = placement.value.node.id === self.id;
+    const allowed = this.grantCapabilities(runRequest, process, runRequest.locked && isHere, sets.value);
+    if (!allowed.ok) return client.end(answerOf(allowed.error));
+    await this.registerJobAtHome(runRequest, process);
+    if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
+    await this.execPlacement.ensureMonitoring(); // so that what it starts is seen
+    client.end('ok\n');
+  }
+
+  // It is a home that saves. What is not saved runs all the same: a script must not fail for having been moved.
+  private async registerJobAtHome(
+    { pid, capabilities, caller }: CallerRunRequest,
+    process: NodeProcess,
+  ): Promise<void> {
+    const { guests, journal, peers, table } = this.agent;
+    if (process.kind !== 'guest' || !capabilities.includes('SURVIVE')) return;
+    if (findEnclosingJob(table, this.capabilities, process) !== undefined) return;
+    const spec = `+${capabilities.join(',')}`;
+    const changes = ['effective', 'inheritable_effective'].map((set) => ({ set, spec }));
+    const request = { pid, changes, deputy: true, actor: { uid: caller.uid, gid: caller.gid, pid } };
+    const refusal =
+      guests.get(pid) === undefined
+        ? { message: 'what has started it has been moved, and is no job' }
+        : refusalOfResult(await peers.call(homeNode(pid) ?? 0, 'Capabilities', request, REQUEST_TIMEOUT_MS));
+    if (refusal !== undefined) journal.add('refused', `${pid} is not saved: ${refusal.message}`);
+  }
+
+  // It is born there; else it begins here if it may, or CRIU carries it there if that can be.
+  private async launchRemotely(
+    client: RunClient,
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+    sets: NodeSets,
+    placement: Placement,
+  ): Promise<void> {
+    const failure = await this.tryLaunch(client, runRequest, process, placement);
+    if (failure === undefined) return;
+    if (runRequest.placement !== 'node' && mayRunOn(sets, this.agent.peers.self.id))
+      return this.runLocally(client, runRequest, process, placement.node.name, failure.refusal);
+    if (failure.needsMigration)
+      return this.preExecMigrations.start(client, runRequest, process, placement.node.name);
+    client.end(answerOf(failure.refusal));
+  }
+
+  // What was executed under DISTANT_FORK has the sets it has.
+  private grantCapabilities(
+    { placement, filtered, capabilities }: CallerRunRequest,
+    process: NodeProcess,
+    locked: boolean,
+    nodes: NodeSets,
+  ): Result<unknown> {
+    return placement === 'distant'
+      ? ok(undefined)
+      : this.capabilities.makeMigratable(process, { locked, filtered, nodes }, capabilities);
+  }
+
+  private async resolvePlacement(
+    runRequest: CallerRunRequest,
+    sets: NodeSets,
+    process: NodeProcess,
+  ): Promise<Result<Placement>> {
+    const source = choosePlacementSource(runRequest.placement, {
+      mayRunHere: mayRunOn(sets, this.agent.peers.self.id),
+      isInGuest: process.kind !== 'native',
+      isInJob: findEnclosingJob(this.agent.table, this.capabilities, process) !== undefined,
+      isLauncher:
+        runRequest.placement === 'auto' &&
+        !runRequest.capabilities.includes('SURVIVE') &&
+        isLauncherCommand((await this.agent.files.quota.arguments([process])).flat()),
+    });
+    switch (source) {
+      case 'nobody':
+        return ok(this.listenArguments(undefined));
+      case 'user':
+        return this.namedPlacement(runRequest, sets);
+      case 'reserved':
+        return ok(this.listenArguments(this.execPlacement.reservedPlacement(runRequest.pid)));
+      case 'best':
+      case 'auto':
+        return this.scheduledPlacement(runRequest, sets, source);
+    }
+  }
+
+  private async scheduledPlacement(
+    { pid, caller }: CallerRunRequest,
+    userSets: NodeSets,
+    wish: 'best' | 'auto',
+  ): Promise<Result<Placement>> {
+    const { peers } = this.agent;
+    const sets = applyUntrustedRestrictions(userSets, peers, { pid, isRootOwned: caller.uid === 0 });
+    const placement = this.listenArguments(
+      await this.balancer.placeProgram({ mode: wish, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
+    );
+    if (mayRunOn(sets, placement.node.id)) return ok(placement);
+    // The scheduler goes by what it has heard within two seconds; whoever must go somewhere else asks the
+    // node itself.
+    const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
+    const node = peers.nodes.find(({ id }) => id === best);
+    return node === undefined
+      ? legacyRefuse(
+          'no-room',
+          `no node that it may run on takes it now: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`,
+        )
+      : ok({ node, reason: 'it may not run at home', limitRunnable: 0 });
+  }
+
+  // Without a decision: here.
+  private listenArguments(placed: PlacedDecision | undefined): Placement {
+    const { nodes, self } = this.agent.peers;
+    return {
+      node: nodes.find(({ id }) => id === placed?.nodeId) ?? self,
+      reason: placed?.reason ?? '',
+      limitRunnable: placed?.limitRunnable ?? 0,
+    };
+  }
+
+  private namedPlacement(runRequest: CallerRunRequest, sets: NodeSets): Result<Placement> {
+    const { peers } = this.agent;
+    const found = runRequest.placement === 'home' ? ok(peers.self) : peers.find(runRequest.node);
+    if (!found.ok) return legacyRefuse('bad-input', found.error.message);
+    const allowed = checkNamedNodeAllowed(runRequest, sets, found.value, peers);
+    return allowed.ok
+      ? ok({
+          node: found.value,
+          reason: runRequest.placement === 'home' ? '' : 'krgrun --node',
+          limitRunnable: 0,
+        })
+      : allowed;
+  }
+
+  private async tryLaunch(
+    client: RunClient,
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+    { node, reason, limitRunnable }: Placement,
+  ): Promise<LaunchFailure | undefined> {
+    const facts = await gatherLaunchFacts(this.agent, process, runRequest);
+    if (!facts.ok) return needsMigrationFailure(facts.error);
+    if (!(await client.send('tell\n')))
+      return { needsMigration: false, refusal: legacyRefusal('not-found', 'it was ended before it began') };
+    const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.quota);
+    if (!program.ok) return needsMigrationFailure(program.error);
+    const missing =
+      runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(process, program.value);
+    if (missing !== undefined) return needsMigrationFailure(legacyRefusal('cannot-move', missing));
+    const refusal = await this.activeLaunches.launch(
+      {
+        facts: facts.value,
+        program: program.value,
+        locked: runRequest.locked,
+        nodeFiles: runRequest.nodeFiles,
+        nodeNetwork: runRequest.nodeNetwork,
+        limitRunnable,
+        reason,
+      },
+      node,
+      client,
+    );
+    return refusal === undefined ? undefined : { needsMigration: false, refusal };
+  }
+
+  private async whyNotExecutable(
+    { outerPid }: NodeProcess,
+    program: ProgramSpec,
+  ): Promise<string | undefined> {
+    try {
+      const found = await resolveExecutables(this.agent.files, readFileCredentials(outerPid), program);
+      return found.length === 0 ? `there is no ${program.args[0] ?? ''} here` : undefined;
+    } catch (error) {
+      return error instanceof Error ? error.message : String(error);
+    }
+  }
+
+  private runLocally(
+    client: RunClient,
+    runRequest: CallerRunRequest,
+    process: NodeProcess,
+    node: string,
+    refusal: Refusal,
+  ): void {
+    const { pid } = runRequest;
+    if (runRequest.placement === 'distant') this.execPlacement.onRefused(pid, refusal.message);
+    this.agent.journal.add('note', `${pid} begins here, not on ${node}: ${refusal.message}`);
+    const allowed = this.grantCapabilities(
+      runRequest,
+      process,
+      runRequest.locked,
+      this.capabilities.nodeSets(process),
+    );
+    client.end(allowed.ok ? 'ok\n' : answerOf(allowed.error));
+  }
+}
+
+// The PID may be somebody else's by now, if the connection was handed on.
+function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
+  return uid === 0 || readStatus(outerPid)?.uid === uid;
+}
+
+// In a namespace of its own the same PID is another process.
+function sharePidNamespace(first: NodeProcess, second: NodeProcess): boolean {
+  return readProcLink(first.outerPid, 'ns/pid') === readProcLink(second.outerPid, 'ns/pid');
+}
+
+function answerOf(refusal: Refusal): string {
+  return `no ${exitCodeOf(refusal)} ${formatRefusal(refusal)}\n`;
+}
+
+// What it starts finds places of its own, from here.
+function isLauncherCommand(args: readonly string[]): boolean {
+  const command =
+    args.find(
+      (arg, index) => index > 0 && !arg.startsWith('-') && !OPTIONS_WITH_VALUE.has(args[index - 1] ?? ''),
+    ) ?? '';
+  return isLauncher(basename(command));
+}
+
+function needsMigrationFailure(cause: Refusal): LaunchFailure {
+  return { needsMigration: true, refusal: { ...cause, kind: 'cannot-move' } };
+}

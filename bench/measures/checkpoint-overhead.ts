@@ -1,0 +1,91 @@
+// What a program loses by being saved all day long: the CPU time of a save and the time that it stands still, over the
+// interval at which krg would save it.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { cgroup2Mount } from '../../lab/machine';
+import { checkpointIntervalMs } from '../../agent/checkpoint/policy/checkpoint-interval';
+import { spreadOf } from '../report/format';
+import { describeConditions, publish } from '../report/results';
+import type { Row } from '../report/rows';
+import { DowntimeFixture } from './downtime-fixture';
+import { BenchLab } from './lab';
+import { repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
+
+const SIZE_MIB = 1024;
+const DIRTY_FRACTION_PER_MINUTE = 0.05;
+const ESTIMATED_DOWNTIME_MS = 80;
+const PERIOD_MS = 30_000; // in which it changes what it would from save to save
+const CHECKPOINT_DIR = '/run/krg-bench-share';
+
+const intervalMs = (downtimeMs: number): number => checkpointIntervalMs(downtimeMs, { upMs: 0, failures: 0 });
+const changedMib = (DIRTY_FRACTION_PER_MINUTE * SIZE_MIB * intervalMs(ESTIMATED_DOWNTIME_MS)) / 60_000;
+
+/** The rows without their figures. */
+export const checkpointOverheadTargetRows: readonly [Row, Row] = [
+  { what: `CPU time of a save, 1 GiB of which ${Math.round(changedMib)} MiB have changed`, unit: 's' },
+  { what: 'part of its time that saves cost it, %', unit: '', target: { kind: 'below', value: 1 } },
+];
+
+interface Cost {
+  readonly cpuMs: number;
+  readonly downtimeMs: number;
+}
+
+// Of all that runs in its node.
+function nodeCpuMs(lab: BenchLab): number {
+  const file = join(cgroup2Mount(), `krglab-${lab.name}`, 'n1', 'cpu.stat');
+  return Number(/^usage_usec (\d+)$/m.exec(readFileSync(file, 'utf8'))?.[1] ?? NaN) / 1000;
+}
+
+/** Two periods, at the end of one of which it is saved: by how much that one costs more. */
+async function measureCheckpointCost(lab: BenchLab, fixture: DowntimeFixture): Promise<Cost> {
+  const period = async (work: () => Promise<void>): Promise<Cost> => {
+    const beforeMs = nodeCpuMs(lab);
+    const periodEnded = pause(PERIOD_MS);
+    const { longestMs } = await fixture.measurePausesDuring(work);
+    await periodEnded;
+    return { cpuMs: nodeCpuMs(lab) - beforeMs, downtimeMs: longestMs };
+  };
+  const baseline = await period(() => Promise.resolve());
+  const withCheckpoint = await period(async () => {
+    const pruneScript = `cd ${CHECKPOINT_DIR}/${fixture.pid}; ls -d v* | sort -V | head -n -1 | xargs rm -rf`;
+    await lab.shell('n1', `checkpoint -q -d ${CHECKPOINT_DIR} ${fixture.pid}; ${pruneScript}`);
+  });
+  return { cpuMs: withCheckpoint.cpuMs - baseline.cpuMs, downtimeMs: withCheckpoint.downtimeMs };
+}
+
+/** Saves upon earlier ones, as those of a job are. */
+export async function benchCheckpointOverhead(budgetMs: number): Promise<void> {
+  const runConditions = describeConditions();
+  const endMs = performance.now() + budgetMs;
+  const why = sizeSkipReason(SIZE_MIB);
+  if (why !== undefined)
+    return publish(
+      'share',
+      runConditions,
+      checkpointOverheadTargetRows.map((row) => ({ ...row, why })),
+    );
+  const costs = await BenchLab.with(['--balance', 'off'], async (lab) => {
+    const program = lab.compile('gap');
+    await warmUpMemory(lab, program, SIZE_MIB);
+    const dirtyMbS = (changedMib * 1.048576) / ((2 * PERIOD_MS) / 1000);
+    const fixture = await DowntimeFixture.start(lab, program, { sizeMib: SIZE_MIB, dirtyMbS });
+    await lab.shell('n1', `mkdir -p ${CHECKPOINT_DIR} && checkpoint -q -d ${CHECKPOINT_DIR} ${fixture.pid}`);
+    const observed = await repeatUntil(endMs, () => measureCheckpointCost(lab, fixture));
+    await fixture.kill();
+    return observed;
+  });
+  const [cpu, overheadRow] = checkpointOverheadTargetRows;
+  const overheadPercents = costs.map(
+    ({ cpuMs, downtimeMs }) => (100 * (cpuMs + downtimeMs)) / intervalMs(downtimeMs),
+  );
+  publish(
+    'share',
+    `${runConditions}\n\nThe interval is the one that krg chooses by how long each save held it up. CPU time is that of its node, less what it takes in as much time without a save; images go to memory.`,
+    [
+      { ...cpu, value: spreadOf(costs.map(({ cpuMs }) => cpuMs / 1000)) },
+      { ...overheadRow, value: spreadOf(overheadPercents) },
+    ],
+  );
+}

@@ -1,0 +1,83 @@
+// For how long a program stands still while it is saved, beside plain CRIU, which writes all its memory meanwhile.
+import { spreadOf } from '../report/format';
+import { describeConditions, publish } from '../report/results';
+import { ratios, type Row } from '../report/rows';
+import { criuCommandOf, plainCheckpointScript } from '../peers/plain-criu';
+import { DowntimeFixture } from './downtime-fixture';
+import { BenchLab } from './lab';
+import { repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
+
+const SIZES_MIB = [1024, 4096];
+const DIRTY_MB_S = 1;
+const CHECKPOINT_DIR = '/run/krg-bench-saves';
+
+function targetRowsFor(sizeMib: number): { readonly downtimeRow: Row; readonly ratioRow: Row } {
+  const subject = `standstill of checkpoint, ${sizeMib / 1024} GiB`;
+  return {
+    downtimeRow: {
+      what: subject,
+      unit: 'ms',
+      ...(sizeMib === SIZES_MIB[0] ? { target: { kind: 'below', value: 80 } } : {}),
+    },
+    ratioRow: { what: `${subject}, over plain CRIU`, unit: '', target: { kind: 'below', value: 0.1 } },
+  };
+}
+
+/** The rows without their figures. */
+export const checkpointTargetRows: readonly Row[] = SIZES_MIB.map(targetRowsFor).flatMap(
+  ({ downtimeRow, ratioRow }) => [downtimeRow, ratioRow],
+);
+
+async function measure(lab: BenchLab, sizeMib: number, endMs: number): Promise<Row[]> {
+  const program = lab.compile('gap');
+  const criu = await criuCommandOf(lab, 'n1');
+  await warmUpMemory(lab, program, sizeMib);
+  const fixture = await DowntimeFixture.start(lab, program, {
+    sizeMib,
+    dirtyMbS: DIRTY_MB_S,
+    order: 'random',
+  });
+  const checkpointScript = `mkdir -p ${CHECKPOINT_DIR} && checkpoint -q -d ${CHECKPOINT_DIR} ${fixture.pid} && rm -rf ${CHECKPOINT_DIR}`;
+  const pairs = await repeatUntil(endMs, async () => {
+    const checkpointed = await fixture.measurePausesDuring(
+      async () => void (await lab.shell('n1', checkpointScript)),
+    );
+    const plain = await fixture.measurePausesDuring(
+      async () => void (await lab.shell('n1', plainCheckpointScript(criu, fixture.pid))),
+    );
+    return [checkpointed.longestMs, plain.longestMs] as const;
+  });
+  await fixture.kill();
+  const [checkpointed, plain] = [pairs.map(([ms]) => ms), pairs.map(([, ms]) => ms)];
+  const { downtimeRow, ratioRow } = targetRowsFor(sizeMib);
+  return [
+    {
+      ...downtimeRow,
+      value: spreadOf(checkpointed),
+      peers: [{ name: 'plain CRIU', value: spreadOf(plain) }],
+    },
+    { ...ratioRow, value: spreadOf(ratios(checkpointed, plain)) },
+  ];
+}
+
+/** Each size for which there are memory and time. KRG_BENCH_MIB limits the sizes. */
+export async function benchCheckpoint(budgetMs: number): Promise<void> {
+  const runConditions = describeConditions();
+  const endMs = performance.now() + budgetMs;
+  const rows = await BenchLab.with(['--balance', 'off'], async (lab) => {
+    const results: Row[] = [];
+    for (const [index, sizeMib] of SIZES_MIB.entries()) {
+      const why = sizeSkipReason(sizeMib);
+      const remainingMs = (endMs - performance.now()) / (SIZES_MIB.length - index);
+      const { downtimeRow, ratioRow } = targetRowsFor(sizeMib);
+      if (why === undefined) results.push(...(await measure(lab, sizeMib, performance.now() + remainingMs)));
+      else results.push({ ...downtimeRow, why }, { ...ratioRow, why });
+    }
+    return results;
+  });
+  publish(
+    'saving',
+    `${runConditions}\n\nThe victim writes ${DIRTY_MB_S} MB/s at random; images go to memory.`,
+    rows,
+  );
+}

@@ -1,0 +1,110 @@
+// The gap: for how long a program does not run while it is moved, as it sees itself, over the size of its
+// memory; beside it plain CRIU and podman.
+import { formatNumber } from '../report/format';
+import { downtimeReport, type DowntimeCase } from '../report/downtime-report';
+import { DowntimeFixture, type MemoryProfile } from './downtime-fixture';
+import { BenchLab } from './lab';
+import { migrateAlternating, repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
+import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
+import { measurePodmanDowntime } from '../peers/podman';
+import { describeConditions, publish, publishPicture } from '../report/results';
+import { formatFailure } from '../report/rows';
+
+const SIZES_MIB = [16, 256, 1024, 4096]; // the one that takes longest at the end
+const MAX_PODMAN_MIB = 1024; // it needs four times that in archives and folders, and five times as long
+
+interface Tools {
+  readonly lab: BenchLab;
+  readonly program: string;
+  readonly staticProgram: string;
+  readonly criu: string;
+}
+
+async function measure(
+  { lab, program, staticProgram, criu }: Tools,
+  memory: MemoryProfile,
+  endMs: number,
+): Promise<DowntimeCase> {
+  await warmUpMemory(lab, program, memory.sizeMib);
+  const middleMs = performance.now() + (endMs - performance.now()) / 2;
+  const migrated = await DowntimeFixture.start(lab, program, memory);
+  const krg: DowntimeCase['krg'][number][] = [];
+  await repeatUntil(middleMs, async (round) => {
+    let trace: DowntimeCase['krg'][number]['trace'] | undefined;
+    const pauses = await migrated.measurePausesDuring(
+      async () => void (trace = await migrateAlternating(lab, migrated.pid, round)),
+    );
+    if (trace !== undefined) krg.push({ ...pauses, trace });
+  });
+  await migrated.kill();
+  const baseline = await DowntimeFixture.start(lab, program, memory);
+  const plain = await repeatUntil(endMs, () =>
+    baseline.measurePausesDuring(
+      async () => void (await lab.shell('n1', dumpAndRestoreScript(criu, [baseline.pid]))),
+    ),
+  );
+  await baseline.kill();
+  const podman =
+    memory.sizeMib > MAX_PODMAN_MIB
+      ? { why: `left out above ${MAX_PODMAN_MIB} MiB` }
+      : await measurePodmanDowntime(lab, staticProgram, criu, memory);
+  return { sizeMib: memory.sizeMib, krg, plain, podman };
+}
+
+// How long one move and one round of the peer will take, by the largest size so far: both grow with the
+// memory.
+function estimateRoundMs(cases: readonly DowntimeCase[], sizeMib: number): number {
+  const previous = cases.at(-1);
+  if (previous === undefined) return 0;
+  return (
+    ((Math.max(...previous.krg.map((item) => item.trace.totalMs)) +
+      Math.max(...previous.plain.map((item) => item.longestMs))) *
+      sizeMib) /
+    previous.sizeMib
+  );
+}
+
+/** Measures every size for which there are memory and time. KRG_BENCH_MIB limits the sizes. */
+export async function benchDowntime(budgetMs: number): Promise<void> {
+  const runConditions = describeConditions();
+  const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
+  const endMs = performance.now() + budgetMs;
+  const cases: DowntimeCase[] = [];
+  const skipped = new Map(
+    SIZES_MIB.filter((size) => size > limitMib).map((size) => [
+      size,
+      `left out: KRG_BENCH_MIB is ${limitMib}`,
+    ]),
+  );
+  const sizes = SIZES_MIB.filter((size) => size <= limitMib);
+  await BenchLab.with(['--balance', 'off'], async (lab) => {
+    const tools = {
+      lab,
+      program: lab.compile('gap'),
+      staticProgram: lab.compile('gap', '-static'),
+      criu: await criuCommandOf(lab, 'n1'),
+    };
+    for (const [index, sizeMib] of sizes.entries()) {
+      const remainingMs = endMs - performance.now();
+      const expectedMs = estimateRoundMs(cases, sizeMib);
+      const skipReason =
+        remainingMs < expectedMs
+          ? `one move and its peer would take ${formatNumber(expectedMs / 1000)} s, ${formatNumber(remainingMs / 1000)} s were left`
+          : sizeSkipReason(sizeMib);
+      if (skipReason !== undefined) skipped.set(sizeMib, `not measured: ${skipReason}`);
+      else {
+        try {
+          cases.push(
+            await measure(tools, { sizeMib }, performance.now() + remainingMs / (sizes.length - index)),
+          );
+        } catch (error) {
+          skipped.set(sizeMib, formatFailure(error)); // the smaller sizes are not lost by it
+        }
+      }
+    }
+  });
+  const { body, rows, plot, steps } = downtimeReport(cases, skipped);
+  publishPicture('gap.svg', plot);
+  publishPicture('steps.svg', steps);
+  publish('gap', `${runConditions}\n\n${body}`, rows);
+}

@@ -1,0 +1,135 @@
+// For how long a task stands still when it moves, as it sees it itself; beside it a plain program with the
+// same state, which the CRIU engine moves.
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatSpread, spreadOf, formatTable } from '../report/format';
+import { BenchLab, pollUntil, fixturePath } from './lab';
+import { repeatUntil } from './migrations';
+import { formatFailure, type Row } from '../report/rows';
+
+const START_TIMEOUT_MS = 60_000;
+const MB = 1e6;
+
+interface Case {
+  readonly what: string;
+  readonly bytes: number;
+  /** Of these it keeps writing to so many. */
+  readonly dirtyBytes: number;
+  readonly targetMs: number;
+}
+
+const cases: readonly Case[] = [
+  { what: 'a task of 1 MB stands still', bytes: MB, dirtyBytes: MB, targetMs: 30 },
+  { what: 'one of 100 MB, 1 MB of it written to', bytes: 100 * MB, dirtyBytes: MB, targetMs: 250 },
+  { what: 'one of 100 MB, all of it written to', bytes: 100 * MB, dirtyBytes: 100 * MB, targetMs: 250 },
+];
+
+const targetRow = ({ what, targetMs }: Case): Row => ({
+  what,
+  unit: 'ms',
+  target: { kind: 'at most', value: targetMs },
+});
+
+/** The rows without their figures. */
+export const taskMigrationTargetRows: readonly Row[] = cases.map(targetRow);
+
+interface Downtimes {
+  /** ms of each move. */
+  readonly downtimesMs: readonly number[];
+  /** The longest that the task stood still before it, for a state that was sent ahead; 0: there was none. */
+  readonly preCopyPausesMs: readonly number[];
+}
+
+/**
+ * Moves one program there and back until the time is over. `command` gets the file of its notes, and both its
+ * sizes.
+ */
+async function measureMigrations(
+  lab: BenchLab,
+  command: readonly string[],
+  { bytes, dirtyBytes }: Case,
+  untilMs: number,
+): Promise<Downtimes> {
+  const pauseLog = join(lab.directory, `notes-${performance.now()}`);
+  const run = lab.spawn('n1', [
+    'sh',
+    '-c',
+    'echo $$ >"$1.pid"; shift; exec "$@"',
+    'sh',
+    pauseLog,
+    ...command,
+    pauseLog,
+    String(bytes),
+    String(dirtyBytes),
+  ]);
+  const read = (): string[] =>
+    existsSync(pauseLog) ? readFileSync(pauseLog, 'utf8').trimEnd().split('\n') : [];
+  await pollUntil(() => read()[0], START_TIMEOUT_MS);
+  const pid = readFileSync(`${pauseLog}.pid`, 'utf8').trim();
+  const observed = await repeatUntil(untilMs, async (round) => {
+    const { length } = read();
+    await lab.exec('n1', ['migrate', pid, round % 2 === 0 ? 'n2' : 'n1']);
+    const found = await pollUntil(() => {
+      const since = read().slice(length);
+      return since.some((line) => /^(hop|hole)/.test(line)) ? since : undefined;
+    });
+    const longest = (kinds: RegExp): number =>
+      Math.max(0, ...found.filter((line) => kinds.test(line)).map((line) => Number(line.split(' ')[1])));
+    return { downtimeMs: longest(/^(hop|hole)/), pause: longest(/^pause/) };
+  });
+  await lab.shell('n1', `kill -9 ${pid}; while [ -e /proc/${pid} ]; do sleep 0.1; done`);
+  run.stdin?.end();
+  return {
+    downtimesMs: observed.map(({ downtimeMs }) => downtimeMs),
+    preCopyPausesMs: observed.map(({ pause }) => pause),
+  };
+}
+
+/** Rows and a table of all cases, within a budget. */
+export async function measureTaskMigrations(
+  budgetMs: number,
+): Promise<{ readonly rows: Row[]; readonly text: string }> {
+  const endMs = performance.now() + budgetMs;
+  const rows: Row[] = [];
+  const lines: string[][] = [];
+  await BenchLab.with(['--balance', 'off'], async (lab) => {
+    for (const [index, testCase] of cases.entries()) {
+      const partMs = (endMs - performance.now()) / (cases.length - index) / 2;
+      try {
+        const task = await measureMigrations(
+          lab,
+          ['krgrun', '--task', fixturePath('hop.mjs')],
+          testCase,
+          performance.now() + partMs,
+        );
+        const plain = await measureMigrations(
+          lab,
+          ['krgrun', '--home', process.execPath, fixturePath('stay.mjs')],
+          testCase,
+          performance.now() + partMs,
+        );
+        const [downtimesMs, criuDowntimes] = [spreadOf(task.downtimesMs), spreadOf(plain.downtimesMs)];
+        rows.push({
+          ...targetRow(testCase),
+          value: downtimesMs,
+          peers: [{ name: 'the same in a plain program, by CRIU', value: criuDowntimes }],
+        });
+        lines.push([
+          testCase.what,
+          formatSpread(downtimesMs, true),
+          formatSpread(spreadOf(task.preCopyPausesMs)),
+          formatSpread(criuDowntimes, true),
+        ]);
+      } catch (error) {
+        rows.push({ ...targetRow(testCase), why: formatFailure(error) }); // the others are not lost by it
+      }
+    }
+  });
+  return {
+    rows,
+    text: formatTable(
+      ['state', 'moved as a task, ms', 'stood still before, ms', 'a plain program, moved by CRIU, ms'],
+      lines,
+    ),
+  };
+}

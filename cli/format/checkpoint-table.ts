@@ -1,0 +1,32 @@
+// What `checkpoint` says of programs saved to disk.
+import type { Checkpoint__Output as Checkpoint } from '../../proto';
+import { formatBytes, printable } from './printable';
+import { layoutTable, type TableColumn } from './table';
+import { formatTimestamp } from './time';
+
+const COLUMNS: readonly TableColumn[] = [
+  { header: 'ID', align: 'right' },
+  { header: 'VERSION', align: 'right' },
+  { header: 'DATE', align: 'left' },
+  { header: 'SIZE', align: 'right' },
+  { header: 'COMMAND', align: 'left' },
+];
+
+/** What was saved, as Kerrighed's `checkpoint` said it, which scripts read. */
+export function checkpointText({ pid, version, timeMs, directory, node }: Checkpoint): string {
+  return `Identifier: ${pid}\nVersion: ${version}\nDate: ${dateOf(timeMs)}\nDirectory: ${printable(directory)}\nNode: ${node}\n`;
+}
+
+/** One line a checkpoint, cut at `maxWidth` columns if there is one. */
+export function checkpointLines(checkpoints: readonly Checkpoint[], maxWidth?: number): string[] {
+  const rows = checkpoints.map(({ pid, version, timeMs, sizeBytes, command }) => [
+    String(pid),
+    String(version),
+    dateOf(timeMs),
+    formatBytes(sizeBytes),
+    command,
+  ]);
+  return layoutTable(COLUMNS, rows, maxWidth === undefined ? {} : { maxWidth });
+}
+
+const dateOf = (timeMs: number): string => formatTimestamp(timeMs).slice(0, 19);

@@ -1,0 +1,27 @@
+// What `krgadm config show` says: each value in force and where it came from.
+import type { ConfigReply__Output as ConfigReply, ConfigValue__Output as ConfigValue } from '../../proto';
+import { printable } from './printable';
+import { layoutTable, type TableColumn } from './table';
+
+const COLUMNS: readonly TableColumn[] = ['KEY', 'VALUE', 'FROM'].map((header) => ({ header, align: 'left' }));
+
+/** One line a value. */
+export function configLines({ file, values }: ConfigReply): string[] {
+  return layoutTable(
+    COLUMNS,
+    values.map((value) => [value.key, printable(value.value), printable(originOf(value, file))]),
+  );
+}
+
+function originOf({ source, line, reason, pending }: ConfigValue, file: string): string {
+  switch (source) {
+    case 'file':
+      return `${file}:${line}`;
+    case 'set':
+      return `set: ${reason}`;
+    case 'earlier':
+      return `the file as it was; ${pending === '' ? 'it does not say this any more' : `${file}:${line} says ${pending}`}: restart krgd`;
+    default:
+      return reason === '' ? 'default' : `default: ${reason}`;
+  }
+}

@@ -1,0 +1,63 @@
+// What nodes are made of, a line for each part, so that a node's or a kind's can be picked with grep.
+import type { Inventory__Output as Inventory } from '../../proto';
+import { formatBytes } from './printable';
+import { layoutTable, type TableColumn } from './table';
+
+const COLUMNS: readonly TableColumn[] = ['NODE', 'PART', 'WHAT'].map((header) => ({ header, align: 'left' }));
+
+/** The table, in order of node; what is not known is left out. */
+export function inventoryLines(
+  inventories: readonly Inventory[],
+  nodeName: (id: number) => string,
+): string[] {
+  const rows = [...inventories]
+    .sort((a, b) => a.node - b.node)
+    .flatMap((inventory) =>
+      partsOf(inventory)
+        .filter(([, description]) => description !== '')
+        .map(([part, description]) => [nodeName(inventory.node), part, description]),
+    );
+  return rows.length === 0 ? [] : layoutTable(COLUMNS, rows);
+}
+
+function partsOf(inventory: Inventory): [string, string][] {
+  const { machine, processor, cpus, memoryBytes, distribution, kernel, disks, gpus, networks } = inventory;
+  return [
+    ['machine', machine],
+    ['processor', cpus > 0 ? `${cpus} x ${processor}` : processor],
+    ['memory', memoryBytes > 0 ? formatBytes(memoryBytes) : ''],
+    [
+      'system',
+      [distribution, kernel === '' ? '' : `Linux ${kernel}`].filter((field) => field !== '').join(', '),
+    ],
+    ...disks.map(({ name, kind, sizeBytes }): [string, string] => [
+      'disk',
+      `${name} ${formatBytes(sizeBytes)} ${kind}`.trimEnd(),
+    ]),
+    ...gpus.map((gpu): [string, string] => ['gpu', gpu]),
+    ...networks.map(({ name, mbitPerS }): [string, string] => [
+      'network',
+      mbitPerS > 0 ? `${name} ${mbitPerS} Mbit/s` : name,
+    ]),
+  ];
+}
+
+/** A line for each number that is another user on some of the nodes: programs of that user do not move between them. */
+export function userMismatchWarnings(
+  inventories: readonly Inventory[],
+  nodeName: (id: number) => string,
+): string[] {
+  const nodesOf = new Map<number, Map<string, string[]>>();
+  for (const { node, users } of [...inventories].sort((a, b) => a.node - b.node))
+    for (const { uid, name } of users) {
+      const names = nodesOf.get(uid) ?? new Map<string, string[]>();
+      nodesOf.set(uid, names.set(name, [...(names.get(name) ?? []), nodeName(node)]));
+    }
+  return [...nodesOf]
+    .filter(([, names]) => names.size > 1)
+    .sort(([a], [b]) => a - b)
+    .map(([uid, names]) => {
+      const descriptions = [...names].map(([name, nodes]) => `${name} on ${nodes.join(', ')}`);
+      return `user ${uid} is ${descriptions.join(' and ')}: no program of theirs moves between these`;
+    });
+}

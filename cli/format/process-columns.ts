@@ -1,0 +1,137 @@
+// The columns krgps can show: their names, headers, and how each is read from a process.
+import type { Process__Output as Process } from '../../proto';
+import { formatAge, formatCpuTime } from './time';
+import type { NameResolver } from './name-resolver';
+import type { TableColumn } from './table';
+
+export interface ProcessColumn extends TableColumn {
+  readonly key: string;
+  /** Other names ps knows it by. */
+  readonly aliases: readonly string[];
+  text(process: Process, names: NameResolver): string;
+  /** Texts by PID, of a column that is filled by ps. */
+  readonly texts?: Map<number, string>;
+  /** What `--sort` compares. */
+  sortValue(process: Process, names: NameResolver): number | string;
+}
+
+type Value = (process: Process, names: NameResolver) => number | string;
+
+interface Details {
+  readonly text?: (process: Process, names: NameResolver) => string;
+  readonly aliases?: readonly string[];
+  readonly shrinks?: boolean;
+  readonly align?: 'left' | 'right';
+}
+
+function column(key: string, header: string, sortValue: Value, details: Details = {}): ProcessColumn {
+  const {
+    text = (process, names): string => String(sortValue(process, names)),
+    aliases = [],
+    shrinks = false,
+    align = 'left',
+  } = details;
+  return { key, header, align, shrinks, aliases, text, sortValue };
+}
+
+const number = (details: Details = {}): Details => ({ align: 'right', ...details });
+
+const defunct = (process: Process): string => (process.state.startsWith('Z') ? ' <defunct>' : '');
+
+/**
+ * The command line as ps shows it: the arguments, or `[name]` of a process that has none (kernel threads,
+ * zombies).
+ */
+export function commandLine(process: Process): string {
+  const joined = process.args.join(' ').trimEnd();
+  return joined === '' ? `[${process.comm}]${defunct(process)}` : joined;
+}
+
+/** Why it cannot move, or does not by itself; empty: it does. */
+export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' | 'noAutoReason'>): string {
+  return cantmove || (noAutoReason === '' ? '' : `not by itself: ${noAutoReason}`);
+}
+
+export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
+  column('pid', 'PID', (process) => process.pid, number()),
+  column('ppid', 'PPID', (process) => process.ppid, number()),
+  column('node', 'NODE', (process) => process.node, {
+    text: (process, names) => names.nodeName(process.node),
+    aliases: ['where'],
+  }),
+  column('home', 'HOME', (process) => process.home, {
+    text: (process, names) => names.nodeName(process.home),
+  }),
+  column('nmigs', 'NMIGS', (process) => process.nmigs, number()),
+  column('cantmove', 'CANTMOVE', stayReason, {
+    text: (process) => stayReason(process) || '-',
+    shrinks: true,
+  }),
+  column('stat', 'STAT', (process) => process.state),
+  column(
+    'time',
+    'TIME',
+    (process) => process.cpuMs,
+    number({ text: (process) => formatCpuTime(process.cpuMs), aliases: ['cputime'] }),
+  ),
+  column('comm', 'COMMAND', (process) => process.comm, {
+    text: (process) => process.comm + defunct(process),
+    aliases: ['ucmd', 'ucomm'],
+    shrinks: true,
+  }),
+  column('args', 'COMMAND', commandLine, { aliases: ['command', 'cmd'], shrinks: true }),
+  column('uid', 'UID', (process) => process.uid, number({ aliases: ['euid'] })),
+  column('user', 'USER', (process, names) => names.userName(process.uid), { aliases: ['uname', 'euser'] }),
+  column(
+    'rss',
+    'RSS',
+    (process) => process.rssBytes,
+    number({ text: kibibytes, aliases: ['rsz', 'rssize'] }),
+  ),
+  column('lock', 'LOCK', (process) => (process.locked ? 1 : 0), number()),
+  column('allow', 'ALLOW', (process) => process.allow.join(','), {
+    text: (process, names) => nodeNames(process.allow, names) ?? 'all',
+  }),
+  column('deny', 'DENY', (process) => process.deny.join(','), {
+    text: (process, names) => nodeNames(process.deny, names) ?? 'none',
+  }),
+  column('saved', 'SAVED', (process) => process.checkpointAgeMs || Infinity, {
+    ...number({ text: ({ checkpointAgeMs }) => (checkpointAgeMs === 0 ? '-' : formatAge(checkpointAgeMs)) }),
+  }),
+  column('load', 'LOAD', (process) => process.load, number({ text: (process) => process.load.toFixed(2) })),
+  column(
+    'etime',
+    'ELAPSED',
+    (process) => process.ageMs,
+    number({ text: (process) => formatCpuTime(process.ageMs) }),
+  ),
+  column('tty', 'TTY', (process) => process.tty, {
+    text: (process) => process.tty || '?',
+    aliases: ['tt', 'tname'],
+  }),
+  column(
+    'progress',
+    'PROGRESS',
+    (process) => process.progress,
+    number({ text: ({ progress }) => (progress === 0 ? '-' : `${Math.floor(progress * 100)}%`) }),
+  ),
+  column(
+    'unit',
+    'UNIT',
+    (process) => process.treeRoot,
+    number({ text: (process) => String(process.treeRoot || '-') }),
+  ),
+];
+
+function nodeNames(nodes: readonly number[], names: NameResolver): string | undefined {
+  return nodes.length === 0 ? undefined : nodes.map((node) => names.nodeName(node)).join(',');
+}
+
+function kibibytes(process: Process): string {
+  return String(Math.round(process.rssBytes / 1024));
+}
+
+/** The column a key or one of its aliases means. */
+export function findColumn(key: string): ProcessColumn | undefined {
+  return PROCESS_COLUMNS.find((candidate) => candidate.key === key || candidate.aliases.includes(key));
+}

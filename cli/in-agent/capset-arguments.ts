@@ -1,0 +1,154 @@
+// Reads a krgcapset command line, whose values begin with + or -: `-d -CAN_MIGRATE` is one option and its
+// value.
+import type { SetChange, SetName } from '../../proto/capabilities';
+import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
+import { parsePid } from './arguments/pid-list';
+
+export interface CapsetRequest {
+  readonly help: boolean;
+  readonly version: boolean;
+  /** Also when nothing else was asked for. */
+  readonly show: boolean;
+  readonly force: boolean;
+  /** Undefined: the parent of krgcapset. */
+  readonly pid: number | undefined;
+  readonly changes: readonly SetChange[];
+  /** True to lock the process to its node, false to unlock it, undefined to leave that alone. */
+  readonly lock: boolean | undefined;
+  /** What was written twice, in Kerrighed's words. */
+  readonly notices: readonly string[];
+}
+
+type Flag = 'help' | 'version' | 'show' | 'force' | 'lock' | 'unlock';
+
+interface Option {
+  readonly short: string;
+  readonly long: string;
+  readonly meaning: { flag: Flag } | { set: SetName } | 'pid';
+}
+
+const OPTIONS: readonly Option[] = [
+  { short: 'h', long: 'help', meaning: { flag: 'help' } },
+  { short: 'v', long: 'version', meaning: { flag: 'version' } },
+  { short: 's', long: 'show', meaning: { flag: 'show' } },
+  { short: 'f', long: 'force', meaning: { flag: 'force' } },
+  { short: 'l', long: 'lock', meaning: { flag: 'lock' } },
+  { short: 'u', long: 'unlock', meaning: { flag: 'unlock' } },
+  { short: 'k', long: 'pid', meaning: 'pid' },
+  { short: 'p', long: 'permitted', meaning: { set: 'permitted' } },
+  { short: 'e', long: 'effective', meaning: { set: 'effective' } },
+  { short: 'i', long: 'inheritable-permitted', meaning: { set: 'inheritablePermitted' } },
+  { short: 'd', long: 'inheritable-effective', meaning: { set: 'inheritableEffective' } },
+];
+
+interface ParsedOption {
+  readonly option: Option;
+  readonly value: string | undefined;
+}
+
+const takesValue = (option: Option): boolean => option.meaning === 'pid' || 'set' in option.meaning;
+const nameOf = (option: Option): string => `-${option.short} (--${option.long})`;
+
+/** The request in a command line, or what is wrong with it. */
+export function parseCapsetArguments(argv: readonly string[]): Result<CapsetRequest> {
+  const args = [...argv];
+  const parsed: ParsedOption[] = [];
+  while (args.length > 0) {
+    const arg = args.shift() ?? '';
+    const found = arg.startsWith('--') ? readLong(arg, args) : readShort(arg, args);
+    if (!found.ok) return found;
+    parsed.push(...found.value);
+  }
+  return interpret(parsed);
+}
+
+function readLong(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
+  const [name = '', ...parts] = arg.slice(2).split('=');
+  const attached = parts.length > 0 ? parts.join('=') : undefined;
+  // getopt_long takes any beginning that fits one option only.
+  const matches = OPTIONS.filter((option) => name !== '' && option.long.startsWith(name));
+  const option = matches.find((candidate) => candidate.long === name) ?? matches[0];
+  if (option === undefined) return unknownOption(arg);
+  if (matches.length > 1 && option.long !== name) {
+    return legacyRefuse(
+      'bad-input',
+      `${arg} may mean ${matches.map((match) => `--${match.long}`).join(' or ')}; write it out`,
+    );
+  }
+  if (takesValue(option)) return withValue(option, attached ?? rest.shift());
+  return attached === undefined
+    ? ok([{ option, value: undefined }])
+    : legacyRefuse('bad-input', `--${option.long} takes no value`);
+}
+
+// `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all right.
+function readShort(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
+  if (!arg.startsWith('-') || arg === '-') return unknownOption(arg);
+  const parsed: ParsedOption[] = [];
+  for (let at = 1; at < arg.length; at += 1) {
+    const option = OPTIONS.find((candidate) => candidate.short === arg[at]);
+    if (option === undefined) return unknownOption(arg);
+    if (takesValue(option)) {
+      const attached = arg.slice(at + 1);
+      const last = withValue(option, attached === '' ? rest.shift() : attached);
+      return last.ok ? ok([...parsed, ...last.value]) : last;
+    }
+    parsed.push({ option, value: undefined });
+  }
+  return ok(parsed);
+}
+
+function withValue(option: Option, value: string | undefined): Result<readonly ParsedOption[]> {
+  if (value !== undefined && value !== '') return ok([{ option, value }]);
+  const example = option.meaning === 'pid' ? '-k 65601' : `-${option.short} +CAN_MIGRATE`;
+  return legacyRefuse('bad-input', `${nameOf(option)} needs a value, such as ${example}`);
+}
+
+function unknownOption(arg: string): Refused {
+  return legacyRefuse('bad-input', `${JSON.stringify(arg)} is no option of krgcapset; see krgcapset --help`);
+}
+
+function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
+  const flags: Flag[] = parsed.flatMap(({ option }) =>
+    typeof option.meaning === 'object' && 'flag' in option.meaning ? [option.meaning.flag] : [],
+  );
+  const changes: SetChange[] = parsed.flatMap(({ option, value = '' }) =>
+    typeof option.meaning === 'object' && 'set' in option.meaning
+      ? [{ setName: option.meaning.set, spec: value }]
+      : [],
+  );
+  const pid = readPid(parsed);
+  if (!pid.ok) return pid;
+  const has = (flag: Flag): boolean => flags.includes(flag);
+  if (has('lock') && has('unlock'))
+    return legacyRefuse('bad-input', '--lock and --unlock at once; choose one');
+  const lock = has('lock') || has('unlock') ? has('lock') : undefined;
+  const changing = changes.length > 0 || lock !== undefined;
+  if (has('show') && changing)
+    return legacyRefuse(
+      'bad-input',
+      '--show only looks: change the sets first, then show them with a second command',
+    );
+  return ok({
+    help: has('help'),
+    version: has('version'),
+    show: !changing,
+    force: has('force'),
+    pid: pid.value,
+    changes,
+    lock,
+    notices: noticesOf(flags),
+  });
+}
+
+function readPid(parsed: readonly ParsedOption[]): Result<number | undefined> {
+  const values = parsed.filter(({ option }) => option.meaning === 'pid').map(({ value = '' }) => value);
+  if (values.length > 1)
+    return legacyRefuse('bad-input', '-k (or --pid) was specified twice; name one process');
+  return values[0] === undefined ? ok(undefined) : parsePid(values[0]);
+}
+
+function noticesOf(flags: readonly Flag[]): readonly string[] {
+  const repeated = new Set(flags.filter((flag, index) => flags.indexOf(flag) !== index));
+  return [...repeated].map((flag) => `-${flag[0]} (or --${flag}) were specified twice`);
+}

@@ -1,0 +1,65 @@
+// The capability names a user typed: known and unknown ones, because krgcapset goes on without the unknown,
+// and those that change nothing.
+import { capabilityNamed, SUPPORTED, type CapabilityName, type SetChange } from '../../proto/capabilities';
+import { formatNames } from '../../proto/capability-show';
+
+export interface CheckedChanges {
+  /**
+   * The changes with only the names that exist; a change without any is left out, never turned into an empty
+   * set.
+   */
+  readonly changes: readonly SetChange[];
+  readonly unknown: readonly string[];
+}
+
+/**
+ * The changes that can be asked for, and the names that do not exist. Numbers are left to the agent to judge.
+ */
+export function checkNames(changes: readonly SetChange[]): CheckedChanges {
+  const unknown: string[] = [];
+  const valid: SetChange[] = [];
+  for (const change of changes) {
+    if (/^\+?\d/.test(change.spec)) {
+      valid.push(change);
+      continue;
+    }
+    const sign = /^[+-]/.exec(change.spec)?.[0] ?? '';
+    const tokens = change.spec.slice(sign.length).split(',');
+    const knownNames = tokens.map(capabilityNamed).filter((name) => name !== undefined);
+    unknown.push(...tokens.filter((token) => capabilityNamed(token) === undefined));
+    if (knownNames.length > 0) valid.push({ setName: change.setName, spec: sign + knownNames.join(',') });
+  }
+  return { changes: valid, unknown };
+}
+
+/** What Kerrighed's tool wrote about an unknown name, to the letter. */
+export function unknownNameText(name: string): string {
+  return `Unrecognized capability: ${name}\nAuthorized capability names are:\n${formatNames(SUPPORTED)}`;
+}
+
+/** Why a capability that can be given has no effect in krg. */
+const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
+  CHECKPOINTABLE:
+    'checkpoint saves what has it in its permitted set, as everybody does until it is taken away there',
+  FORK_DELAY: 'krg does not hold back forks',
+  USE_REMOTE_MEMORY:
+    'krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows',
+  USE_INTRA_CLUSTER_KERSTREAMS: 'pipes and terminals of a process that moves stay connected anyhow',
+  USE_INTER_CLUSTER_KERSTREAMS: 'connections to other machines keep a process where it is',
+  USE_WORLD_VISIBLE_KERSTREAMS: 'connections to other machines keep a process where it is',
+  DEBUG: 'there is nothing that it switches on',
+  SYSCALL_EXIT_HOOK: 'krg does not run in the kernel',
+};
+
+/** A sentence for each capability that these changes give and that changes nothing. */
+export function ineffectiveWarnings(changes: readonly SetChange[]): readonly string[] {
+  const granted = new Set(
+    changes
+      .filter(({ spec }) => !spec.startsWith('-') && !/^\+?\d/.test(spec))
+      .flatMap(({ spec }) => spec.replace(/^\+/, '').split(',').map(capabilityNamed)),
+  );
+  return [...granted].flatMap((name) => {
+    const reason = name === undefined ? undefined : WITHOUT_EFFECT[name];
+    return reason === undefined ? [] : [`${name} is kept, inherited and shown, but has no effect: ${reason}`];
+  });
+}

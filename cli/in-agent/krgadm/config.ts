@@ -1,0 +1,37 @@
+// krgadm config show: what the agent of this node goes by, and where each value came from.
+import type { ConfigReply__Output as ConfigReply } from '../../../proto';
+import { configLines } from '../../format/config-table';
+import { reportRefusal, type Terminal } from '../command';
+
+export interface ConfigOptions {
+  readonly json?: boolean;
+}
+
+/**
+ * One line a value, or one JSON object: `{ file, values: [{ key, value, source, line?, reason?, pending? }]
+ * }`.
+ */
+export async function showConfig({ json }: ConfigOptions, terminal: Terminal): Promise<number> {
+  const reply = await terminal.withAgent((agent) => agent.config());
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  terminal.print(
+    json === true
+      ? `${JSON.stringify(toJson(reply.value), null, 2)}\n`
+      : `${configLines(reply.value).join('\n')}\n`,
+  );
+  return 0;
+}
+
+function toJson({ file, values }: ConfigReply): unknown {
+  return {
+    file,
+    values: values.map(({ key, value, source, line, reason, pending }) => ({
+      key,
+      value: JSON.parse(value) as unknown,
+      source,
+      ...(line > 0 ? { line } : {}),
+      ...(reason === '' ? {} : { reason }),
+      ...(pending === '' ? {} : { pending: JSON.parse(pending) as unknown }),
+    })),
+  };
+}

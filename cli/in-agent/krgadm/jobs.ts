@@ -1,0 +1,23 @@
+// krgadm jobs: programs that outlive their machines.
+import { jobLines } from '../../format/job-table';
+import { createNameResolver } from '../../format/name-resolver';
+import { reportRefusal, type Terminal } from '../command';
+
+export interface JobsOptions {
+  readonly json?: boolean;
+}
+
+/** Prints the jobs of all homes. Exit status 1 when the agent does not answer. */
+export function showJobs({ json = false }: JobsOptions, terminal: Terminal): Promise<number> {
+  return terminal.withAgent(async (agent) => {
+    const [list, nodes] = await Promise.all([agent.jobs(), agent.nodes()]);
+    if (!list.ok) return reportRefusal(list.error, terminal);
+    const { jobs, unreachable } = list.value;
+    const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    const lines = json ? [JSON.stringify(jobs)] : jobLines(jobs, names, terminal.columns);
+    terminal.print(`${lines.join('\n')}\n`);
+    for (const name of unreachable)
+      terminal.printError(`node ${name} did not answer; its jobs are not listed`);
+    return 0;
+  });
+}

@@ -1,0 +1,84 @@
+// krgadm log: what the agents of all nodes decided and did, once or followed.
+import type { LogEntry__Output as LogEntry } from '../../../proto';
+import type { LocalAgent } from '../agent-client';
+import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../format/log-lines';
+import { createNameResolver, type NameResolver } from '../../format/name-resolver';
+import { reportRefusal, type Terminal } from '../command';
+
+export interface LogOptions {
+  readonly lines?: string;
+  readonly follow?: boolean;
+  readonly json?: boolean;
+}
+
+type EntryPrinter = (entries: readonly LogEntry[]) => void;
+
+const POLL_MS = 1000;
+/** More than any node writes in a second; what is older was printed before. */
+const POLLED_ENTRIES = 500;
+const MAX_LINES = 1_000_000;
+
+/**
+ * Prints the log, or what in it is about `subject`, a PID or the id of a move. With `follow` it ends only
+ * when the process is ended; `polls` bounds it for tests.
+ */
+export async function showLog(
+  options: LogOptions,
+  terminal: Terminal,
+  polls = Infinity,
+  subject?: string,
+): Promise<number> {
+  const lines = options.lines === undefined ? MAX_LINES : Number(options.lines);
+  if (!(Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES)) {
+    terminal.printError(
+      `${JSON.stringify(options.lines)} is not a number of lines; write a number from 1 to ${MAX_LINES}`,
+    );
+    return 2;
+  }
+  if (subject !== undefined && !/^(\d+|m[0-9a-z]+)$/.test(subject)) {
+    terminal.printError(
+      `${JSON.stringify(subject)} is neither a PID nor the id of a move, such as m8kq2x0c1f`,
+    );
+    return 2;
+  }
+  const limit = options.lines === undefined || subject !== undefined ? 0 : lines;
+  const fetchCount = options.follow === true && limit > 0 ? Math.max(limit, POLLED_ENTRIES) : limit;
+  return terminal.withAgent(async (agent) => {
+    const [log, nodes] = await Promise.all([agent.log({ last: fetchCount }), agent.nodes()]);
+    if (!log.ok) return reportRefusal(log.error, terminal);
+    const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    const show: EntryPrinter = (entries) => print(entries, options.json === true, names, terminal);
+    const matchesSubject = (entry: LogEntry): boolean => subject === undefined || isAbout(subject, entry);
+    show(mergeEntries(log.value.entries).filter(matchesSubject).slice(-lines));
+    if (options.follow !== true) return 0;
+    const follower = new LogFollower();
+    follower.takeNew(log.value.entries);
+    await follow(agent, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
+    return 0;
+  });
+}
+
+async function follow(
+  agent: LocalAgent,
+  follower: LogFollower,
+  show: EntryPrinter,
+  terminal: Terminal,
+  polls: number,
+): Promise<void> {
+  let isUnreachable = false;
+  for (let poll = 0; poll < polls; poll += 1) {
+    await terminal.standalone().pause(POLL_MS);
+    const log = await agent.log({ last: POLLED_ENTRIES });
+    if (log.ok) show(follower.takeNew(log.value.entries));
+    // Said once: the agent may be restarted at any moment, and the log goes on with the next one.
+    else if (!isUnreachable) terminal.printError(`${log.error.message} (trying again every second)`);
+    isUnreachable = !log.ok;
+  }
+}
+
+function print(entries: readonly LogEntry[], isJson: boolean, names: NameResolver, terminal: Terminal): void {
+  if (entries.length === 0) return;
+  terminal.print(
+    `${entries.map((entry) => (isJson ? JSON.stringify(entry) : formatEntry(entry, names))).join('\n')}\n`,
+  );
+}

@@ -1,0 +1,57 @@
+// krgadm nodes: which nodes there are and how they are.
+import type { NodeStatus__Output as NodeStatus } from '../../../proto';
+import { parseNodeList } from '../../../proto/node-list';
+import { ok } from '../../../proto/errors';
+import type { LocalAgent } from '../agent-client';
+import { userMismatchWarnings, inventoryLines } from '../../format/inventory-table';
+import { longStatus, shortStatus } from '../../format/node-table';
+import { reportRefusal, type Terminal } from '../command';
+
+export interface NodesOptions {
+  readonly nodes?: string;
+  readonly long?: boolean;
+  readonly json?: boolean;
+}
+
+/**
+ * Prints the state of all nodes or of the listed ones; as JSON a list of NodeStatus as proto/common.proto has
+ * it.
+ */
+export async function nodesStatus(options: NodesOptions, terminal: Terminal): Promise<number> {
+  return terminal.withAgent((agent) => printNodes(agent, options, terminal));
+}
+
+async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Terminal): Promise<number> {
+  const reply = await agent.nodes();
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const all = reply.value.nodes;
+  const selected = options.nodes === undefined ? ok(all) : parseNodeList(options.nodes, all);
+  if (!selected.ok) return reportRefusal(selected.error, terminal);
+  if (options.json === true) {
+    terminal.print(`${JSON.stringify(selected.value, null, 2)}\n`);
+    return 0;
+  }
+  const lines = options.long === true ? longStatus(selected.value) : shortStatus(selected.value);
+  if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
+  if (options.long === true) await printInventories(agent, selected.value, terminal);
+  return 0;
+}
+
+// After the table, which is there at once: the nodes may first have to look.
+async function printInventories(
+  agent: LocalAgent,
+  nodes: readonly NodeStatus[],
+  terminal: Terminal,
+): Promise<void> {
+  const reply = await agent.inventories();
+  if (!reply.ok)
+    return terminal.printError(`what the nodes are made of is not known: ${reply.error.message}`);
+  const names = new Map(nodes.map(({ id, name }) => [id, name]));
+  const selected = reply.value.nodes.filter(({ node }) => names.has(node));
+  const lines = inventoryLines(selected, (id) => names.get(id) ?? String(id));
+  if (lines.length > 0) terminal.print(`\n${lines.join('\n')}\n`);
+  for (const line of userMismatchWarnings(selected, (id) => names.get(id) ?? String(id)))
+    terminal.printError(line);
+  for (const name of reply.value.unreachable)
+    terminal.printError(`node ${name} did not say in time what it is made of; ask again`);
+}

@@ -1,0 +1,122 @@
+// krgadm scheduler and krgadm why: how the nodes decide, and why a process is where it is.
+import type { SchedulerReply__Output as SchedulerReply, SchedulerSetting } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import {
+  AUTOMATIC,
+  AUTOMATIC_MODES,
+  automaticNameFor,
+  isAutomaticName,
+} from '../../../proto/automatic-modes';
+import { parsePid } from '../arguments/pid-list';
+import { printable } from '../../format/printable';
+import { schedulerText } from '../../format/scheduler-table';
+import { reportRefusal, type Terminal } from '../command';
+
+export interface SchedulerOptions {
+  readonly node?: string;
+  readonly json?: boolean;
+  /** Of automatic: only for what they run. */
+  readonly user?: string;
+  readonly group?: string;
+}
+
+export type SchedulerVerb = 'show' | 'set' | 'automatic';
+
+/**
+ * Shows the settings in force, or changes some of them on all nodes or one. Exit status 1 when a node could
+ * not be told or asked.
+ */
+export async function scheduler(
+  verb: SchedulerVerb,
+  args: readonly string[],
+  options: SchedulerOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const settings = READERS[verb](args, options);
+  if (!settings.ok) return reportRefusal(settings.error, terminal);
+  const reply = await terminal.withAgent((agent) =>
+    agent.scheduler({ node: options.node ?? '', settings: settings.value }),
+  );
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  if (verb === 'show')
+    terminal.print(
+      options.json === true
+        ? `${JSON.stringify(asJson(reply.value), undefined, 2)}\n`
+        : schedulerText(reply.value.nodes),
+    );
+  const problem =
+    verb === 'show'
+      ? 'did not answer'
+      : 'did not answer and goes on as before, so repeat this when it is back';
+  for (const name of reply.value.unreachable) terminal.printError(`node ${name} ${problem}`);
+  return reply.value.unreachable.length > 0 ? 1 : 0;
+}
+
+/** Prints a line for each reason. */
+export async function why(text: string, terminal: Terminal): Promise<number> {
+  const pid = parsePid(text);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
+  const reply = await terminal.withAgent((agent) => agent.why(pid.value));
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  terminal.print(reply.value.reasons.map((message) => `${printable(message)}.\n`).join(''));
+  return 0;
+}
+
+const READERS: Readonly<
+  Record<SchedulerVerb, (args: readonly string[], options: SchedulerOptions) => Result<SchedulerSetting[]>>
+> = { show: expectNoArguments, set: readSettings, automatic: readAutomatic };
+
+function readAutomatic(
+  args: readonly string[],
+  { user, group }: SchedulerOptions,
+): Result<SchedulerSetting[]> {
+  const [value] = args;
+  if (value === undefined || args.length > 1)
+    return legacyRefuse('bad-input', `wanted one of ${AUTOMATIC_MODES.join(', ')} or default`);
+  if (user !== undefined && group !== undefined)
+    return legacyRefuse('bad-input', 'only one of --user and --group can be given');
+  const [kind, account] = user === undefined ? (['group', group] as const) : (['user', user] as const);
+  const name = account === undefined ? AUTOMATIC : automaticNameFor(kind, account);
+  return isAutomaticName(name)
+    ? ok([{ name, value }])
+    : legacyRefuse('bad-input', `${JSON.stringify(account)} is no name of a ${kind}`);
+}
+
+function expectNoArguments(args: readonly string[]): Result<SchedulerSetting[]> {
+  return args.length === 0
+    ? ok([])
+    : legacyRefuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${args.join(' ')}`);
+}
+
+function readSettings(args: readonly string[]): Result<SchedulerSetting[]> {
+  if (args.length === 0)
+    return legacyRefuse('bad-input', 'nothing to set; wanted a name and a value such as policy=mosix');
+  const pairs = args.map((arg) => /^([^=]+)=(.+)$/.exec(arg));
+  const invalidIndex = pairs.indexOf(null);
+  if (invalidIndex >= 0)
+    return legacyRefuse(
+      'bad-input',
+      `${JSON.stringify(args[invalidIndex])} sets nothing; wanted a name and a value such as policy=mosix`,
+    );
+  return ok(pairs.map((pair) => ({ name: pair?.[1] ?? '', value: pair?.[2] ?? '' })));
+}
+
+function asJson({ nodes, unreachable }: SchedulerReply): unknown {
+  return {
+    nodes: nodes.map(({ id, name, policy, balance, speed, speedReason, knobs }) => ({
+      id,
+      name,
+      policy,
+      balance,
+      speed,
+      speedReason,
+      knobs: Object.fromEntries(
+        knobs.map(({ name: knob, value, defaultValue, reason }) => [
+          knob,
+          { value, default: defaultValue, reason },
+        ]),
+      ),
+    })),
+    unreachable,
+  };
+}

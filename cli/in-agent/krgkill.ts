@@ -1,0 +1,131 @@
+// krgkill: signals processes of the whole cluster, from any node, with the options and messages of kill(1).
+import { legacyRefuse, ok, type Result } from '../../proto/errors';
+import { requestControl, succeeded, describeFailure } from './process-control';
+import type { ControlTarget } from '../../proto';
+import { parsePid } from './arguments/pid-list';
+import { listSignals, parseSignal, formatSignalTable, translateSignal } from './arguments/signal-names';
+import { reportRefusal, type Terminal } from './command';
+
+const USAGE = `Usage: krgkill [-s SIGNAL | -SIGNAL] PID|-PGID...
+  or:  krgkill -l [SIGNAL]...
+  or:  krgkill -L
+  -s, --signal SIGNAL  the signal to send, by name or number (default: TERM)
+  -l, --list           print the names of signals, or translate names and numbers
+  -L, --table          print names with their numbers
+  -h, --help           print this help and exit
+  -V, --version        print the version and exit
+A PID is one of the cluster, or the alias of a process from before krg; -PGID is
+the process group of that number, 0 the group of krgkill itself.
+`;
+
+interface Request {
+  readonly signal: number;
+  readonly targets: readonly string[];
+}
+
+/** Sends a signal. Exit status 0 when all were sent, 1 when any was not, 2 for bad arguments. */
+export async function krgkill(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const text = informationalOutput(argv, terminal);
+  if (text !== undefined)
+    return text.ok ? printText(terminal, text.value) : reportRefusal(text.error, terminal);
+  const request = parseKill(argv);
+  if (!request.ok) return reportRefusal(request.error, terminal);
+  const targets = targetsOf(request.value.targets);
+  return targets.ok
+    ? send(request.value.signal, targets.value, terminal)
+    : reportRefusal(targets.error, terminal);
+}
+
+function printText(terminal: Terminal, text: string): number {
+  terminal.print(text);
+  return 0;
+}
+
+// What a command line asks for that signals nobody; undefined when it is about signalling.
+function informationalOutput(
+  [first = '-h', ...rest]: readonly string[],
+  terminal: Terminal,
+): Result<string> | undefined {
+  if (/^(-h|--help)$/.test(first)) return ok(USAGE);
+  if (/^(-V|--version)$/.test(first)) return ok(`krgkill ${terminal.standalone().version}\n`);
+  if (/^(-L|--table)$/.test(first)) return ok(formatSignalTable());
+  if (!/^(-l|--list)(=|$)/.test(first)) return undefined;
+  const args = first.includes('=') ? [first.slice(first.indexOf('=') + 1), ...rest] : rest;
+  return args.length === 0 ? ok(listSignals()) : translateAll(args);
+}
+
+function translateAll(args: readonly string[]): Result<string> {
+  let text = '';
+  for (const arg of args) {
+    const translated = translateSignal(arg);
+    if (!translated.ok) return translated;
+    text += `${translated.value}\n`;
+  }
+  return ok(text);
+}
+
+/**
+ * The signal and the words that name whom it is for. A first word that begins with - names the signal, every
+ * later one a group.
+ */
+export function parseKill(argv: readonly string[]): Result<Request> {
+  const [first = '', ...rest] = argv;
+  if (/^(-s|--signal)$/.test(first))
+    return rest.length === 0
+      ? legacyRefuse('bad-input', `${first} needs a signal, such as TERM`)
+      : withSignal(rest[0] ?? '', rest.slice(1));
+  if (first.startsWith('--signal=')) return withSignal(first.slice('--signal='.length), rest);
+  if (first.startsWith('-s')) return withSignal(first.slice(2), rest);
+  if (first === '--') return withSignal('TERM', rest);
+  return first.startsWith('-') ? withSignal(first.slice(1), rest) : withSignal('TERM', argv);
+}
+
+function withSignal(name: string, args: readonly string[]): Result<Request> {
+  const signal = parseSignal(name);
+  if (!signal.ok) return signal;
+  const targets = args[0] === '--' ? args.slice(1) : args;
+  return targets.length > 0
+    ? ok({ signal: signal.value, targets })
+    : legacyRefuse('bad-input', 'nobody to signal: name a PID such as 65601, or -65601 for a process group');
+}
+
+function targetsOf(args: readonly string[]): Result<readonly ControlTarget[]> {
+  const targets: ControlTarget[] = [];
+  for (const arg of args) {
+    if (arg === '0' || arg === '-0') {
+      targets.push({ kind: 'group', id: 0 });
+      continue;
+    }
+    const pid = parsePid(arg.replace(/^-/, ''));
+    if (!pid.ok) return pid;
+    if (arg === '-1')
+      return legacyRefuse(
+        'bad-input',
+        '-1 would signal every process of every node; name those that are meant',
+      );
+    targets.push({ kind: arg.startsWith('-') ? 'group' : 'process', id: pid.value });
+  }
+  return ok(targets);
+}
+
+function send(signal: number, targets: readonly ControlTarget[], terminal: Terminal): Promise<number> {
+  return terminal.withAgent(async (agent) => {
+    const remoteTargets = targets.filter(({ id }) => id !== 0);
+    const standalone = remoteTargets.length < targets.length ? terminal.standalone() : undefined;
+    const results =
+      remoteTargets.length === 0
+        ? []
+        : await requestControl(agent, { action: 'kill', value: signal, targets: remoteTargets }, terminal);
+    if (typeof results === 'number') return results;
+    let status = 0;
+    results.forEach((result, index) => {
+      if (succeeded(result)) return;
+      const { kind, id } = remoteTargets[index] ?? {};
+      terminal.printError(`(${kind === 'group' ? '-' : ''}${id}): ${describeFailure(result)}`);
+      status = 1;
+    });
+    // Last, for it may be the end of this tool.
+    standalone?.signalGroup(signal);
+    return status;
+  });
+}

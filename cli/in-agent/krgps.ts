@@ -1,0 +1,172 @@
+// krgps: the processes of the whole cluster, in ps's manner.
+import type {
+  ListRequest,
+  Process__Output as Process,
+  ProcessList__Output as ProcessList,
+} from '../../proto';
+import { ok, type Result } from '../../proto/errors';
+import type { LocalAgent } from './agent-client';
+import {
+  DEFAULT_COLUMNS,
+  parseColumnList,
+  parseSortKeys,
+  sortProcesses,
+  type SortKey,
+} from '../format/column-list';
+import { collect, newCommand, parseArguments } from './command-line';
+import { parsePidList } from './arguments/pid-list';
+import { selectPids, fillColumns } from './ps-output';
+import { createNameResolver, type NameResolver } from '../format/name-resolver';
+import { PROCESS_COLUMNS, type ProcessColumn } from '../format/process-columns';
+import { layoutTable } from '../format/table';
+import { reportRefusal, type Terminal } from './command';
+
+/** Options that are krg's own form's, and what ps takes besides. */
+const KRGPS_OPTION =
+  /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version)$/;
+const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
+
+interface Options {
+  readonly format: readonly string[];
+  readonly pid: readonly string[];
+  readonly headers: boolean;
+  readonly sort?: string;
+  readonly wide?: boolean;
+}
+
+interface ListOptions {
+  readonly columns: readonly ProcessColumn[];
+  readonly sort: readonly SortKey[];
+  readonly pids: readonly number[];
+  readonly headers: boolean;
+  readonly wide: boolean;
+  /** Options of ps's that choose processes; empty: all. */
+  readonly psSelectors: readonly string[];
+}
+
+interface Listing {
+  readonly processes: readonly Process[];
+  readonly unreachable: readonly string[];
+  readonly names: NameResolver;
+}
+
+/**
+ * Lists the processes. Exit status 0; 1 when `-p` matched nothing or the agent did not answer; 2 for bad
+ * arguments.
+ */
+export async function krgps(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const command = newCommand('krgps', 'List the processes of the whole cluster.', terminal)
+    .option('-o, --format <list>', 'columns to show, such as pid,node,args or pid=ID,node=', collect, [])
+    .option('-p, --pid <list>', 'only these PIDs', collect, [])
+    .option('--no-headers', 'do not print the line with the headers')
+    .option('--sort <keys>', 'columns to sort by, - for largest first, such as node,-time')
+    .option('-w, --wide', 'do not cut lines at the width of the terminal')
+    .option('-e, --every', 'all processes; accepted because fingers know it, it is what krgps does anyway')
+    .option('-A', 'the same')
+    .addHelpText('after', `\nColumns: ${PROCESS_COLUMNS.map((column) => column.key).join(', ')}`);
+  const { krgpsArgs, psArgs } = splitArguments(argv);
+  const done = parseArguments(command, krgpsArgs, terminal);
+  if (done !== undefined) return done;
+  const listOptions = parseListOptions(command.opts<Options>(), psArgs);
+  if (!listOptions.ok) return reportRefusal(listOptions.error, terminal);
+  const listing = await terminal.withAgent((agent) => fetchListing(agent, listOptions.value, terminal));
+  return listing.ok
+    ? show(listing.value, listOptions.value, terminal)
+    : reportRefusal(listing.error, terminal);
+}
+
+// Only a list with a column that ps does not have comes here with options of ps's (native/proc-view/needs.c).
+function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs: string[] } {
+  const krgpsArgs: string[] = [];
+  const psArgs: string[] = [];
+  for (let index = 0; index < argv.length; index += 1) {
+    const arg = argv[index] ?? '';
+    const isKrgpsOption = KRGPS_OPTION.test(arg);
+    (isKrgpsOption ? krgpsArgs : psArgs).push(arg);
+    if (isKrgpsOption && /^(-o|-p|--format|--pid|--sort)$/.test(arg) && argv[index + 1] !== undefined)
+      krgpsArgs.push(argv[(index += 1)] ?? '');
+  }
+  return psArgs.some((arg) => PS_OPTION.test(arg))
+    ? { krgpsArgs, psArgs }
+    : { krgpsArgs: [...argv], psArgs: [] };
+}
+
+function parseListOptions(options: Options, psSelectors: readonly string[]): Result<ListOptions> {
+  const columns = parseColumnList(options.format.length > 0 ? options.format : [DEFAULT_COLUMNS]);
+  if (!columns.ok) return columns;
+  const sort = options.sort === undefined ? ok([]) : parseSortKeys(options.sort);
+  if (!sort.ok) return sort;
+  const pids = options.pid.length > 0 ? parsePidList(options.pid) : ok([]);
+  if (!pids.ok) return pids;
+  return ok({
+    columns: columns.value,
+    sort: sort.value,
+    pids: pids.value,
+    headers: options.headers,
+    wide: options.wide === true,
+    psSelectors,
+  });
+}
+
+const uses = (listOptions: ListOptions, ...keys: readonly string[]): boolean =>
+  [...listOptions.columns, ...listOptions.sort.map((key) => key.column)].some((column) =>
+    keys.includes(column.key),
+  );
+
+async function fetchListing(
+  agent: LocalAgent,
+  listOptions: ListOptions,
+  terminal: Terminal,
+): Promise<Result<Listing>> {
+  // Reasons cost the agents a look at every descriptor of every process: ask only when they are shown.
+  const request = { pids: [...listOptions.pids], withReasons: uses(listOptions, 'cantmove'), node: 0 };
+  const [list, nodes] = await Promise.all([
+    uses(listOptions, 'saved') ? listWithCheckpointAges(agent, request) : agent.listProcesses(request),
+    uses(listOptions, 'node', 'home', 'allow', 'deny') ? agent.nodes() : undefined,
+  ]);
+  if (!list.ok) return list;
+  const filled = fillColumns(
+    [...listOptions.columns, ...listOptions.sort.map(({ column }) => column)],
+    terminal,
+  );
+  if (!filled.ok) return filled;
+  const chosen =
+    listOptions.psSelectors.length === 0 ? undefined : selectPids(listOptions.psSelectors, terminal);
+  if (chosen?.ok === false) return chosen;
+  const processes =
+    chosen === undefined
+      ? list.value.processes
+      : list.value.processes.filter(({ pid }) => chosen.value.includes(pid));
+  // Without the list of nodes their ids are shown: a process list is worth more than the names in it.
+  const names = createNameResolver(nodes?.ok === true ? nodes.value.nodes : [], terminal.readUsers);
+  return ok({ ...list.value, processes, names });
+}
+
+// Their homes know when they were saved, wherever they run.
+async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): Promise<Result<ProcessList>> {
+  const [list, jobs] = await Promise.all([agent.listProcesses(request), agent.jobs()]);
+  if (!list.ok || !jobs.ok) return jobs.ok ? list : jobs;
+  const ages = jobs.value.jobs.flatMap(({ treePids, checkpointAgeMs }) =>
+    treePids.map((pid) => [pid, checkpointAgeMs] as const),
+  );
+  const ageByPid = new Map(ages);
+  const processes = list.value.processes.map((process) => ({
+    ...process,
+    checkpointAgeMs: ageByPid.get(process.pid) ?? 0,
+  }));
+  return ok({ ...list.value, processes });
+}
+
+function show(listing: Listing, listOptions: ListOptions, terminal: Terminal): number {
+  const { names } = listing;
+  const processes = sortProcesses(listing.processes, listOptions.sort, names);
+  const rows = processes.map((process) => listOptions.columns.map((column) => column.text(process, names)));
+  const lines = layoutTable(listOptions.columns, rows, {
+    headers: listOptions.headers,
+    ...(terminal.columns === undefined || listOptions.wide ? {} : { maxWidth: terminal.columns }),
+  });
+  if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
+  for (const name of listing.unreachable)
+    terminal.printError(`node ${name} did not answer; its processes are not listed`);
+  return listOptions.pids.length > 0 && processes.length === 0 ? 1 : 0;
+}

@@ -1,0 +1,104 @@
+// krgrenice: gives processes of the whole cluster another priority, with the options and messages of
+// renice(1).
+import type { ControlTarget } from '../../proto';
+import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { requestControl, succeeded, describeFailure } from './process-control';
+import { parsePid } from './arguments/pid-list';
+import { reportRefusal, type StandaloneFeatures, type Terminal } from './command';
+
+const USAGE = `Usage: krgrenice [-n] PRIORITY [-p] PID...
+  or:  krgrenice [-n] PRIORITY -g PGID...
+  or:  krgrenice [-n] PRIORITY -u USER...
+  -n, --priority PRIORITY  the new priority, -20 (first) to 19 (last)
+  -p, --pid                what follows are PIDs of the cluster (default)
+  -g, --pgrp               what follows are process groups
+  -u, --user               what follows are users, by name or uid, on all nodes
+  -h, --help               print this help and exit
+  -V, --version            print the version and exit
+`;
+const KINDS: ReadonlyMap<string, 'process' | 'group' | 'user'> = new Map([
+  ['-p', 'process'],
+  ['--pid', 'process'],
+  ['-g', 'group'],
+  ['--pgrp', 'group'],
+  ['-u', 'user'],
+  ['--user', 'user'],
+]);
+const KIND_LABELS = { process: 'process ID', group: 'process group ID', user: 'user ID' } as const;
+const LOWEST = -20;
+const HIGHEST = 19;
+
+type ParseUsers = StandaloneFeatures['parseUsers'];
+
+interface Request {
+  readonly priority: number;
+  readonly targets: readonly ControlTarget[];
+}
+
+/** Changes priorities. Exit status 0 when all were changed, 1 when any was not, 2 for bad arguments. */
+export async function krgrenice(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const [first = ''] = argv;
+  if (argv.length === 0 || first === '-h' || first === '--help' || first === '-V' || first === '--version') {
+    terminal.print(/^(-V|--version)$/.test(first) ? `krgrenice ${terminal.standalone().version}\n` : USAGE);
+    return 0;
+  }
+  const request = parseRenice(argv, (list) => terminal.standalone().parseUsers(list));
+  return request.ok ? change(request.value, terminal) : reportRefusal(request.error, terminal);
+}
+
+/**
+ * Priority and targets in a command line: `-n` is optional, and -p, -g and -u say what the words behind them
+ * are.
+ */
+export function parseRenice(
+  [first = '', ...rest]: readonly string[],
+  parseUsers: ParseUsers,
+): Result<Request> {
+  const named = /^(?:-n|--priority)(?:=?(?<value>.+))?$/.exec(first);
+  const text = named === null ? first : (named.groups?.['value'] ?? rest.shift() ?? '');
+  if (!/^[+-]?\d{1,3}$/.test(text))
+    return legacyRefuse('bad-input', `${JSON.stringify(text)} is no priority; write a number from -20 to 19`);
+  const targets = readTargets(rest, parseUsers);
+  if (!targets.ok) return targets;
+  if (targets.value.length === 0)
+    return legacyRefuse('bad-input', 'nobody to renice: name a PID such as 65601');
+  return ok({ priority: Math.max(LOWEST, Math.min(HIGHEST, Number(text))), targets: targets.value });
+}
+
+function readTargets(args: readonly string[], parseUsers: ParseUsers): Result<readonly ControlTarget[]> {
+  const targets: ControlTarget[] = [];
+  let kind: 'process' | 'group' | 'user' = 'process';
+  for (const arg of args) {
+    const newKind = KINDS.get(arg);
+    kind = newKind ?? kind;
+    if (newKind !== undefined) continue;
+    const ids = kind === 'user' ? parseUsers(arg) : parseSinglePid(arg);
+    if (!ids.ok) return ids;
+    for (const id of ids.value) targets.push({ kind, id });
+  }
+  return ok(targets);
+}
+
+function parseSinglePid(arg: string): Result<readonly number[]> {
+  const pid = parsePid(arg);
+  return pid.ok ? ok([pid.value]) : pid;
+}
+
+function change({ priority, targets }: Request, terminal: Terminal): Promise<number> {
+  return terminal.withAgent(async (agent) => {
+    const results = await requestControl(agent, { action: 'renice', value: priority, targets }, terminal);
+    if (typeof results === 'number') return results;
+    let status = 0;
+    results.forEach((result, index) => {
+      const { kind = 'process', id } = targets[index] ?? {};
+      const label = `${id} (${KIND_LABELS[kind as keyof typeof KIND_LABELS]})`;
+      if (succeeded(result))
+        terminal.print(`${label} old priority ${result.oldPriority}, new priority ${priority}\n`);
+      else {
+        terminal.printError(`failed to set priority for ${label}: ${describeFailure(result)}`);
+        status = 1;
+      }
+    });
+    return status;
+  });
+}

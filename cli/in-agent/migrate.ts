@@ -1,0 +1,80 @@
+// migrate: moves a process and waits until it runs there; silent on success, as openMosix's and Kerrighed's
+// were.
+import { parseRequestedMode } from '../../proto/migration-mode';
+import { newCommand, parseArguments } from './command-line';
+import { parsePid } from './arguments/pid-list';
+import { createNameResolver } from '../format/name-resolver';
+import { printable } from '../format/printable';
+import { stepTable } from '../format/step-table';
+import { reportRefusal, type Terminal } from './command';
+
+/** Moves one process. Exit status 0 when it runs there, 1 when it was refused, 2 for bad arguments. */
+export async function migrate(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const command = newCommand(
+    'migrate',
+    'Move a process to another node and wait until it runs there.',
+    terminal,
+  )
+    .argument('<pid>', 'the process; its descendants move with it')
+    .argument(
+      '<target>',
+      'a node by id or name, "home", or "balance" for the node the scheduler would choose',
+    )
+    .option('--mode <mode>', 'how its memory travels: auto (default), copy, postcopy or precopy')
+    .option('-v, --verbose', 'say where it runs now and how long that took')
+    .option('--trace', 'show how long each step of the move took, and on which node');
+  const done = parseArguments(command, argv, terminal);
+  if (done !== undefined) return done;
+  const [pidText = '', target = ''] = command.args;
+  const pid = parsePid(pidText);
+  if (!pid.ok) return reportRefusal(pid.error, terminal);
+  if (target.trim() === '') {
+    terminal.printError('no target was named; write a node such as 2, or home, or balance');
+    return 2;
+  }
+  const options = command.opts<MigrateOptions>();
+  const mode = parseRequestedMode(options.mode ?? 'auto');
+  if (!mode.ok) return reportRefusal(mode.error, terminal);
+  return requestMigration({ pid: pid.value, target: target.trim(), mode: mode.value }, options, terminal);
+}
+
+interface MigrateOptions {
+  readonly verbose?: boolean;
+  readonly trace?: boolean;
+  readonly mode?: string;
+}
+
+async function requestMigration(
+  { pid, target, mode }: { pid: number; target: string; mode: string },
+  options: MigrateOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return terminal.withAgent(async (agent) => {
+    const reason = `requested by ${terminal.pid} (migrate)`;
+    const reply = await agent.migrate({
+      pid,
+      target,
+      reason,
+      automatic: false,
+      mode,
+      awaitMemory: options.trace === true,
+    });
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    if (reply.value.note !== '') terminal.printError(`${pid} moved; ${reply.value.note}`);
+    if (options.verbose !== true && options.trace !== true) return 0;
+    const nodes = await agent.nodes();
+    const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    const { downtimeMs, totalMs, steps, mode: used, modeReason } = reply.value;
+    if (options.trace === true)
+      terminal.print(
+        stepTable(steps, totalMs, (id) => names.nodeName(id))
+          .map((line) => `${line}\n`)
+          .join(''),
+      );
+    if (options.trace === true && used !== '') terminal.print(`${printable(`${used}: ${modeReason}`)}\n`);
+    terminal.print(
+      `${pid} runs on ${names.nodeName(reply.value.node)}, frozen for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms\n`,
+    );
+    return 0;
+  });
+}

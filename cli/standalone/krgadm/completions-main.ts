@@ -1,0 +1,37 @@
+// Prints the bash completion of every command that has a table of options: one JSON object, scripts by name.
+// A program of its own, which krgadm install runs, for krgadm is one of these commands.
+import { checkpoint } from '../processes/checkpoint';
+import { completionScript, describeTool } from './completion';
+import { krgadm } from './krgadm';
+import { mosctl } from './node';
+import { krgpkill } from '../processes/krgpkill';
+import { krgviewCommand } from '../krgview-command';
+import { parseArguments } from '../../in-agent/command-line';
+import { krgps } from '../../in-agent/krgps';
+import { krgwait } from '../../in-agent/krgwait';
+import { migrate } from '../../in-agent/migrate';
+import { mosmon } from '../mosmon/mosmon';
+import { restart } from '../processes/restart';
+import type { Tool } from '../../in-agent/command';
+
+const TOOLS: Readonly<Record<string, Tool>> = {
+  checkpoint,
+  krgadm,
+  krgpkill,
+  krgps,
+  krgview: (argv, terminal) => Promise.resolve(parseArguments(krgviewCommand(terminal), argv, terminal) ?? 0),
+  krgwait,
+  migrate,
+  mosctl,
+  mosmon,
+  restart,
+};
+
+async function main(): Promise<void> {
+  const scripts: Record<string, string> = {};
+  for (const [name, tool] of Object.entries(TOOLS))
+    scripts[name] = completionScript(await describeTool(name, tool));
+  process.stdout.write(JSON.stringify(scripts));
+}
+
+void main();

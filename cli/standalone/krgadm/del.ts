@@ -1,0 +1,78 @@
+// krgadm nodes del: nodes leave the cluster for good, one after the other, each emptied first. Until a node
+// is removed everything is taken back by an interrupt.
+import { exitCodeOf, legacyRefuse, type Result } from '../../../proto/errors';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { withAgent } from '../connection';
+import { whileDrained } from './drain';
+import { validateSelection, selectNodesToRemove, type NodeSelection } from './node-selection';
+import { isRootlessNode } from '../../format/node-table';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+export interface DelOptions extends NodeSelection {
+  /** Also a node that cannot be emptied. */
+  readonly force?: boolean;
+}
+
+const AUTHORITY_NODE_ID = 1; // the first node has it, and only there a node can be removed
+
+/** Exit status 0 when all were removed, 1 when one was not: it and those after it go on as before. */
+export async function removeNodes(options: DelOptions, terminal: Terminal): Promise<number> {
+  const obstacle = validateSelection(options);
+  if (obstacle !== undefined) return reportRefusal(legacyRefuse('failed', obstacle).error, terminal);
+  return withAgent(async (agent) => {
+    const [all, permission] = [await agent.nodes(), await agent.listTokens()];
+    if (!all.ok) return reportRefusal(all.error, terminal);
+    if (!permission.ok) return reportRefusal(permission.error, terminal);
+    const chosen = selectNodesToRemove(options, all.value.nodes, AUTHORITY_NODE_ID, options.force === true);
+    if (!chosen.ok) return reportRefusal(chosen.error, terminal);
+    for (const { id, name, state, admission } of chosen.value) {
+      const removal = await removeNode(
+        agent,
+        {
+          id,
+          name,
+          isOnline: state === 'online' && !isRootlessNode({ admission }),
+          force: options.force === true,
+        },
+        terminal,
+      );
+      if (!removal.ok) {
+        terminal.printError(removal.error.message);
+        return exitCodeOf(removal.error);
+      }
+    }
+    terminal.print(
+      `Removing nodes [${chosen.value
+        .map(({ id }) => id)
+        .sort((left, right) => left - right)
+        .join()}]... done\n`,
+    );
+    return 0;
+  });
+}
+
+interface NodeToRemove {
+  readonly id: number;
+  readonly name: string;
+  readonly isOnline: boolean;
+  readonly force: boolean;
+}
+
+function removeNode(
+  agent: LocalAgent,
+  { id, name, isOnline, force }: NodeToRemove,
+  terminal: Terminal,
+): Promise<Result<undefined>> {
+  const requests = isOnline ? [{ node: name, leavingCluster: true }] : [];
+  return whileDrained(agent, requests, terminal, async ({ obstacle, isInterrupted }) => {
+    if (isInterrupted)
+      return legacyRefuse('failed', `interrupted: ${name} stays in the cluster, and takes processes again`);
+    if (obstacle !== undefined && !force)
+      return legacyRefuse('failed', `${name} stays in the cluster, and takes processes again: ${obstacle}`);
+    const removed = await agent.remove(id);
+    if (!removed.ok) return removed;
+    for (const peer of removed.value.unreachable.filter((unreachableName) => unreachableName !== name))
+      terminal.printError(`node ${peer} did not answer; it hears of this when it is back`);
+    return { ok: true, value: undefined };
+  });
+}

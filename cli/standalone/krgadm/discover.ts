@@ -1,0 +1,70 @@
+// krgadm discover: which clusters on the local network take machines in, and what to type next. Works on a
+// machine that has no agent yet.
+import { networkInterfaces } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseClusters, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
+import { legacyRefuse } from '../../../proto/errors';
+import { layoutTable, type TableColumn } from '../../format/table';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+const QUERY_COUNT = 3; // what is lost once is not lost three times
+// the last question is more than a second after the first, which somebody else's answer may have cost its own
+const QUERY_INTERVAL_MS = 600;
+const MAX_CLUSTERS = 100;
+const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map((header) => ({
+  header,
+  align: 'left',
+}));
+
+/** Exit status 0 when there is one, 1 when none answered within two seconds. */
+export async function discover(terminal: Terminal): Promise<number> {
+  const errors = new Set<string>();
+  const found = await queryClusters((error) => errors.add(error));
+  if (found.length === 0)
+    return reportRefusal(legacyRefuse('not-found', noClusterMessage(errors)).error, terminal);
+  terminal.print(
+    `${layoutTable(
+      COLUMNS,
+      found.map(({ name, at, authority }) => [name, at, authority]),
+    ).join('\n')}\n`,
+  );
+  terminal.print(
+    'To join, with a token that krgadm token create prints on the first node of the cluster; it ends in what stands below AUTHORITY:\n\n',
+  );
+  terminal.print(`${found.map(({ at }) => `  krgadm join ${at} --token TOKEN\n`).join('')}\n`);
+  return 0;
+}
+
+function noClusterMessage(errors: ReadonlySet<string>): string {
+  const details = errors.size === 0 ? '' : ` (${[...errors].join('; ')})`;
+  return `no cluster answered${details}: one does while machines may join it, so type krgadm token create on its first node; or, to found one here, krgadm init`;
+}
+
+// On every network that this machine is in: a question leaves by one only.
+async function queryClusters(onError: (message: string) => void): Promise<DiscoveredCluster[]> {
+  // oxlint-disable-next-line typescript/no-require-imports -- no other verb should pay for loading it
+  const createMdns = require('multicast-dns') as typeof import('multicast-dns');
+  const found = new Map<string, DiscoveredCluster>();
+  const networks = Object.values(networkInterfaces()).flatMap(
+    (addresses) => addresses?.find(({ family, internal }) => family === 'IPv4' && !internal) ?? [],
+  );
+  const sockets = networks.map(({ address }) => {
+    const socket = createMdns({ interface: address, bind: '0.0.0.0' });
+    socket.on('response', ({ answers, additionals }) => {
+      for (const cluster of parseClusters([...answers, ...additionals]))
+        if (found.size < MAX_CLUSTERS) found.set(`${cluster.authority} ${cluster.at}`, cluster);
+    });
+    socket.on('error', ({ message }) => onError(message));
+    socket.on('warning', () => undefined); // others' messages that are none
+    return socket;
+  });
+  for (let sent = 0; sent < QUERY_COUNT && sockets.length > 0; sent += 1) {
+    for (const socket of sockets)
+      socket.query(SERVICE, 'PTR', (error) => {
+        if (error) onError(error.message);
+      });
+    await pause(QUERY_INTERVAL_MS);
+  }
+  for (const socket of sockets) socket.destroy();
+  return [...found.values()].sort((a, b) => a.name.localeCompare(b.name));
+}

@@ -1,0 +1,97 @@
+// krgadm netboot update: brings the image that krgadm image has made to the machines that run an older one, each while it
+// is empty. They fetch it where they boot from; its sum goes by the connection between agents.
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { NodeStatus__Output as NodeStatus } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { withAgent } from '../connection';
+import { IMAGE } from './image';
+import { withDurableTerminal, type DurableTerminal } from './durable-terminal';
+import {
+  listNodesAndSelf,
+  maintainSequentially,
+  parseWaitSeconds,
+  untilInterrupt,
+  type MaintenanceOptions,
+  type MaintenancePlan,
+} from './maintenance';
+
+/** Exit status 0 when all such machines run it. */
+export function updateImages(options: MaintenanceOptions, terminal: Terminal): Promise<number> {
+  return withDurableTerminal(terminal, (durableTerminal) => runUpdate(options, durableTerminal));
+}
+
+async function runUpdate(
+  { force = false, wait }: MaintenanceOptions,
+  terminal: DurableTerminal,
+): Promise<number> {
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
+  return withAgent(async (agent) => {
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const { nodes, self } = cluster.value;
+    const image = await findImage(agent);
+    if (!image.ok) return reportRefusal(image.error, terminal);
+    const outdated = await findOutdatedNodes(agent, nodes, self, image.value);
+    if (outdated.length === 0) {
+      terminal.print(`no machine that is there runs an older image than ${image.value.split(' ')[1]}\n`);
+      return 0;
+    }
+    const work = { image: image.value, reboots: 'always', force, waitS: waitS.value } as const;
+    return updateAll(agent, outdated, self, work, terminal);
+  });
+}
+
+/**
+ * One machine may be somebody else's by now, and keeps the others from no fixes; an image that does not boot ends no
+ * more than two.
+ */
+export function updateAll(
+  agent: LocalAgent,
+  nodes: readonly NodeStatus[],
+  self: number,
+  work: MaintenancePlan,
+  terminal: DurableTerminal,
+): Promise<number> {
+  return untilInterrupt((stop) =>
+    maintainSequentially(agent, nodes, self, work, terminal, (done, failures) => {
+      const missing = failures.filter(({ kind }) => kind === 'unreachable');
+      return stop.aborted || (done === 0 && missing.length > 1);
+    }),
+  );
+}
+
+async function findOutdatedNodes(
+  agent: LocalAgent,
+  nodes: readonly NodeStatus[],
+  self: number,
+  image: string,
+): Promise<NodeStatus[]> {
+  const peers = nodes.filter(({ id, state }) => id !== self && state === 'online');
+  const replies = await Promise.all(
+    peers.map(({ id }) => agent.power('reboot', String(id), { image, dryRun: true })),
+  );
+  return peers.filter((_, index) => replies[index]?.ok === true);
+}
+
+// As a node is told of it (agent/scheduling/drain/kexec-image.ts).
+async function findImage(agent: LocalAgent): Promise<Result<string>> {
+  if (!existsSync(join(IMAGE, 'version')))
+    return legacyRefuse('not-found', 'there is no image here yet: krgadm image makes one');
+  const version = readFileSync(join(IMAGE, 'version'), 'utf8').trim();
+  const netboot = await agent.netboot({});
+  if (!netboot.ok) return netboot;
+  if (netboot.value.filesAddress === '')
+    return legacyRefuse(
+      'failed',
+      'the image is not served, and machines fetch it by the network: krgadm netboot start',
+    );
+  const hash = createHash('sha256');
+  for (const name of ['vmlinuz', 'initrd.img'])
+    for await (const part of createReadStream(join(IMAGE, name))) hash.update(part as Buffer);
+  return ok(`${netboot.value.filesAddress} ${version} ${hash.digest('hex')}`);
+}

@@ -1,0 +1,246 @@
+// krgadm init and krgadm join: make this machine the first node of a cluster, or one more.
+import { hostname, networkInterfaces } from 'node:os';
+import { text } from 'node:stream/consumers';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { NodeStatus__Output } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { readClusterSize } from '../../../proto/pid';
+import { AUTOMATIC, isAutomaticName } from '../../../proto/automatic-modes';
+import { runBootstrap, type BootstrapOptions, type CreatedNode } from './bootstrap';
+import { withAgent } from '../connection';
+import { userMismatchWarnings } from '../../format/inventory-table';
+import { countOnline } from '../../format/node-table';
+import { install } from './install';
+import { needsInstalling, startService } from './service';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+export interface InitOptions {
+  readonly name?: string;
+  readonly address?: string;
+  readonly port?: string;
+  /** An agent without root, for tasks. */
+  readonly user?: boolean;
+}
+
+export interface CreateClusterOptions extends InitOptions {
+  readonly maxNodes?: string;
+}
+
+export interface JoinOptions extends InitOptions {
+  readonly token?: string;
+  /** Without a token: root of the first node decides. */
+  readonly request?: boolean;
+  readonly authority?: string;
+  readonly setClock?: boolean;
+  readonly tpm?: string;
+}
+
+const PORT = 7700;
+const AUTHORITY = /^[\w-]{43}$/;
+const REGISTERS = /^\d{1,2}(\+\d{1,2})*$/;
+const JOIN_PORT = 7701;
+const TOKEN_HOURS = 24; // as long as somebody goes from machine to machine
+const PEER_WAIT_TIMEOUT_MS = 15_000;
+const POLL_INTERVAL_MS = 100;
+const AUTOMATIC_MIGRATION_NOTICE =
+  'What users start in login sessions, by cron or at, and computes for long moves by itself to nodes with more room; what root starts does with krgrun. A program ends with the machine that it runs on. With krgadm scheduler automatic asked only what krgrun starts moves.';
+
+/** Founds a cluster. Prints the line that makes other machines nodes of it. */
+export async function init(options: CreateClusterOptions, terminal: Terminal): Promise<number> {
+  const address = options.address ?? findLocalAddress();
+  if (address === undefined)
+    return reportRefusal(
+      legacyRefuse(
+        'bad-input',
+        'this machine has no IPv4 address of its own: give what the others shall dial with --address',
+      ).error,
+      terminal,
+    );
+  const size = readClusterSize(options.maxNodes ?? '63');
+  if (!size.ok) return reportRefusal(size.error, terminal);
+  const installStatus = await installIfNeeded(options, terminal);
+  if (installStatus !== 0) return installStatus;
+  const created = await createNode({ ...options, address }, { size: size.value });
+  if (!created.ok) return reportRefusal(created.error, terminal);
+  if (options.user === true)
+    return printRootlessHint(
+      created.value,
+      'node 1 of a new cluster of yours',
+      'krgadm token create prints the line that takes other machines in',
+      terminal,
+    );
+  const { name, port } = created.value;
+  terminal.print(
+    `${name} (${address}:${port}) is node 1 of a new cluster. /etc/krg/krg.toml says how it is set, /etc/krg/authority/key.pem decides who belongs to it.\n`,
+  );
+  const started = await startService();
+  if (!started.ok) return reportRefusal(started.error, terminal);
+  terminal.print(`${started.value}\n`);
+  const set = await withAgent((agent) =>
+    agent.scheduler({ node: '', settings: [{ name: AUTOMATIC, value: 'sessions' }] }),
+  );
+  if (!set.ok) return reportRefusal(set.error, terminal);
+  terminal.print(`${AUTOMATIC_MIGRATION_NOTICE}\n`);
+  const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS, once: false }));
+  if (!token.ok) return reportRefusal(token.error, terminal);
+  terminal.print(
+    `On every other machine, within ${TOKEN_HOURS} hours:\n\n  krgadm join ${token.value.address} --token ${token.value.token}\n\n`,
+  );
+  return 0;
+}
+
+/** Has this machine taken into the cluster of which `where`, HOST:PORT, is the first node. */
+export async function join(seedAddress: string, options: JoinOptions, terminal: Terminal): Promise<number> {
+  const seed = readSeed(seedAddress);
+  if (!seed.ok) return reportRefusal(seed.error, terminal);
+  const credentials = await readCredentials(options);
+  if (!credentials.ok) return reportRefusal(credentials.error, terminal);
+  const installStatus = await installIfNeeded(options, terminal);
+  if (installStatus !== 0) return installStatus;
+  const created = await createNode(options, { seed: seed.value, ...credentials.value }, (number) =>
+    terminal.print(
+      `This machine (${nameOf(options)}) asks to join the cluster at ${seed.value.host}. There, root types: krgadm netboot approve ${number}\n`,
+    ),
+  );
+  if (!created.ok) return reportRefusal(created.error, terminal);
+  if (options.user === true)
+    return printRootlessHint(
+      created.value,
+      `node ${created.value.id} of your cluster`,
+      'krgadm nodes shows who is there',
+      terminal,
+    );
+  const { id, name, address, port } = created.value;
+  terminal.print(`${name} (${address}:${port}) is node ${id} of the cluster.\n`);
+  const started = await startService();
+  if (!started.ok) return reportRefusal(started.error, terminal);
+  terminal.print(`${started.value}\n`);
+  return awaitPeers(name, terminal);
+}
+
+type Credentials = Result<Pick<BootstrapOptions, 'token' | 'asking'>>;
+
+// A token, or by what the cluster is known that is asked without one.
+async function readCredentials(options: JoinOptions): Promise<Credentials> {
+  const { token, request, authority, setClock, tpm } = options;
+  if (request === true) return readApprovalOptions(options);
+  if ((authority ?? setClock ?? tpm) !== undefined)
+    return legacyRefuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --ask');
+  if (token === undefined)
+    return legacyRefuse(
+      'bad-input',
+      '--token is missing: krgadm init and krgadm token create print one; --token - reads it from stdin; --ask does without',
+    );
+  return ok({ token: (token === '-' ? await text(process.stdin) : token).trim() });
+}
+
+function readApprovalOptions({ token, authority, setClock = false, tpm, user }: JoinOptions): Credentials {
+  if (token !== undefined || user === true)
+    return legacyRefuse('bad-input', '--ask is for a machine without a token: leave out --token and --user');
+  if (!AUTHORITY.test(authority ?? ''))
+    return legacyRefuse(
+      'bad-input',
+      '--ask wants --authority with the 43 letters that krgadm netboot allow and krgadm discover print',
+    );
+  if (tpm !== undefined && !REGISTERS.test(tpm))
+    return legacyRefuse('bad-input', `--tpm ${tpm}: wanted registers of the TPM, such as 4+8+9`);
+  return ok({ asking: { authority: authority ?? '', setClock, registers: tpm } });
+}
+
+// An agent without root needs nothing installed.
+async function installIfNeeded({ user }: InitOptions, terminal: Terminal): Promise<number> {
+  return user !== true && needsInstalling() ? install({}, terminal) : 0;
+}
+
+// Whether it is started at each log-in, and by what, is the user's.
+function printRootlessHint(
+  { name, address, port }: CreatedNode,
+  role: string,
+  nextStep: string,
+  terminal: Terminal,
+): number {
+  terminal.print(
+    `${name} (${address}:${port}) is ${role}. Start its agent:\n\n  krgd --user &\n\nThen ${nextStep}.\n`,
+  );
+  return 0;
+}
+
+async function createNode(
+  options: InitOptions,
+  extraOptions: object = {},
+  showApprovalCode?: (number: string) => void,
+): ReturnType<typeof runBootstrap> {
+  const { address, port, user } = options;
+  const number = port === undefined ? PORT : Number(port);
+  if (!Number.isInteger(number) || number < 1)
+    return legacyRefuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`);
+  const request = {
+    name: nameOf(options),
+    address,
+    port: number,
+    ...(user === true ? { user } : {}),
+    ...extraOptions,
+  };
+  return runBootstrap(request, showApprovalCode);
+}
+
+function nameOf({ name }: InitOptions): string {
+  return name ?? hostname().split('.')[0] ?? '';
+}
+
+async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
+  const deadlineMs = performance.now() + PEER_WAIT_TIMEOUT_MS;
+  while (performance.now() < deadlineMs) {
+    const nodes = await withAgent((agent) => agent.nodes());
+    const online = nodes.ok ? countOnline(nodes.value.nodes) : 0;
+    if (nodes.ok && online > 1) {
+      terminal.print(`${name} sees ${online} of ${nodes.value.nodes.length} nodes.\n`);
+      await warnAboutUserMismatch(nodes.value.nodes, terminal);
+      return copyAutomaticSettings(name, terminal);
+    }
+    await pause(POLL_INTERVAL_MS);
+  }
+  terminal.printError(
+    `${name} belongs to the cluster and sees no other node yet: can they reach each other at the addresses that krgadm nodes status --long shows?`,
+  );
+  return 1;
+}
+
+// What moves by itself here is what does on the nodes that were there before.
+async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<number> {
+  const done = await withAgent(async (agent) => {
+    const current = await agent.scheduler({ node: '', settings: [] });
+    const peer = current.ok ? current.value.nodes.find((node) => node.name !== name) : undefined;
+    const settings = (peer?.knobs ?? []).filter((knob) => isAutomaticName(knob.name));
+    return current.ok ? agent.scheduler({ node: name, settings }) : current;
+  });
+  return done.ok ? 0 : reportRefusal(done.error, terminal);
+}
+
+// Who is somebody else on the next machine finds out now, and not when a program of his stays.
+async function warnAboutUserMismatch(
+  nodes: readonly NodeStatus__Output[],
+  terminal: Terminal,
+): Promise<void> {
+  const reply = await withAgent((agent) => agent.inventories());
+  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.name ?? String(id);
+  for (const line of reply.ok ? userMismatchWarnings(reply.value.nodes, nameOf) : [])
+    terminal.printError(line);
+}
+
+function readSeed(seedAddress: string): Result<{ host: string; port: number }> {
+  const [, host, port] = /^([A-Za-z0-9.-]+)(?::(\d{1,5}))?$/.exec(seedAddress) ?? [];
+  const number = port === undefined ? JOIN_PORT : Number(port);
+  if (host === undefined || number < 1 || number > 65_535)
+    return legacyRefuse(
+      'bad-input',
+      `${JSON.stringify(seedAddress)} is no HOST:PORT; krgadm init and krgadm token create print it`,
+    );
+  return ok({ host, port: number });
+}
+
+// The first that is not only for this machine itself.
+function findLocalAddress(): string | undefined {
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;
+}

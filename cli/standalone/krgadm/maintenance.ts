@@ -1,0 +1,476 @@
+// krgadm nodes reboot and cluster upgrade: a machine is looked after while it has no guests, and gets those
+// back that it had. Its own programs end with it (docs/migration.md), so they keep it from being rebooted.
+import { spawn } from 'node:child_process';
+import { setTimeout as pause } from 'node:timers/promises';
+import type {
+  DrainEvent__Output as ExpelEvent,
+  Job__Output as Job,
+  NodeStatus__Output as NodeStatus,
+} from '../../../proto';
+import {
+  formatRefusal,
+  legacyRefusal,
+  legacyRefuse,
+  ok,
+  type Refusal,
+  type Result,
+} from '../../../proto/errors';
+import { parseNode, parseNodeList } from '../../../proto/node-list';
+import { homeNode } from '../../../proto/pid';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { isRootlessNode } from '../../format/node-table';
+import { printable } from '../../format/printable';
+import { withAgent } from '../connection';
+import { krgCommand } from '../shell-plan';
+import { whileDrained, type DrainResult } from './drain';
+import { withDurableTerminal, type DurableTerminal } from './durable-terminal';
+
+const POLL_INTERVAL_MS = 500;
+const DEFAULT_WAIT_S = 900; // the firmware of a server takes minutes
+const STARTUP_GRACE_MS = 20_000; // for a node that has just begun, before it is believed that it takes nobody
+const MAX_LISTED_PROGRAMS = 3;
+const REBOOT_REQUIRED_FILE = '/run/reboot-required'; // Debian's packages leave it
+const REBOOT_REQUIRED_STATUS = 3; // an exit status
+const OUTPUT_DRAIN_MS = 1000; // for what it has printed last
+const IGNORE_SIGHUP_SCRIPT = 'trap "" HUP; exec "$0" "$@"';
+
+export interface MaintenanceOptions {
+  readonly nodes?: string;
+  readonly force?: boolean;
+  /** Seconds that a machine may take to come back. */
+  readonly wait?: string;
+}
+
+export interface UpgradeOptions extends MaintenanceOptions {
+  readonly command?: string;
+  readonly reboot?: boolean;
+}
+
+export interface MaintenancePlan {
+  readonly command?: string | undefined;
+  /** Of a machine that runs in memory: what the reboot starts. */
+  readonly image?: string;
+  readonly reboots: 'always' | 'wanted';
+  readonly force: boolean;
+  readonly waitS: number;
+}
+
+/** Exit status 0 when the machine has been rebooted and is a node again, 1 when not. */
+export function rebootNode(
+  name: string | undefined,
+  options: MaintenanceOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return withDurableTerminal(terminal, (durableTerminal) => runReboot(name, options, durableTerminal));
+}
+
+async function runReboot(
+  name: string | undefined,
+  { force = false, wait }: MaintenanceOptions,
+  terminal: DurableTerminal,
+): Promise<number> {
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
+  if (name === undefined)
+    return reportRefusal(
+      legacyRefuse('bad-input', 'which node? write krgadm nodes reboot NODE').error,
+      terminal,
+    );
+  return withAgent(async (agent) => {
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const node = parseNode(name, cluster.value.nodes);
+    if (!node.ok) return reportRefusal(node.error, terminal);
+    const done = await maintainNode(
+      agent,
+      node.value,
+      cluster.value.self,
+      { reboots: 'always', force, waitS: waitS.value },
+      terminal,
+    );
+    return done.ok ? 0 : reportRefusal(done.error, terminal);
+  });
+}
+
+/**
+ * Runs a command on one machine after the other, this one last. Exit status 0 when all are done; after the
+ * first that fails or does not come back, or when nobody listens any more, nothing more is begun.
+ */
+export function upgradeCluster(options: UpgradeOptions, terminal: Terminal): Promise<number> {
+  return withDurableTerminal(terminal, (durableTerminal) => runUpgrade(options, durableTerminal));
+}
+
+async function runUpgrade(
+  { command, reboot = false, force = false, wait, nodes }: UpgradeOptions,
+  terminal: DurableTerminal,
+): Promise<number> {
+  const waitS = parseWaitSeconds(wait);
+  if (!waitS.ok) return reportRefusal(waitS.error, terminal);
+  if (command === undefined || command.trim() === '')
+    return reportRefusal(
+      legacyRefuse('bad-input', "what is to be run is missing: --command 'apt-get -y upgrade'").error,
+      terminal,
+    );
+  return withAgent(async (agent) => {
+    const cluster = await listNodesAndSelf(agent);
+    if (!cluster.ok) return reportRefusal(cluster.error, terminal);
+    const { self } = cluster.value;
+    const chosen = nodes === undefined ? ok(cluster.value.nodes) : parseNodeList(nodes, cluster.value.nodes);
+    if (!chosen.ok) return reportRefusal(chosen.error, terminal);
+    const machines = chosen.value.filter((node) => !isRootlessNode(node));
+    const down = machines.filter(({ state }) => state !== 'online');
+    const waiting = machines
+      .filter(({ state }) => state === 'online')
+      .sort((left, right) => Number(left.id === self) - Number(right.id === self));
+    const plan: MaintenancePlan = {
+      command,
+      reboots: reboot ? 'always' : 'wanted',
+      force,
+      waitS: waitS.value,
+    };
+    const status = await maintainSequentially(agent, waiting, self, plan, terminal);
+    for (const { name, state } of down) terminal.printError(`${name} is ${state} and was left as it is`);
+    return down.length > 0 ? 1 : status;
+  });
+}
+
+/** Whether no other machine is begun, after so many and these failures. */
+type ShouldStop = (done: number, failures: readonly Refusal[]) => boolean;
+
+/** Looks after one machine after the other, until one fails if nothing else is said. */
+export async function maintainSequentially(
+  agent: LocalAgent,
+  nodes: readonly NodeStatus[],
+  self: number,
+  plan: MaintenancePlan,
+  terminal: DurableTerminal,
+  shouldStop: ShouldStop = (_done, failures) => failures.length > 0,
+): Promise<number> {
+  const waiting = [...nodes];
+  const done: string[] = [];
+  const failed = new Map<string, Refusal>();
+  let status = 0;
+  while (!terminal.isDisconnected() && !shouldStop(done.length, [...failed.values()])) {
+    const node = waiting.shift();
+    if (node === undefined) break;
+    terminal.print(`${node.name}:\n`);
+    const outcome = await maintainNode(agent, node, self, plan, terminal);
+    if (outcome.ok) done.push(node.name);
+    else {
+      failed.set(node.name, outcome.error);
+      terminal.printError(outcome.error.message);
+    }
+    if (!outcome.ok || outcome.value === 'wants-reboot') status = 1;
+  }
+  const summary = [
+    `done: ${formatNames(done)}`,
+    ...(failed.size > 0 ? [`failed: ${formatNames([...failed.keys()])}`] : []),
+    ...(waiting.length > 0 ? [`not begun: ${formatNames(waiting.map(({ name }) => name))}`] : []),
+  ];
+  if (summary.length === 1) terminal.print(`${summary.join('')}\n`);
+  else terminal.printError(summary.join('; '));
+  return waiting.length > 0 ? 1 : status;
+}
+
+export function parseWaitSeconds(text: string | undefined): Result<number> {
+  if (text === undefined) return ok(DEFAULT_WAIT_S);
+  return /^[1-9]\d{0,5}$/.test(text)
+    ? ok(Number(text))
+    : legacyRefuse('bad-input', `--wait ${JSON.stringify(text)}: wanted a whole number of seconds`);
+}
+
+function formatNames(names: readonly string[]): string {
+  return names.length === 0 ? 'none' : names.join(', ');
+}
+
+/** All nodes, and which of them this is. */
+export async function listNodesAndSelf(
+  agent: LocalAgent,
+): Promise<Result<{ readonly nodes: readonly NodeStatus[]; readonly self: number }>> {
+  const [reply, config] = [await agent.nodes(), await agent.config()];
+  if (!reply.ok) return reply;
+  if (!config.ok) return config;
+  const self = Number(config.value.values.find(({ key }) => key === 'node.id')?.value);
+  return ok({ nodes: reply.value.nodes, self });
+}
+
+/** `wants-reboot`: all is done but that. */
+type MaintenanceOutcome = 'done' | 'wants-reboot';
+
+// One machine: without guests, the command, the reboot, and its guests back.
+async function maintainNode(
+  agent: LocalAgent,
+  node: NodeStatus,
+  self: number,
+  plan: MaintenancePlan,
+  terminal: DurableTerminal,
+): Promise<Result<MaintenanceOutcome>> {
+  const { name } = node;
+  const preflightRefusal = await checkMaintainable(agent, node, self, plan);
+  if (preflightRefusal !== undefined) return refused(preflightRefusal);
+  const guests: ExpelEvent[] = [];
+  const withoutGuests = (
+    action: () => Promise<Result<MaintenanceOutcome>>,
+  ): Promise<Result<MaintenanceOutcome>> =>
+    whileDrained(
+      agent,
+      [{ node: String(node.id), guestsOnly: true, cordon: true }],
+      terminal,
+      async (drained) => {
+        guests.push(...drained.migrated);
+        const obstacle = checkDrained(name, drained, plan.force);
+        return obstacle === undefined ? action() : refused(obstacle);
+      },
+    );
+  const commandResult =
+    plan.command === undefined
+      ? ok('wants-reboot' as const)
+      : await withoutGuests(() => runUpgradeCommand(agent, node, plan, terminal));
+  const outcome =
+    commandResult.ok && commandResult.value === 'wants-reboot'
+      ? await reboot(agent, node, self, plan, terminal, withoutGuests)
+      : commandResult;
+  if (!outcome.ok && outcome.error.kind === 'unreachable') return outcome;
+  const untilMs = performance.now() + STARTUP_GRACE_MS;
+  const isInterrupted = await untilInterrupt(async (stop) => {
+    for (const guest of guests) await migrateBack(agent, guest, node, untilMs, stop, terminal);
+    return stop.aborted;
+  });
+  return isInterrupted && outcome.ok ? legacyRefuse('failed', 'interrupted') : outcome;
+}
+
+// A second interrupt ends us at once.
+export async function untilInterrupt<T>(action: (stop: AbortSignal) => Promise<T>): Promise<T> {
+  const stop = new AbortController();
+  const interrupt = (): void => stop.abort();
+  process.once('SIGINT', interrupt);
+  try {
+    return await action(stop.signal);
+  } finally {
+    process.off('SIGINT', interrupt);
+  }
+}
+
+// What is known before anything is done.
+async function checkMaintainable(
+  agent: LocalAgent,
+  node: NodeStatus,
+  self: number,
+  { command, reboots, force }: MaintenancePlan,
+): Promise<Refusal | undefined> {
+  const { name, state } = node;
+  if (state !== 'online') return legacyRefusal('unreachable', `${name} is ${state}`);
+  if (isRootlessNode(node)) return legacyRefusal('cannot-move', `${name} hosts tasks only`);
+  const willReboot = command === undefined || (reboots === 'always' && node.id !== self);
+  return willReboot ? checkRebootSafe(agent, node, self, force) : undefined;
+}
+
+function checkDrained(
+  name: string,
+  { obstacle, forbidden, isInterrupted }: DrainResult,
+  force: boolean,
+): Refusal | undefined {
+  const stillRunning = `${name} runs on and takes processes again`;
+  if (forbidden !== undefined) return forbidden;
+  if (isInterrupted) return legacyRefusal('failed', `interrupted: ${stillRunning}`);
+  if (obstacle === undefined || force) return undefined;
+  return legacyRefusal('failed', `${stillRunning}: ${obstacle}; --force goes on all the same`);
+}
+
+async function runUpgradeCommand(
+  agent: LocalAgent,
+  node: NodeStatus,
+  { command = '', reboots }: MaintenancePlan,
+  terminal: DurableTerminal,
+): Promise<Result<MaintenanceOutcome>> {
+  const { id, name } = node;
+  const status = await runOn(node, command, terminal, terminal.isDisconnected() ? 'ignore' : 'inherit');
+  if (status !== 0)
+    return legacyRefuse(
+      'failed',
+      typeof status === 'string'
+        ? `the command was ended by ${status} on ${name}`
+        : `the command ended with status ${status} on ${name}`,
+    );
+  if (reboots === 'always') return ok('wants-reboot');
+  const nodeState = await waitUntilOnline(agent, id, STARTUP_GRACE_MS); // a new krg has its agent started anew
+  if (nodeState === 'interrupted')
+    return legacyRefuse('failed', `interrupted: the command has ended on ${name}`);
+  const rebootStatus = await runOn(
+    node,
+    `[ ! -e ${REBOOT_REQUIRED_FILE} ] || exit ${REBOOT_REQUIRED_STATUS}`,
+    terminal,
+    'ignore',
+  );
+  if (rebootStatus === 0) return ok('done');
+  return rebootStatus === REBOOT_REQUIRED_STATUS
+    ? ok('wants-reboot')
+    : legacyRefuse('failed', `${name} could not be asked whether it wants a reboot`);
+}
+
+// Without guests once more: an agent that was started anew has forgotten that it takes none.
+async function reboot(
+  agent: LocalAgent,
+  node: NodeStatus,
+  self: number,
+  { command, force, waitS, image }: MaintenancePlan,
+  terminal: Terminal,
+  withoutGuests: (action: () => Promise<Result<MaintenanceOutcome>>) => Promise<Result<MaintenanceOutcome>>,
+): Promise<Result<MaintenanceOutcome>> {
+  const obstacle = await checkRebootSafe(agent, node, self, force);
+  if (obstacle !== undefined && (node.id !== self || command === undefined)) return refused(obstacle);
+  if (obstacle !== undefined) {
+    terminal.printError(obstacle.message); // what was to be run is done
+    return ok('wants-reboot');
+  }
+  const nodeState = await waitUntilOnline(agent, node.id, STARTUP_GRACE_MS);
+  if (nodeState === 'interrupted')
+    return legacyRefuse('failed', `interrupted: ${node.name} was not rebooted`);
+  const jobs = (await restartableJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
+  const rebootResult = await withoutGuests(async () => {
+    if (jobs.length > 0)
+      terminal.print(
+        `saved, and begun again when ${node.name} is back: ${jobs.map(({ pid }) => pid).join(', ')}\n`,
+      );
+    const reply = await agent.power('reboot', String(node.id), image === undefined ? undefined : { image });
+    return reply.ok ? ok('done') : reply;
+  });
+  return rebootResult.ok ? awaitBoot(agent, node, waitS, terminal) : rebootResult;
+}
+
+function refused(error: Refusal): Result<never> {
+  return { ok: false, error };
+}
+
+// Which programs the reboot would end.
+async function checkRebootSafe(
+  agent: LocalAgent,
+  { id, name }: NodeStatus,
+  self: number,
+  force: boolean,
+): Promise<Refusal | undefined> {
+  const prefix = `${name} was not rebooted`;
+  if (id === self)
+    return legacyRefusal(
+      'failed',
+      `${prefix}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
+    );
+  if (force) return undefined;
+  const reply = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
+  if (!reply.ok) return reply.error;
+  const homeProcesses = reply.value.processes.filter(
+    (process) => process.home === id && (process.autoMigratable || process.node !== id),
+  );
+  const pids = new Set(homeProcesses.map(({ pid }) => pid));
+  const jobs = new Set((await restartableJobs(agent)).map(({ pid }) => pid));
+  const roots = homeProcesses.filter(({ pid, ppid }) => !pids.has(ppid) && !jobs.has(pid));
+  if (roots.length === 0) return undefined;
+  const named = roots.slice(0, MAX_LISTED_PROGRAMS).map(({ pid, comm }) => `${pid} (${comm})`);
+  const more = roots.length > MAX_LISTED_PROGRAMS ? [`${roots.length - MAX_LISTED_PROGRAMS} more`] : [];
+  return legacyRefusal(
+    'failed',
+    `${prefix}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
+  );
+}
+
+// Those of users begin again by themselves when their home is back. Of an agent that does not answer there are none.
+async function restartableJobs(agent: LocalAgent): Promise<readonly Job[]> {
+  const reply = await agent.jobs();
+  return reply.ok
+    ? reply.value.jobs.filter(({ uid, checkpointAgeMs }) => uid !== 0 && checkpointAgeMs > 0)
+    : [];
+}
+
+// With the files and rights that root has there, and locked: what it starts would be about another machine elsewhere.
+// Resolves with the exit status, or the signal that has ended it. It outlives the connection as we do.
+function runOn(
+  { id }: NodeStatus,
+  command: string,
+  terminal: Terminal,
+  stdin: 'inherit' | 'ignore',
+): Promise<number | string> {
+  return new Promise((resolve) => {
+    const krgrun = [krgCommand('krgrun'), '--node', String(id), '--files', 'node', '--lock'];
+    const child = spawn('/bin/sh', ['-c', IGNORE_SIGHUP_SCRIPT, ...krgrun, '--', 'sh', '-c', command], {
+      cwd: '/',
+      stdio: [stdin, 'pipe', 'pipe'],
+    });
+    child.stdout.setEncoding('utf8').on('data', (text: string) => terminal.print(text));
+    child.stderr.setEncoding('utf8').on('data', (text: string) => terminal.warn(text));
+    child.on('error', () => resolve(127));
+    child.on('exit', (code, signal) => {
+      const end = (): void => {
+        for (const stream of [child.stdout, child.stderr]) stream.destroy();
+        resolve(code ?? signal ?? 1);
+      };
+      child.once('close', end);
+      setTimeout(end, OUTPUT_DRAIN_MS).unref(); // a service that it has started may keep them open
+    });
+  });
+}
+
+async function awaitBoot(
+  agent: LocalAgent,
+  { id, name, bootId }: NodeStatus,
+  waitS: number,
+  terminal: Terminal,
+): Promise<Result<MaintenanceOutcome>> {
+  const sinceMs = performance.now();
+  terminal.print(`${name} reboots\n`);
+  const nodeState = await waitUntilOnline(agent, id, 1000 * waitS, bootId);
+  if (nodeState === 'there') {
+    terminal.print(`${name} is back after ${Math.round((performance.now() - sinceMs) / 1000)} s\n`);
+    return ok('done');
+  }
+  const guestNote = 'what was on it runs where it is now';
+  if (nodeState === 'interrupted')
+    return legacyRefuse('unreachable', `interrupted: ${name} reboots; ${guestNote}`);
+  return legacyRefuse(
+    'unreachable',
+    nodeState === 'as before'
+      ? `${name} was told to reboot and still runs after ${waitS} s; its journal may say why`
+      : `${name} has not come back within ${waitS} s; ${guestNote}`,
+  );
+}
+
+// Until the node is online, and its kernel another one than `before`. Agents that are started anew are awaited as well.
+function waitUntilOnline(
+  agent: LocalAgent,
+  id: number,
+  timeoutMs: number,
+  previousBootId = '',
+): Promise<'there' | 'as before' | 'down' | 'interrupted'> {
+  const untilMs = performance.now() + timeoutMs;
+  return untilInterrupt(async (stop) => {
+    for (;;) {
+      const reply = await agent.nodes();
+      const node = reply.ok ? reply.value.nodes.find((candidate) => candidate.id === id) : undefined;
+      const isUp = node?.state === 'online' && node.bootId !== '';
+      if (isUp && node.bootId !== previousBootId) return 'there';
+      if (stop.aborted) return 'interrupted';
+      if (performance.now() > untilMs) return isUp ? 'as before' : 'down';
+      await pause(POLL_INTERVAL_MS);
+    }
+  });
+}
+
+async function migrateBack(
+  agent: LocalAgent,
+  { pid, comm }: ExpelEvent,
+  { id, name }: NodeStatus,
+  untilMs: number,
+  stop: AbortSignal,
+  terminal: Terminal,
+): Promise<void> {
+  for (;;) {
+    if (stop.aborted) return terminal.print(`${pid} (${comm}) stays where it is: interrupted\n`);
+    const done = await agent.migrate({ pid, target: String(id), reason: `${name} has been looked after` });
+    if (done.ok) return terminal.print(`${pid} (${comm}) runs on ${name}\n`);
+    const { kind } = done.error;
+    if (kind === 'not-found') return; // it has ended
+    if ((kind !== 'busy' && kind !== 'unreachable') || performance.now() > untilMs)
+      return terminal.print(`${pid} (${comm}) stays where it is: ${printable(formatRefusal(done.error))}\n`);
+    await pause(POLL_INTERVAL_MS);
+  }
+}

@@ -1,0 +1,31 @@
+// krgadm netboot start, stop and status: whether machines that boot from the network are served by this one.
+import type { NetbootReply__Output } from '../../../proto';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { withAgent } from '../connection';
+
+export type NetbootVerb = 'status' | 'start' | 'stop';
+
+export interface NetbootOptions {
+  readonly interface?: string;
+}
+
+/** Exit status 1 when something is in the way, which is said. */
+export async function netboot(
+  verb: NetbootVerb,
+  options: NetbootOptions,
+  terminal: Terminal,
+): Promise<number> {
+  const reply = await withAgent((agent) =>
+    agent.netboot({ action: verb === 'status' ? '' : verb, interface: options.interface ?? '' }),
+  );
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  terminal.print(`${statusText(reply.value)}\n`);
+  return 0;
+}
+
+function statusText({ on, interface: name, problem, version }: NetbootReply__Output): string {
+  if (!on) return 'machines that boot from the network are not served';
+  if (problem !== '')
+    return `machines on ${name} are not served at the moment, which is tried again: ${problem}`;
+  return `machines on ${name} that boot from the network get krg ${version} and ask to join: krgadm netboot list shows them`;
+}

@@ -1,0 +1,102 @@
+// Which nodes `krgadm nodes add` and `nodes del` are about, in Kerrighed's grammar: one of -n LIST, -c COUNT,
+// -t TOTAL and -a. Pure.
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { parseNodeList, type NamedNode } from '../../../proto/node-list';
+import { isNodeId } from '../../../proto/pid';
+
+export interface NodeSelection {
+  readonly nodes?: string;
+  readonly count?: string;
+  readonly total?: string;
+  readonly all?: boolean;
+}
+
+/** A node as it is chosen from. */
+export interface SelectableNode extends NamedNode {
+  readonly state: string;
+}
+
+/** What is waited for: these ids, or so many nodes online; undefined: nothing. */
+export type AwaitedNodes = { readonly ids: readonly number[] } | { readonly online: number } | undefined;
+
+const MAX_LIST_LENGTH = 4096;
+
+/** Why the options do not choose; the words are Kerrighed's. */
+export function validateSelection({ nodes, count, total, all }: NodeSelection): string | undefined {
+  const given = [nodes, count, total, all === true ? 'all' : undefined].filter(
+    (option) => option !== undefined,
+  );
+  if (given.length > 1)
+    return 'Only one of --all, --count, --total or --nodes option is supported. Aborting.';
+  if (given.length === 0)
+    return 'One and only one of the options --nodes, --count, --total and --all must be used.';
+  const number = count ?? total;
+  return number === undefined || /^\d{1,5}$/.test(number)
+    ? undefined
+    : `${JSON.stringify(number)} is not a number of nodes.`;
+}
+
+/**
+ * The nodes to remove, of all there are; `self` is the one that does it. Without `force` only nodes that are
+ * online: others cannot be emptied.
+ */
+export function selectNodesToRemove<Node extends SelectableNode>(
+  selection: NodeSelection,
+  nodes: readonly Node[],
+  self: number,
+  force: boolean,
+): Result<readonly Node[]> {
+  const online = nodes.filter(({ state }) => state === 'online');
+  const peers = online.filter(({ id }) => id !== self).sort((left, right) => right.id - left.id);
+  if (selection.nodes !== undefined) {
+    const named = parseNodeList(selection.nodes, nodes);
+    if (!named.ok) return named;
+    if (named.value.some(({ id }) => id === self))
+      return legacyRefuse('failed', 'Unable to suppress current node.');
+    const offline = force ? undefined : named.value.find(({ state }) => state !== 'online');
+    return offline === undefined
+      ? named
+      : legacyRefuse('failed', `Unable to suppress node ${offline.id} (must be 'online').`);
+  }
+  if (peers.length === 0) return legacyRefuse('failed', 'No online node to remove.');
+  if (selection.all === true) return ok(peers);
+  const count =
+    selection.count === undefined ? online.length - Number(selection.total) : Number(selection.count);
+  return count > peers.length || count < 0
+    ? legacyRefuse('failed', 'Not enough nodes to remove. Aborting.')
+    : ok(peers.slice(0, count));
+}
+
+/** What `nodes add` waits for; nodes that are not known yet are named by their ids. */
+export function selectAwaitedNodes(
+  selection: NodeSelection,
+  nodes: readonly SelectableNode[],
+): Result<AwaitedNodes> {
+  if (selection.nodes !== undefined) {
+    const ids = readIds(selection.nodes);
+    return ids === undefined
+      ? legacyRefuse(
+          'bad-input',
+          `${JSON.stringify(selection.nodes.slice(0, 40))} is not a list of node ids; write ids and ranges such as 1,3-5`,
+        )
+      : ok({ ids });
+  }
+  if (selection.all === true) return ok(undefined);
+  const online = nodes.filter(({ state }) => state === 'online').length;
+  return ok({
+    online: selection.count === undefined ? Number(selection.total) : online + Number(selection.count),
+  });
+}
+
+// Who is to come has no name yet that anybody here knows.
+function readIds(list: string): number[] | undefined {
+  if (list.length > MAX_LIST_LENGTH) return undefined;
+  const ids = new Set<number>();
+  for (const item of list.split(',')) {
+    const [, low, high] = /^\s*(\d{1,5})(?:-(\d{1,5}))?\s*$/.exec(item) ?? [];
+    const [first, last] = [Number(low), Number(high ?? low)];
+    if (!isNodeId(first) || !isNodeId(last) || last < first) return undefined;
+    for (let id = first; id <= last; id += 1) ids.add(id);
+  }
+  return [...ids].sort((left, right) => left - right);
+}

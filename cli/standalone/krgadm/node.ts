@@ -1,0 +1,153 @@
+// krgadm node, and mosctl as openMosix had it: the switches of one node, and what there is to know of it.
+import { Argument, type Command } from 'commander';
+import type { NodeStatus__Output as NodeStatus } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { parseNode } from '../../../proto/node-list';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { newCommand, parseArguments } from '../../in-agent/command-line';
+import { withAgent } from '../connection';
+import { bringHome, expelGuests } from './expel';
+import { scheduler } from '../../in-agent/krgadm/scheduler';
+import { hidesLoad } from '../../format/node-table';
+import { formatBytes, printable } from '../../format/printable';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+type NodeAction = (node: NodeStatus, terminal: Terminal) => number | Promise<number>;
+
+const set =
+  (...settings: string[]): NodeAction =>
+  ({ id }, terminal) =>
+    scheduler('set', settings, { node: String(id) }, terminal);
+const printValue =
+  (text: (node: NodeStatus) => string): NodeAction =>
+  (node, terminal) =>
+    printLine(text(node), terminal);
+
+const SWITCHES = ['stay', 'lstay', 'block', 'quiet'] as const;
+
+const VERBS: Readonly<Record<string, NodeAction>> = {
+  status,
+  ...Object.fromEntries(
+    SWITCHES.flatMap((name) => [
+      [name, set(`${name}=on`)],
+      [`no${name}`, set(`${name}=off`)],
+    ]),
+  ),
+  // As in openMosix who is sent away does not come back, and who is brought home does not leave again.
+  expel: (node, terminal) =>
+    runInSequence(set('block=on')(node, terminal), () => expelGuests(String(node.id), terminal)),
+  bring: (node, terminal) =>
+    runInSequence(set('lstay=on')(node, terminal), () => bringHome(String(node.id), terminal)),
+  isup: (node, terminal) => (
+    printLine(node.state === 'online' ? 'yes' : 'no', terminal),
+    node.state === 'online' ? 0 : 1
+  ),
+  getload: printMetric(({ load }) => load.toFixed(2)),
+  getmem: printMetric(
+    ({ memFreeBytes, memTotalBytes }) => `${formatBytes(memFreeBytes)} free of ${formatBytes(memTotalBytes)}`,
+  ),
+  getspeed: printValue(({ speed }) => speed.toFixed(2)),
+};
+
+const ALL_VERBS = [...Object.keys(VERBS), 'setspeed', 'whois'];
+
+/** openMosix's name for it. */
+export async function mosctl(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const command = addNodeArguments(
+    newCommand('mosctl', 'Look after one node: krgadm node under the name that openMosix gave it.', terminal),
+  );
+  const done = parseArguments(command, argv.length === 0 ? ['--help'] : argv, terminal);
+  return done ?? node(command.args, terminal);
+}
+
+/** The arguments of `krgadm node`. */
+export function addNodeArguments(command: Command): Command {
+  return command
+    .addArgument(new Argument('<verb>', 'what to do').choices(ALL_VERBS))
+    .argument(
+      '[words...]',
+      'the node, by default this one; of setspeed first the speed, 1 being the standard node',
+    );
+}
+
+/**
+ * Does what `krgadm node` was asked. Exit status 0; 1 when it was refused, cannot be known, or a node that
+ * isup asks about is not; 2 for bad arguments.
+ */
+export async function node([verb = '', ...args]: readonly string[], terminal: Terminal): Promise<number> {
+  const speed = verb === 'setspeed' ? args[0] : undefined;
+  const [named, extra] = verb === 'setspeed' ? args.slice(1) : args;
+  if (verb === 'setspeed' && speed === undefined)
+    return reportRefusal(
+      legacyRefuse(
+        'bad-input',
+        'setspeed wants the speed, 1 being the standard node, or default for the one that was measured',
+      ).error,
+      terminal,
+    );
+  if (extra !== undefined)
+    return reportRefusal(
+      legacyRefuse(
+        'bad-input',
+        `${JSON.stringify(extra)} is one word too many; wanted one node, or none for this one`,
+      ).error,
+      terminal,
+    );
+  const found = await withAgent((agent) => findNode(agent, named));
+  if (!found.ok) return reportRefusal(found.error, terminal);
+  if (verb === 'whois') return printLine(whois(found.value, named), terminal);
+  return (speed === undefined ? VERBS[verb] : set(`speed=${speed}`))?.(found.value, terminal) ?? 2;
+}
+
+// By id, name or address; the agent knows which node is its own.
+async function findNode(agent: LocalAgent, named: string | undefined): Promise<Result<NodeStatus>> {
+  const reply = await agent.nodes();
+  if (!reply.ok) return reply;
+  const { nodes } = reply.value;
+  if (named !== undefined) {
+    const addressed = nodes.filter(({ address }) => address === named);
+    return addressed.length === 1 && addressed[0] !== undefined ? ok(addressed[0]) : parseNode(named, nodes);
+  }
+  const config = await agent.config();
+  if (!config.ok) return config;
+  return parseNode(config.value.values.find(({ key }) => key === 'node.id')?.value ?? '', nodes);
+}
+
+// The other name of what was named: scripts read the first number as the node.
+function whois({ id, name, address }: NodeStatus, named: string | undefined): string {
+  return named !== undefined && /^\d+$/.test(named) ? `${name} ${address}` : String(id);
+}
+
+async function status({ id, name, state }: NodeStatus, terminal: Terminal): Promise<number> {
+  terminal.print(`${name} is ${state}\n`);
+  if (state !== 'online') return 0;
+  const reply = await withAgent((agent) => agent.scheduler({ node: String(id), settings: [] }));
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const enabled = reply.value.nodes
+    .flatMap(({ knobs }) => knobs)
+    .filter((knob) => SWITCHES.some((switchName) => switchName === knob.name) && knob.value === 'on');
+  terminal.print(enabled.map((knob) => `${knob.name} is ${printable(knob.reason)}\n`).join(''));
+  return 0;
+}
+
+function printMetric(text: (node: NodeStatus) => string): NodeAction {
+  return (node, terminal) => {
+    if (node.state === 'online' && !hidesLoad(node)) return printLine(text(node), terminal);
+    return reportRefusal(
+      legacyRefuse(
+        'failed',
+        node.state === 'online' ? `${node.name} is quiet: ask there` : `${node.name} is ${node.state}`,
+      ).error,
+      terminal,
+    );
+  };
+}
+
+async function runInSequence(first: number | Promise<number>, next: () => Promise<number>): Promise<number> {
+  return (await first) || next();
+}
+
+function printLine(text: string, terminal: Terminal): number {
+  terminal.print(`${text}\n`);
+  return 0;
+}

@@ -1,0 +1,61 @@
+// Has the agent started on this machine, now and at every boot where there is systemd; in the background by
+// itself where there is no service manager, as in a lab.
+import { spawn, spawnSync } from 'node:child_process';
+import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { withAgent } from '../connection';
+import { APT_PACKAGE_DIR, SYSTEMD_TARGETS } from './install-plan';
+
+const SYSTEMD = '/run/systemd/system'; // is there exactly while systemd runs the machine
+const LOG_FILE = '/run/krg/krgd.log';
+const AGENT = join(__dirname, '../../../../bin/krgd');
+const START_TIMEOUT_MS = 30_000;
+const POLL_INTERVAL_MS = 100;
+/** What an init would have, and krg's own switches; not whatever the terminal had. */
+const INHERITED_ENV = /^(PATH|HOME|LANG|LC_\w+|TZ|KRG\w*|CRIU_FAULT)$/;
+
+/** Whether systemd runs this machine and does not know the agent yet: `krgadm install` has to come first. */
+export function needsInstalling(): boolean {
+  const isAptInstall = join(__dirname, '../../../..') === APT_PACKAGE_DIR;
+  return existsSync(SYSTEMD) && !isAptInstall && !existsSync(SYSTEMD_TARGETS['krgd.service']);
+}
+
+/** Starts the agent and waits until it serves; what was done, in a sentence. */
+export async function startService(): Promise<Result<string>> {
+  const started = existsSync(SYSTEMD) ? startUnit() : startBackground();
+  if (!started.ok) return started;
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  while (performance.now() < deadlineMs) {
+    if ((await withAgent((agent) => agent.nodes())).ok) return started;
+    await pause(POLL_INTERVAL_MS);
+  }
+  return legacyRefuse(
+    'failed',
+    `krgd does not serve after ${START_TIMEOUT_MS / 1000} s; ${existsSync(SYSTEMD) ? 'journalctl -u krgd' : LOG_FILE} says why`,
+  );
+}
+
+function startUnit(): Result<string> {
+  const done = spawnSync('systemctl', ['enable', '--now', 'krgd.service'], { encoding: 'utf8' });
+  if (done.status !== 0)
+    return legacyRefuse(
+      'failed',
+      `systemctl enable --now krgd.service failed: ${(done.error?.message ?? done.stderr).trim()}`,
+    );
+  return ok('The service krgd is enabled and runs.');
+}
+
+function startBackground(): Result<string> {
+  mkdirSync(dirname(LOG_FILE), { recursive: true, mode: 0o755 });
+  const log = openSync(LOG_FILE, 'a', 0o600);
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED_ENV.test(name)));
+  const child = spawn(AGENT, [], { cwd: '/', detached: true, env, stdio: ['ignore', log, log] });
+  child.on('error', () => undefined); // it will not serve, and that is what is said
+  child.unref();
+  closeSync(log);
+  return ok(
+    `There is no systemd here: krgd runs in the background, and has to be started again after a boot. Its log is ${LOG_FILE}.`,
+  );
+}

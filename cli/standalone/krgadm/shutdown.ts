@@ -1,0 +1,82 @@
+// krgadm cluster stop, poweroff and reboot: all processes of the cluster come home first, and until they are
+// there an interrupt takes it back. The texts are Kerrighed's.
+import { legacyRefuse } from '../../../proto/errors';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { withAgent } from '../connection';
+import { whileDrained } from './drain';
+import { reportFailed, reportDone } from './cluster';
+import { isRootlessNode } from '../../format/node-table';
+import type { Terminal } from '../../in-agent/command';
+
+/**
+ * Has all processes come home and switches automatic migration off. Exit status 1 also when some are not
+ * home.
+ */
+export async function stopCluster(terminal: Terminal): Promise<number> {
+  const label = 'Stopping cluster... ';
+  return whileAllHome(terminal, label, async (agent, obstacleText) => {
+    const reply = await agent.balance(false);
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    const status = reportDone(label, reply.value.unreachable, terminal);
+    if (obstacleText !== undefined)
+      terminal.printError(`${obstacleText}: what is not home runs on where it is`);
+    return obstacleText === undefined ? status : 1;
+  });
+}
+
+/**
+ * Has all processes come home and ends all nodes, this one last. `force`: also when some cannot come home,
+ * which ends them.
+ */
+export async function shutDownCluster(
+  action: 'poweroff' | 'reboot',
+  force: boolean,
+  terminal: Terminal,
+): Promise<number> {
+  const label = action === 'poweroff' ? 'Shutting down cluster... ' : 'Rebooting cluster... ';
+  return whileAllHome(terminal, label, async (agent, obstacleText) => {
+    if (obstacleText !== undefined && !force)
+      return reportFailed(
+        label,
+        legacyRefuse(
+          'failed',
+          `${obstacleText}: the cluster runs on, and its nodes take processes again; --force ends it all the same`,
+        ).error,
+        terminal,
+      );
+    const reply = await agent.power(action);
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    terminal.print(`${label}done\n`);
+    for (const name of reply.value.unreachable)
+      terminal.printError(`node ${name} did not say that it ends; it is left as it is`);
+    return reply.value.unreachable.length > 0 ? 1 : 0;
+  });
+}
+
+// `away`: what is not home, in words. On an interrupt nothing is done and the nodes take processes again.
+function whileAllHome(
+  terminal: Terminal,
+  label: string,
+  callback: (agent: LocalAgent, obstacleText: string | undefined) => Promise<number>,
+): Promise<number> {
+  return withAgent(async (agent) => {
+    const reply = await agent.nodes();
+    if (!reply.ok) return reportFailed(label, reply.error, terminal);
+    for (const { name } of reply.value.nodes.filter(isRootlessNode))
+      terminal.print(`${name} hosts tasks only and is left alone\n`);
+    const requests = reply.value.nodes
+      .filter((node) => node.state === 'online' && !isRootlessNode(node))
+      .map(({ id }) => ({ node: String(id), allGoHome: true }));
+    return whileDrained(agent, requests, terminal, async ({ obstacle, forbidden, isInterrupted }) => {
+      if (forbidden !== undefined) return reportFailed(label, forbidden, terminal);
+      if (isInterrupted)
+        return reportFailed(
+          label,
+          legacyRefuse('failed', 'interrupted: the cluster runs on, and its nodes take processes again')
+            .error,
+          terminal,
+        );
+      return callback(agent, obstacle);
+    });
+  });
+}

@@ -1,0 +1,85 @@
+// krgadm token: makes, lists and revokes what a machine needs to join the cluster. A token is printed once,
+// when it is made.
+import { formatTimestamp } from '../../format/time';
+import { isRootlessAgent, withAgent } from '../connection';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { layoutTable, type TableColumn } from '../../format/table';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { groupOf, parseUsers } from '../arguments/user-names';
+
+export interface TokenOptions {
+  readonly hours?: string;
+  readonly once?: boolean;
+  /** For agents without root of this user, in a cluster of machines. */
+  readonly user?: string;
+  readonly untrusted?: boolean;
+}
+
+const DEFAULT_HOURS = 24; // as long as somebody goes from machine to machine
+const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((header) => ({
+  header,
+  align: 'left',
+}));
+
+export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
+  const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
+  if (!(hours > 0))
+    return reportRefusal(
+      legacyRefuse('bad-input', `--hours ${options.hours}: wanted a number above 0`).error,
+      terminal,
+    );
+  const untrusted = options.untrusted === true;
+  if (untrusted && options.user !== undefined)
+    return reportRefusal(
+      legacyRefuse('bad-input', 'a token is for hosts (--host) or for one user (--user)').error,
+      terminal,
+    );
+  const owner = ownerOf(options.user);
+  if (!owner.ok) return reportRefusal(owner.error, terminal);
+  const reply = await withAgent((agent) =>
+    agent.createToken({ hours, once: options.once === true, untrusted, ...owner.value }),
+  );
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  terminal.print(
+    `krgadm join ${isRootlessAgent() || options.user !== undefined ? '--user ' : ''}${reply.value.address} --token ${reply.value.token}\n`,
+  );
+  return 0;
+}
+
+function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }> {
+  if (user === undefined) return ok({ uid: 0, gid: 0 });
+  const found = parseUsers(user);
+  if (!found.ok) return found;
+  const [uid = 0, ...more] = found.value;
+  if (uid === 0 || more.length > 0)
+    return legacyRefuse('bad-input', `--user ${user}: wanted one user who is not root`);
+  const gid = groupOf(uid);
+  return gid === undefined
+    ? legacyRefuse('bad-input', `there is no user ${user} on this machine`)
+    : ok({ uid, gid });
+}
+
+/** Those that are good; nothing but the headings when there are none. */
+export async function listTokens(terminal: Terminal): Promise<number> {
+  const reply = await withAgent((agent) => agent.listTokens());
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const rows = reply.value.tokens.map(({ id, expiresMs, once, useCount, uid, untrusted }) => [
+    id,
+    formatTimestamp(expiresMs).slice(0, 19),
+    once ? `${useCount} of 1` : String(useCount),
+    uid === 0 ? (untrusted ? 'hosts' : 'nodes') : `tasks of user ${uid}`,
+  ]);
+  terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);
+  return 0;
+}
+
+export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
+  if (id === undefined)
+    return reportRefusal(
+      legacyRefuse('bad-input', 'which token is missing; krgadm token list shows those that are good').error,
+      terminal,
+    );
+  const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have
+  const reply = await withAgent((agent) => agent.revokeToken(tokenId));
+  return reply.ok ? 0 : reportRefusal(reply.error, terminal);
+}

@@ -1,0 +1,56 @@
+// krgadm nodes wake: switches machines on by their network cards, where these are set to listen ("Wake on LAN").
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { networkInterfaces } from 'node:os';
+import { parseNodeList } from '../../../proto/node-list';
+import { legacyRefuse } from '../../../proto/errors';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { withAgent } from '../connection';
+
+const BROADCAST_ADDRESS = '255.255.255.255';
+const PORT = 9; // nobody listens there: the card looks at the packet itself
+const MAC_REPETITIONS = 16;
+
+/** Exit status 1 when one of them cannot be switched on; the others are. */
+export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
+  if (nodes === undefined)
+    return reportRefusal(
+      legacyRefuse('bad-input', 'which node is missing, such as krgadm nodes wake node7').error,
+      terminal,
+    );
+  const reply = await withAgent((agent) => agent.nodes());
+  if (!reply.ok) return reportRefusal(reply.error, terminal);
+  const selected = parseNodeList(nodes, reply.value.nodes);
+  if (!selected.ok) return reportRefusal(selected.error, terminal);
+  let status = 0;
+  for (const { name, mac, state } of selected.value) {
+    if (state === 'online') terminal.print(`${name} is on\n`);
+    else if (mac === '') {
+      terminal.printError(`${name} cannot be switched on: it has never told which network card it has`);
+      status = 1;
+    } else {
+      await broadcast(magicPacket(mac));
+      terminal.print(`${name} is told to switch on, by its network card ${mac}\n`);
+    }
+  }
+  return status;
+}
+
+/** What a card waits for: six bytes of ones, and its own address sixteen times. */
+export function magicPacket(mac: string): Buffer {
+  const address = Buffer.from(mac.replaceAll(':', ''), 'hex');
+  return Buffer.concat([Buffer.alloc(address.length, 0xff), ...Array<Buffer>(MAC_REPETITIONS).fill(address)]);
+}
+
+// Into every network that this machine is in: a packet for everybody leaves by the interface of its sender's address.
+async function broadcast(packet: Buffer): Promise<void> {
+  const localAddresses = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+  for (const { address } of localAddresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
+    const socket = createSocket('udp4').on('error', () => undefined);
+    socket.bind({ address });
+    await once(socket, 'listening');
+    socket.setBroadcast(true);
+    await new Promise((resolve) => socket.send(packet, PORT, BROADCAST_ADDRESS, resolve));
+    socket.close();
+  }
+}

@@ -1,0 +1,176 @@
+// Draws what mosmon shows as lines: nodes from left to right with their figures as bars, or the screen the
+// user is at.
+import type { NodeStatus__Output as NodeStatus } from '../../../proto';
+import { drawBars, type Bar } from './bars';
+import { detailKeys, drawDetail } from './detail';
+import { eventLine, markersAt } from './events';
+import { measureNode, formatTick, scaleOf, standardLoad, TITLES } from './measurement';
+import { drawHelp } from './help';
+import { drawLabels } from './labels';
+import { AXIS_WIDTH, isDown, isOnline, layoutOf, type Layout } from './layout';
+import { truncateLine, line, withCorner, type Line } from './line';
+import type { Size, State } from './state';
+import { createNameResolver } from '../../format/name-resolver';
+import { readUsers } from '../standalone-features';
+import { hidesLoad } from '../../format/node-table';
+import { formatBytes, printable } from '../../format/printable';
+
+const MIN_ROWS = 8;
+const MIN_COLUMNS = 24;
+const ROWS_PER_TICK = 3;
+/** Fewer would leave half of a low picture empty, so far is one round number from the next. */
+const MIN_STEPS = 3;
+const KEYS = 'q quit  h help  l load  m memory  s speed  u use  t totals  d dead  Enter node';
+
+/** The lines of the picture: exactly `rows` of them, none longer than `columns`. `nowMs` is monotonic. */
+export function renderFrame(state: State, size: Size, nowMs: number): Line[] {
+  const lines = draw(state, size, nowMs).slice(0, size.rows);
+  while (lines.length < size.rows) lines.push([]);
+  return lines.map((item) => truncateLine(item, size.columns));
+}
+
+/** Which nodes the bars show, or would show behind what is in front of them. */
+export function drawnLayout(state: State, { columns }: Size): Layout {
+  return layoutOf(state.nodes, state.view, columns);
+}
+
+function draw(state: State, size: Size, nowMs: number): Line[] {
+  const { rows, columns } = size;
+  if (rows < MIN_ROWS || columns < MIN_COLUMNS) return [line(`mosmon needs ${MIN_COLUMNS}x${MIN_ROWS}`)];
+  if (state.view.help) return drawHelp(state.view, size);
+  if (state.detail !== undefined)
+    return [...drawDetail(state, state.detail, size), lastLine(state, detailKeys())];
+  const layout = drawnLayout(state, size);
+  const below = [...drawFooter(state, size), lastLine(state, line(KEYS, 'faint'))];
+  const availableRows = rows - 1 - below.length;
+  const picture =
+    layout.visible.length > 0
+      ? drawNodes(state, layout, availableRows, nowMs)
+      : blank(
+          availableRows,
+          state.nodes.length > 0 ? 'no node answers; press d to see which' : 'no node is known yet',
+        );
+  return [withCorner(title(state), corner(state, layout, nowMs), columns), ...picture, ...below];
+}
+
+function title({ view }: State): Line {
+  return line(
+    TITLES[view.metric] + (view.metric === 'load' && view.logarithmic ? ', logarithmic' : ''),
+    'title',
+  );
+}
+
+function corner(state: State, { ids, first, visible }: Layout, nowMs: number): Line {
+  if (state.agentError !== '')
+    return line(`figures ${Math.round((nowMs - state.lastUpdateMs) / 1000)} s old`, 'alert');
+  return ids.length > visible.length
+    ? line(`${first + 1}-${first + visible.length} of ${ids.length}`, 'title')
+    : [];
+}
+
+function drawNodes(state: State, layout: Layout, rows: number, nowMs: number): Line[] {
+  const { view } = state;
+  const labels = drawLabels(layout, view.selected);
+  // One line for the axis; the rest is for the bars.
+  const height = rows - labels.length - 1;
+  const bars: Bar[] = layout.visible.map((node) => ({
+    stateLabel: stateLabelOf(node),
+    measurement: measureNode(node, view.metric),
+  }));
+  const steps = Math.max(1, Math.min(MIN_STEPS, height - 1), Math.floor((height - 1) / ROWS_PER_TICK));
+  // Of all nodes: what is scrolled to must not be measured by another scale.
+  const scale = scaleOf(
+    state.nodes.filter(isOnline).map((node) => measureNode(node, view.metric)),
+    view,
+    steps,
+  );
+  const bottom = scale.bottom === undefined ? '' : formatTick(scale.bottom, view.metric);
+  const plot = {
+    metric: view.metric,
+    smooth: view.smooth,
+    scale,
+    height,
+    width: layout.width,
+    axisWidth: AXIS_WIDTH,
+  };
+  return [...drawBars(bars, plot), axis(layout, bottom, markersAt(state.events, nowMs)), ...labels];
+}
+
+function axis({ visible, width }: Layout, bottom: string, markers: ReadonlyMap<number, string>): Line {
+  const middle = Math.floor((width - 1) / 2);
+  return [
+    { text: `${bottom.padStart(AXIS_WIDTH - 2)} +`, tone: 'plain' },
+    ...visible.map(({ id }) => {
+      const marker = markers.get(id);
+      return {
+        text: '-'.repeat(middle) + (marker ?? '-') + '-'.repeat(width - middle - 1),
+        tone: marker === undefined ? ('plain' as const) : ('moved' as const),
+      };
+    }),
+  ];
+}
+
+// What is written in place of a bar: the state, unless it is the usual one. DOWN is openMosix's.
+function stateLabelOf(node: NodeStatus): string {
+  if (isOnline(node)) return hidesLoad(node) ? 'QUIET' : '';
+  return node.state === 'unreachable' ? 'DOWN' : printable(node.state.toUpperCase()) || '?';
+}
+
+function drawFooter(state: State, { rows }: Size): Line[] {
+  const { view, nodes } = state;
+  const selected = nodes.find((node) => node.id === view.selected && (view.dead || !isDown(node)));
+  const names = createNameResolver(nodes, readUsers);
+  const newest = state.events
+    .slice(-eventRows(rows))
+    .map((item) => eventLine(item, (id) => names.nodeName(id)));
+  return [
+    ...(selected === undefined ? [] : [line(summary(selected), 'cursor')]),
+    ...(view.totals ? [line(totals(nodes))] : []),
+    ...(eventRows(rows) === 0 ? [] : newest),
+  ];
+}
+
+function eventRows(rows: number): number {
+  if (rows < 10) return 0;
+  return rows < 16 ? 1 : rows < 30 ? 3 : 5;
+}
+
+/** A question, else what there is to say, else the keys. */
+function lastLine({ prompt, statusMessage, agentError }: State, keys: Line): Line {
+  if (prompt !== undefined)
+    return line(
+      printable(`move ${prompt.pid} (${prompt.comm}) to: ${prompt.text}_  node, b best, h home, Esc no`),
+      'title',
+    );
+  if (statusMessage !== '') return line(printable(statusMessage), 'title');
+  return agentError === ''
+    ? keys
+    : line(printable(`agent not reachable, trying again (${agentError})`), 'alert');
+}
+
+function blank(rows: number, message: string): Line[] {
+  return Array.from({ length: rows }, (_, row) => (row === Math.floor(rows / 2) ? line(`  ${message}`) : []));
+}
+
+function summary(node: NodeStatus): string {
+  if (isDown(node)) return printable(`${node.name} (${node.id}) is ${node.state}`);
+  const memory = `${formatBytes(Math.max(0, node.memTotalBytes - node.memFreeBytes))}/${formatBytes(node.memTotalBytes)}`;
+  const load = `load ${standardLoad(node).toFixed(2)}`;
+  return printable(
+    `${node.name} (${node.id}) ${node.state}, ${load}, ${node.cpus}x${node.speed.toFixed(2)}, memory ${memory}, guests ${node.guests}, away ${node.remoteCount}`,
+  );
+}
+
+function totals(nodes: readonly NodeStatus[]): string {
+  const online = nodes.filter(isOnline);
+  const sum = (of: (node: NodeStatus) => number): number => online.reduce((all, node) => all + of(node), 0);
+  const offlineCount = nodes.length - online.length;
+  const usedBytes = sum((node) => node.memTotalBytes - node.memFreeBytes);
+  return [
+    `Total: ${online.length} node${online.length === 1 ? '' : 's'}${offlineCount > 0 ? ` (${offlineCount} not online)` : ''}`,
+    `${sum((node) => node.cpus)} CPUs`,
+    `load ${sum((node) => node.load).toFixed(2)}`,
+    `memory ${formatBytes(usedBytes)}/${formatBytes(sum((node) => node.memTotalBytes))}`,
+    `${sum((node) => node.guests)} guests`,
+  ].join(', ');
+}

@@ -1,0 +1,157 @@
+// mosmon: the load of every node as bars, openMosix's picture of the cluster.
+import { performance } from 'node:perf_hooks';
+import type { Command } from 'commander';
+import { newCommand, parseArguments } from '../../in-agent/command-line';
+import { withAgent } from '../connection';
+import { renderFrame } from './frame';
+import { isDown } from './layout';
+import { textOf } from './line';
+import { choosePalette } from './palette';
+import { Screen } from './screen';
+import { Session } from './session';
+import { createState } from './state';
+import { INITIAL_VIEW, KEY_HELP, type LabelStyle, type Metric, type View } from './view';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+interface Options {
+  readonly once?: boolean;
+  readonly interval: string;
+  readonly load?: boolean;
+  readonly logarithmic?: boolean;
+  readonly memory?: boolean;
+  readonly raw?: boolean;
+  readonly speed?: boolean;
+  readonly utilization?: boolean;
+  readonly totals?: boolean;
+  readonly dead?: boolean;
+  readonly auto?: boolean;
+  readonly wide?: boolean;
+  readonly vertical?: boolean;
+  readonly tight?: boolean;
+}
+
+const PLAIN_ROWS = 24;
+const PLAIN_COLUMNS = 80;
+
+/**
+ * Shows the cluster until `q`, or once. Exit status 1 when the agent cannot be reached, 2 for bad arguments.
+ */
+export async function mosmon(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const command = describeOptions(
+    newCommand(
+      'mosmon',
+      'Watch load, memory, speed and use of all nodes, and moves as they happen.',
+      terminal,
+    ),
+  );
+  const done = parseArguments(command, argv, terminal);
+  if (done !== undefined) return done;
+  const options = command.opts<Options>();
+  const [start = '+0'] = command.args;
+  if (!/^\+\d{1,9}$/.test(start)) {
+    terminal.printError(
+      `${JSON.stringify(start)} is not a node to begin with; write + and its number, such as +5`,
+    );
+    return 2;
+  }
+  const intervalMs = Number(options.interval) * 1000;
+  if (!(intervalMs >= 100 && intervalMs <= 3_600_000)) {
+    terminal.printError(
+      `${JSON.stringify(options.interval)} is not an interval; write seconds from 0.1 to 3600`,
+    );
+    return 2;
+  }
+  // Nobody can watch a file or a pipe: it gets one picture, as other programs for screens do in batch mode.
+  const isScreen = terminal.columns !== undefined && !['', 'dumb'].includes(process.env['TERM'] ?? '');
+  return watch(
+    firstView(options),
+    { intervalMs, once: options.once === true || !isScreen, from: Number(start) },
+    terminal,
+  );
+}
+
+function describeOptions(command: Command): Command {
+  return command
+    .argument('[+node]', 'number of the first node to show, such as +5')
+    .option('--once', 'print one picture as plain text and exit; so it does where stdout is no terminal')
+    .option('-i, --interval <seconds>', 'least seconds between two pictures', '1')
+    .option('-l, --load', 'begin with the load (the default)')
+    .option('-L, --logarithmic', 'begin with the load on a logarithmic axis')
+    .option('-m, --memory', 'begin with the memory')
+    .option('-r, --raw', 'begin with the memory, caches counted as used')
+    .option('-s, --speed', 'begin with the speed')
+    .option('-u, --utilisation', 'begin with the utilisation of the processors')
+    .option('-t, --totals', 'begin with the line of totals')
+    .option('-d, --dead', 'begin with dead nodes shown')
+    .option('-a, --auto', 'label nodes by name or number, as it fits (the default)')
+    .option('-w, --wide', 'label nodes by number, side by side')
+    .option('-v, --vertical', 'label nodes by number, from top to bottom')
+    .option('-V, --tight', 'the same without room between the bars')
+    .addHelpText(
+      'after',
+      `\nKeys:\n${KEY_HELP.map(([key, meaning]) => `  ${key.padEnd(12)}${meaning}`).join('\n')}`,
+    );
+}
+
+interface WatchOptions {
+  readonly intervalMs: number;
+  readonly once: boolean;
+  /** Id of the first node to show. */
+  readonly from: number;
+}
+
+async function watch(
+  initialView: View,
+  { intervalMs, once, from }: WatchOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return withAgent(async (agent) => {
+    const reply = await agent.nodes();
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    const { nodes } = reply.value;
+    const first = nodes.filter((node) => node.id < from && (initialView.dead || !isDown(node))).length;
+    const state = createState({ ...initialView, first }, nodes, performance.now());
+    if (!once)
+      return new Session(
+        agent,
+        new Screen(process.stdout, process.stdin, choosePalette(process.env)),
+        state,
+        intervalMs,
+      ).run();
+    const { rows = PLAIN_ROWS, columns = PLAIN_COLUMNS } = terminal;
+    const lines = renderFrame(
+      { ...state, view: { ...state.view, smooth: false } },
+      { rows, columns },
+      performance.now(),
+    );
+    terminal.print(`${lines.map(textOf).join('\n')}\n`);
+    return 0;
+  });
+}
+
+function firstView(options: Options): View {
+  const { LC_ALL, LC_CTYPE, LANG } = process.env;
+  return {
+    ...INITIAL_VIEW,
+    metric: firstMetric(options),
+    logarithmic: options.logarithmic === true,
+    labels: firstLabels(options),
+    totals: options.totals === true,
+    dead: options.dead === true,
+    // The first one that is set decides, as in setlocale(3).
+    smooth: /utf-?8/i.test(LC_ALL || LC_CTYPE || LANG || ''),
+  };
+}
+
+function firstMetric(options: Options): Metric {
+  if (options.memory === true) return 'memory';
+  if (options.raw === true) return 'raw';
+  if (options.utilization === true) return 'utilisation';
+  return options.speed === true ? 'speed' : 'load';
+}
+
+function firstLabels(options: Options): LabelStyle {
+  if (options.tight === true) return 'tight';
+  if (options.vertical === true) return 'vertical';
+  return options.wide === true ? 'wide' : 'auto';
+}

@@ -1,0 +1,66 @@
+// restart: starts a program again that checkpoint has saved. Says what its process shall become: krg-restart,
+// whose child the program is.
+import { join, resolve } from 'node:path';
+import type { RestartRequest } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { listCheckpoints, parseVersion } from './checkpoint';
+import { newCommand, parseArguments } from '../../in-agent/command-line';
+import { withAgent } from '../connection';
+import { parsePid } from '../../in-agent/arguments/pid-list';
+import { execCommand, printfCommand } from '../shell-plan';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+
+const PROGRAM = join(__dirname, '../../../../native/build/krg-restart');
+
+/**
+ * Prints what the shell shall do. Exit status 0; 1 when the program cannot be started again, 2 for bad
+ * arguments.
+ */
+export async function restart(argv: readonly string[], terminal: Terminal): Promise<number> {
+  // who prints speaks to a shell
+  const quotingTerminal: Terminal = {
+    ...terminal,
+    print: (text) => terminal.print(`${printfCommand(text)}\n`),
+  };
+  const command = newCommand(
+    'restart',
+    'Start a saved program again: it has its old PIDs, and the streams and the terminal of this command.',
+    quotingTerminal,
+  )
+    .argument('[program]', 'the PID it had, or the directory it was saved in')
+    .argument('[version]', 'which of its checkpoints; default the last')
+    .option('-d, --dir <directory>', 'where it was saved, as for checkpoint')
+    .option('-l, --list', 'show what was saved');
+  const done = parseArguments(command, argv, quotingTerminal);
+  if (done !== undefined) return done;
+  const { dir, list } = command.opts<{ dir?: string; list?: boolean }>();
+  if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), quotingTerminal);
+  const request = requestFor(command.args, dir);
+  if (!request.ok) return reportRefusal(request.error, terminal);
+  return withAgent(async (agent) => {
+    const reply = await agent.restart(request.value);
+    if (!reply.ok) return reportRefusal(reply.error, terminal);
+    terminal.print(execCommand([PROGRAM, ...reply.value.arguments]));
+    return 0;
+  });
+}
+
+/** What the words of a command line ask for. */
+export function requestFor(
+  [program = '', version = '0']: readonly string[],
+  dir: string | undefined,
+): Result<RestartRequest> {
+  if (program === '')
+    return legacyRefuse(
+      'bad-input',
+      'no program was named; write its PID, the directory it was saved in, or --list',
+    );
+  const parsedVersion = parseVersion(version);
+  if (!parsedVersion.ok) return parsedVersion;
+  if (program.includes('/') || program.startsWith('.'))
+    return ok({ pid: 0, version: parsedVersion.value, directory: resolve(program) });
+  const pid = parsePid(program);
+  return pid.ok
+    ? ok({ pid: pid.value, version: parsedVersion.value, directory: dir === undefined ? '' : resolve(dir) })
+    : pid;
+}

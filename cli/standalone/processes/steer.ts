@@ -1,0 +1,46 @@
+// Does for top and htop under krgtop (native/preload/steer.c) what their keys ask: reads one question a line,
+// answers each with an errno.
+import { constants } from 'node:os';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
+import { requestControl, succeeded, type ControlAction } from '../../in-agent/process-control';
+import type { LocalAgent } from '../../in-agent/agent-client';
+import { withAgent } from '../connection';
+import type { Terminal } from '../../in-agent/command';
+
+const { EHOSTUNREACH, EINVAL } = constants.errno;
+const REQUEST_PATTERN = /^(?<act>kill|renice) (?<pid>\d{1,10}) (?<value>-?\d{1,3})$/;
+
+/** What `kill PID SIGNAL` or `renice PID PRIORITY` asks for; undefined for anything else. */
+export function parseRequest(line: string): ControlAction | undefined {
+  const { act, pid, value } = REQUEST_PATTERN.exec(line)?.groups ?? {};
+  if (act === undefined) return undefined;
+  return {
+    action: act as ControlAction['action'],
+    value: Number(value),
+    targets: [{ kind: 'process', id: Number(pid) }],
+  };
+}
+
+/** Answers until there are no more questions. */
+export function steer(requests: Readable, terminal: Terminal): Promise<number> {
+  return withAgent(async (agent) => {
+    for await (const line of createInterface({ input: requests }))
+      terminal.print(`${await handleRequest(agent, line, terminal)}\n`);
+    return 0;
+  });
+}
+
+/**
+ * The errno that the system call would have given, 0 when it is done. What could not be asked of a node is
+ * EHOSTUNREACH.
+ */
+async function handleRequest(agent: LocalAgent, line: string, terminal: Terminal): Promise<number> {
+  const request = parseRequest(line);
+  if (request === undefined) return EINVAL;
+  const results = await requestControl(agent, request, terminal);
+  const [result] = typeof results === 'number' ? [] : results;
+  if (result === undefined) return EHOSTUNREACH;
+  if (succeeded(result)) return 0;
+  return result.errno === 0 ? EHOSTUNREACH : result.errno;
+}

@@ -1,0 +1,64 @@
+// BProc's bpsh and bpstat in krg's terms. Pure. It refuses BProc's master, -1, which krg has none of.
+import type { NodeStatus__Output } from '../../../proto';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+
+/** Arguments of krgsh for `bpsh [-nspdaAL] NODES COMMAND...`. */
+export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
+  const first = argv.findIndex((arg) => !/^-[a-zA-Z]+$/.test(arg));
+  const letters = argv.slice(0, first < 0 ? argv.length : first).flatMap((arg) => [...arg.slice(1)]);
+  const args = first < 0 ? [] : argv.slice(first);
+  const unsupported = letters.find((letter) => !'aApsnNLd'.includes(letter));
+  if (unsupported !== undefined)
+    return legacyRefuse(
+      'bad-input',
+      `-${unsupported}: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing`,
+    );
+  if (args[0]?.startsWith('-') === true)
+    return legacyRefuse(
+      'bad-input',
+      `${args[0]}: krg has no master node; name nodes such as 1,3-5, or -a for all`,
+    );
+  const isAll = letters.some((letter) => letter === 'a' || letter === 'A');
+  if (args.length < (isAll ? 1 : 2))
+    return legacyRefuse('bad-input', 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...');
+  return ok([
+    ...letters.filter((letter) => letter === 'p' || letter === 's').map((letter) => `-${letter}`),
+    ...(isAll ? ['-a'] : []),
+    ...args,
+  ]);
+}
+
+/** The table of bpstat: nodes of one state together, as it showed them. */
+export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'state'>[]): string {
+  const stateNames: Readonly<Record<string, string>> = {
+    online: 'up',
+    suspect: 'up',
+    left: 'down',
+    dead: 'down',
+    unreachable: 'down',
+  };
+  const byState = new Map<string, number[]>();
+  for (const { id, state } of nodes) {
+    const stateName = stateNames[state] ?? state;
+    byState.set(stateName, [...(byState.get(stateName) ?? []), id]);
+  }
+  const row = (...cells: readonly string[]): string =>
+    cells
+      .map((cell, index) => cell.padEnd([31, 11, 11, 11][index] ?? 0))
+      .join('')
+      .trimEnd();
+  const rows = [...byState].map(([stateName, ids]) =>
+    row(ranges(ids), stateName, '---x--x--x', 'root', 'root'),
+  );
+  return [row('Node(s)', 'Status', 'Mode', 'User', 'Group'), ...rows].map((line) => `${line}\n`).join('');
+}
+
+function ranges(ids: readonly number[]): string {
+  const parts: [number, number][] = [];
+  for (const id of [...ids].sort((left, right) => left - right)) {
+    const last = parts.at(-1);
+    if (last !== undefined && last[1] === id - 1) last[1] = id;
+    else parts.push([id, id]);
+  }
+  return parts.map(([low, high]) => (low === high ? String(low) : `${low}-${high}`)).join(',');
+}

@@ -1,0 +1,227 @@
+// Reads a krgsh command line: its own form, that of rsh and ssh, and the fan-out of bpsh. Pure; the nodes are
+// passed in.
+import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
+
+/** A node as people may name it: by id, name or address. */
+export interface AddressedNode extends NamedNode {
+  /** Without port. */
+  readonly address: string;
+}
+
+/** The node of the caller, or the one where a command runs. */
+type ResourceSource = 'home' | 'node';
+
+/** Whose files a command sees, and whose network it has. */
+export interface ResourceSources {
+  readonly files: ResourceSource;
+  readonly network: ResourceSource;
+}
+
+export type KrgshRequest =
+  | { readonly form: 'help' | 'version' }
+  /**
+   * A command, or a shell where it is empty, on one node or wherever there is room. `isRemote`: the words are
+   * joined and a shell reads them, as rsh has it.
+   */
+  | (ResourceSources & {
+      readonly form: 'one';
+      readonly node: AddressedNode | undefined;
+      readonly isRemote: boolean;
+      readonly command: readonly string[];
+    })
+  | (ResourceSources & {
+      readonly form: 'many';
+      readonly nodes: readonly AddressedNode[] | 'all';
+      readonly isPrefixed: boolean;
+      readonly isSequential: boolean;
+      readonly command: readonly string[];
+    });
+
+/**
+ * Of ssh and rsh: taken, and without a meaning between nodes that trust each other. With a value: the next
+ * word.
+ */
+const IGNORED = /^-[xXqtTvfKCYaAGgkMNyV4612]+$/;
+const IGNORED_WITH_VALUE = /^-[lpoiFceEbBDIJLmOQRSwW]$/;
+
+interface ParsedOptions {
+  node?: string;
+  files?: ResourceSource;
+  network?: ResourceSource;
+  isAll: boolean;
+  isPrefixed: boolean;
+  isSequential: boolean;
+}
+
+/** What is asked for, or what is wrong with it. */
+export function parseKrgsh(argv: readonly string[], nodes: readonly AddressedNode[]): Result<KrgshRequest> {
+  if (/^(-h|--help)$/.test(argv[0] ?? '')) return ok({ form: 'help' });
+  if (argv[0] === '--version') return ok({ form: 'version' });
+  const args = [...argv];
+  const parsed: ParsedOptions = { isAll: false, isPrefixed: false, isSequential: false };
+  const refusal = takeOptions(args, parsed, nodes);
+  if (refusal !== undefined) return refusal;
+  if (parsed.isAll) return multiNodeRequest('all', parsed, args);
+  if (parsed.node !== undefined) return nodeRequest(parsed.node, parsed, args, nodes, false);
+  const [first = ''] = args;
+  if (!isNodes(first, nodes)) return anyNodeRequest(parsed, args);
+  args.shift();
+  parsed.node = first;
+  const after = takeOptions(args, parsed, nodes);
+  return after ?? nodeRequest(first, parsed, args, nodes, true);
+}
+
+function anyNodeRequest(
+  { isPrefixed, isSequential, files, network }: ParsedOptions,
+  command: readonly string[],
+): Result<KrgshRequest> {
+  if (isPrefixed || isSequential)
+    return legacyRefuse('bad-input', '-p and -s are about several nodes; name them, or -a for all');
+  if (files === 'node' || network === 'node')
+    return legacyRefuse(
+      'bad-input',
+      `--${files === 'node' ? 'files' : 'network'} node is about a node; name one`,
+    );
+  return ok({ form: 'one', node: undefined, isRemote: false, files: 'home', network: 'home', command });
+}
+
+// As with ssh: whatever files it sees, what is started on a node is heard there.
+function resolveSources({ files = 'node', network = 'node' }: ParsedOptions): Result<ResourceSources> {
+  return files === 'node' && network === 'home'
+    ? legacyRefuse(
+        'bad-input',
+        '--network home wants --files home: what sees the files of a node has its network',
+      )
+    : ok({ files, network });
+}
+
+// Options before the node, and after it as rsh takes them.
+function takeOptions(
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
+  while (args[0]?.startsWith('-') === true && args[0] !== '-') {
+    const arg = args.shift() ?? '';
+    if (arg === '--') return undefined;
+    const refused = takeOption(arg, args, parsed, nodes);
+    if (refused !== undefined) return refused;
+  }
+  return undefined;
+}
+
+function takeOption(
+  arg: string,
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
+  switch (arg) {
+    case '-a':
+      parsed.isAll = true;
+      break;
+    case '-s':
+      parsed.isSequential = true;
+      break;
+    case '-p':
+      takePrefix(args, parsed, nodes);
+      break;
+    case '-n':
+      return takeNode(args, parsed, nodes);
+    case '--files':
+      return takeSource(args, parsed, 'files');
+    case '--network':
+      return takeSource(args, parsed, 'network');
+    default:
+      return skipSshOption(arg, args);
+  }
+  return undefined;
+}
+
+function takeSource(
+  args: string[],
+  parsed: ParsedOptions,
+  resource: keyof ResourceSources,
+): Refused | undefined {
+  const source = args.shift();
+  if (source !== 'home' && source !== 'node')
+    return legacyRefuse('bad-input', `--${resource} wants home or node: whose ${resource} the command has`);
+  parsed[resource] = source;
+  return undefined;
+}
+
+// ssh's -n has no value, and is followed by the node all the same.
+function takeNode(
+  args: string[],
+  parsed: ParsedOptions,
+  nodes: readonly AddressedNode[],
+): Refused | undefined {
+  const [next] = args;
+  if (parsed.node !== undefined || next === undefined || next.startsWith('-')) return undefined;
+  if (!isNodes(next, nodes))
+    return legacyRefuse('bad-input', `-n ${next}: there is no such node; krgadm nodes lists them`);
+  parsed.node = args.shift() ?? '';
+  return undefined;
+}
+
+function skipSshOption(arg: string, args: string[]): Refused | undefined {
+  if (IGNORED_WITH_VALUE.test(arg)) args.shift();
+  else if (!IGNORED.test(arg) && !/^-[lpo]./.test(arg))
+    return legacyRefuse('bad-input', `${arg} is no option of krgsh; see krgsh --help`);
+  return undefined;
+}
+
+// ssh's -p names a port, behind which a node comes; ours has no value.
+function takePrefix(args: string[], parsed: ParsedOptions, nodes: readonly AddressedNode[]): void {
+  const [first = '', second = ''] = args;
+  if (/^\d+$/.test(first) && (isNodes(second, nodes) || !isNodes(first, nodes))) args.shift();
+  else parsed.isPrefixed = true;
+}
+
+function isNodes(arg: string, nodes: readonly AddressedNode[]): boolean {
+  return arg !== '' && findNodes(arg, nodes).ok;
+}
+
+function findNodes(arg: string, nodes: readonly AddressedNode[]): Result<readonly AddressedNode[]> {
+  const plain = arg.replace(/^[^@]+@/, ''); // user@node
+  const byAddress = nodes.find(({ address }) => address === plain);
+  if (byAddress !== undefined) return ok([byAddress]);
+  const single = parseNode(plain, nodes);
+  return single.ok ? ok([single.value]) : parseNodeList(plain, nodes);
+}
+
+function nodeRequest(
+  text: string,
+  parsed: ParsedOptions,
+  command: readonly string[],
+  nodes: readonly AddressedNode[],
+  isRemote: boolean,
+): Result<KrgshRequest> {
+  const found = findNodes(text, nodes);
+  if (!found.ok) return found;
+  const [node] = found.value;
+  if (found.value.length > 1 || parsed.isPrefixed || parsed.isSequential)
+    return multiNodeRequest(found.value, parsed, command);
+  const sources = resolveSources(parsed);
+  return sources.ok
+    ? ok({ form: 'one', node, isRemote: isRemote || command.length === 1, ...sources.value, command })
+    : sources;
+}
+
+function multiNodeRequest(
+  nodes: readonly AddressedNode[] | 'all',
+  parsed: ParsedOptions,
+  command: readonly string[],
+): Result<KrgshRequest> {
+  const { isPrefixed, isSequential } = parsed;
+  if (command.length === 0)
+    return legacyRefuse(
+      'bad-input',
+      'a command is missing: on several nodes at once krgsh runs commands, not shells',
+    );
+  const sources = resolveSources(parsed);
+  return sources.ok
+    ? ok({ form: 'many', nodes, isPrefixed, isSequential, ...sources.value, command })
+    : sources;
+}

@@ -1,0 +1,138 @@
+// krgsh: a shell whose children may move, a remote shell for programs that want rsh, and commands on several
+// nodes at once. Says what its process shall become (shell-plan.ts).
+import { readFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { withAgent } from '../connection';
+import { parseKrgsh, type AddressedNode, type KrgshRequest } from './krgsh-arguments';
+import { isRootlessNode } from '../../format/node-table';
+import { execCommand, krgCommand, printfCommand, quote } from '../shell-plan';
+import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { toolVersion } from '../version';
+
+const USAGE = `Usage: krgsh [-n NODE] [COMMAND [ARGUMENT]...]
+  or:  krgsh NODE [COMMAND...]          as rsh and ssh take it
+  or:  krgsh {-a | NODES} [-p] [-s] COMMAND...
+  -n NODE        there, by id, name or address; else where there is room
+  -a             on all nodes that are up; or on those listed, such as 1,3-5
+  -p             with several nodes: each line after the name of its node
+  -s             with several nodes: the output of one after that of another
+  --files home   see the files of this node there; else those of the node
+  --network home with --files home: have the network of this node, too
+  -h, --help     print this help and exit
+  --version      print the version and exit
+Without a command it is a login shell, and all that it starts may move. Other
+options of rsh and ssh are accepted and have no meaning.
+`;
+
+// As ssh begins: launchers leave their listening sockets open, with which nothing can go elsewhere.
+const CLOSE_FDS_AND_EXEC =
+  'for fd in /proc/$$/fd/*; do fd=${fd##*/}; [ "$fd" -le 2 ] || eval "exec $fd>&-"; done; exec "$@"';
+
+// A remote command of this node is its parent's only child, as that of sshd is: only then has it the same parent
+// wherever it moves, and GNU parallel's wrapper ends when that changes.
+const PARENT = join(__dirname, '../../../../native/build/krg-parent');
+
+/** Prints what the shell shall do. Exit status 0; 1 when the agent cannot be asked, 2 for bad arguments. */
+export async function krgsh(argv: readonly string[], terminal: Terminal): Promise<number> {
+  return withAgent(async (agent) => {
+    // Help must not need an agent.
+    const needsAgent = !/^(-h|--help|--version)$/.test(argv[0] ?? '');
+    const reply = needsAgent ? await agent.nodes() : undefined;
+    if (reply !== undefined && !reply.ok) {
+      const refused = reportRefusal(reply.error, terminal);
+      if (argv.length > 0) return refused;
+      terminal.print(execCommand([loginShell(), '-l'])); // who logs in with it must not be locked out
+      return 0;
+    }
+    const nodes = (reply?.value.nodes ?? []).map((node) => ({
+      id: node.id,
+      name: node.name,
+      address: node.address.replace(/:\d+$/, ''),
+      runsCommands: node.state === 'online' && !isRootlessNode(node),
+    }));
+    const request = parseKrgsh(argv, nodes);
+    if (!request.ok) return reportRefusal(request.error, terminal);
+    const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+    const localNode = reply?.value.nodes.find((node) => node.bootId === bootId);
+    terminal.print(planFor(request.value, nodes, localNode?.id));
+    return 0;
+  });
+}
+
+function planFor(
+  request: KrgshRequest,
+  nodes: readonly (AddressedNode & { readonly runsCommands: boolean })[],
+  localNodeId: number | undefined,
+): string {
+  switch (request.form) {
+    case 'help':
+      return printfCommand(USAGE);
+    case 'version':
+      return printfCommand(`krgsh ${toolVersion()}\n`);
+    case 'many': {
+      const targets =
+        request.nodes === 'all' ? nodes.filter(({ runsCommands }) => runsCommands) : request.nodes;
+      const flags = [
+        ...(request.isPrefixed ? ['--prefix'] : []),
+        ...(request.isSequential ? ['--sequential'] : []),
+      ];
+      return execCommand([
+        process.execPath,
+        `${__dirname}/fan-out-main.js`,
+        ...flags,
+        request.files,
+        request.network,
+        targets.map(({ name }) => name).join(','),
+        ...request.command,
+      ]);
+    }
+    case 'one':
+      return planSingleNode(request, localNodeId);
+  }
+}
+
+function loginShell(): string {
+  return userInfo().shell ?? '/bin/sh';
+}
+
+function planSingleNode(
+  { node, isRemote, files, network, command }: Extract<KrgshRequest, { form: 'one' }>,
+  localNodeId: number | undefined,
+): string {
+  const { homedir, username } = userInfo();
+  const login = loginShell();
+  const placementArgs =
+    node === undefined ? [] : ['--node', String(node.id), '--files', files, '--network', network];
+  const run = [krgCommand('krgrun'), ...placementArgs, '--'];
+  if (command.length > 0 && !isRemote) return execCommand([...run, ...command]);
+  const parent = node !== undefined && node.id === localNodeId ? [PARENT] : [];
+  if (command.length > 0)
+    return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...parent, ...run, login, '-c', command.join(' ')])}`;
+  // The shell itself stays where its terminal is, unless it was sent somewhere: what it starts is what may
+  // move.
+  if (node === undefined)
+    return `${quote(krgCommand('krgcapset'))} -k $$ -d +CAN_MIGRATE || exit; ${execCommand([login, '-l'])}`;
+  return execCommand([...run, login, '-l']);
+}
+
+// As rshd sets it, but with the caller's PATH: the nodes have the same programs.
+function remoteEnvironment(shell: string, home: string, user: string): readonly string[] {
+  const {
+    PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
+    TERM,
+    KRG_SOCKET,
+  } = process.env;
+  const inherited = Object.entries({ TERM, KRG_SOCKET }).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${value}`],
+  );
+  return [
+    '-i',
+    `HOME=${home}`,
+    `SHELL=${shell}`,
+    `USER=${user}`,
+    `LOGNAME=${user}`,
+    `PATH=${PATH}`,
+    ...inherited,
+  ];
+}

@@ -1,0 +1,143 @@
+// openMosix's mosrun, as arguments of krgrun. Pure: nodes and chance are passed in.
+import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
+
+export interface NodeWithState extends NamedNode {
+  readonly isUp: boolean;
+}
+
+/** What openMosix was advised about a program, which krg measures: accepted, without effect. */
+const ADVICE = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
+const ADVICE_WITH_VALUE = new Set(['-t', '-d']);
+const UNSUPPORTED_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ['-k', '-k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)'],
+  ['-e', '-e: krg needs no exception for system calls; all of them work'],
+  ['-E', '-E: krg has no batch jobs; leave it out'],
+  ['-r', '-r: use -N or the name of a node'],
+  ['-R', '-R: krg cannot resume from a file'],
+  ['-z', '-z: krg starts a command under its own name only'],
+  ['-m', '-m: krg sees for itself how much memory a program uses; leave it out'],
+  ['-G', '-G: there is one cluster only; leave it out'],
+  ['-S', '-S: krg has no queue; xargs -P starts so many at once'],
+  ['-P', '-P: krg has no queue; leave it out'],
+  ['-J', '-J: krg has no job numbers; use PIDs'],
+]);
+
+interface MosrunOptions {
+  home: boolean;
+  best: boolean;
+  nodes: readonly NodeWithState[];
+  force: boolean;
+  lock: boolean | undefined;
+}
+
+/**
+ * Arguments of krgrun for a mosrun command line; of several nodes one that is up is taken by chance. `rng`
+ * gives 0..1.
+ */
+export function mosrunArguments(
+  argv: readonly string[],
+  nodes: readonly NodeWithState[],
+  rng: () => number,
+): Result<readonly string[]> {
+  const args = [...argv];
+  const options: MosrunOptions = { home: false, best: false, nodes: [], force: false, lock: undefined };
+  while (args[0]?.startsWith('-') === true) {
+    const arg = args.shift() ?? '';
+    if (arg === '--') break;
+    const refused = takeOption(arg, args, options, nodes);
+    if (refused !== undefined) return refused;
+  }
+  if (args.length === 0)
+    return legacyRefuse(
+      'bad-input',
+      'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...',
+    );
+  const placement = placementArguments(options, rng);
+  if (!placement.ok) return placement;
+  // As openMosix had it: who says where does not want it elsewhere.
+  const isLocked = options.lock ?? (options.home || options.nodes.length > 0);
+  return ok([...placement.value, ...(isLocked ? ['--lock'] : []), '--', ...args]);
+}
+
+function takeOption(
+  arg: string,
+  args: string[],
+  options: MosrunOptions,
+  nodes: readonly NodeWithState[],
+): Refused | undefined {
+  const flags: Readonly<Record<string, Partial<MosrunOptions>>> = {
+    '-h': { home: true },
+    '-b': { best: true },
+    '-F': { force: true },
+    '-l': { lock: false },
+    '-L': { lock: true },
+  };
+  if (flags[arg] !== undefined) Object.assign(options, flags[arg]);
+  else if (/^-(j|\d)/.test(arg))
+    return takeNodes(
+      arg.startsWith('-j') ? arg.slice(2) || (args.shift() ?? '') : arg.slice(1),
+      options,
+      nodes,
+    );
+  else if (ADVICE_WITH_VALUE.has(arg)) args.shift();
+  else if (!ADVICE.has(arg))
+    return legacyRefuse(
+      'bad-input',
+      UNSUPPORTED_OPTIONS.get(arg.slice(0, 2)) ??
+        `${arg} is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L`,
+    );
+  return undefined;
+}
+
+function takeNodes(
+  text: string,
+  options: MosrunOptions,
+  nodes: readonly NodeWithState[],
+): Refused | undefined {
+  const found = parseNodeList(text, nodes);
+  if (!found.ok) return found;
+  options.nodes = found.value;
+  return undefined;
+}
+
+function placementArguments(
+  { home, best, nodes, force }: MosrunOptions,
+  rng: () => number,
+): Result<readonly string[]> {
+  if ([home, best, nodes.length > 0].filter(Boolean).length > 1)
+    return legacyRefuse('bad-input', '-h, -b and a node exclude each other: wanted one place to begin');
+  if (home) return ok(['--home']);
+  if (best) return ok(['--best']);
+  if (nodes.length === 0) return ok([]);
+  const up = nodes.filter(({ isUp }) => isUp);
+  const chosen = up[Math.min(up.length - 1, Math.floor(rng() * up.length))];
+  if (chosen !== undefined) return ok(['--node', String(chosen.id)]);
+  return force
+    ? ok(['--best'])
+    : legacyRefuse(
+        'unreachable',
+        `${nodes.map(({ name }) => name).join(', ')}: not up; -F would start it anywhere`,
+      );
+}
+
+/** Arguments of krgrun for `runon NODE COMMAND...`. */
+export function runonArguments(
+  [node = '', ...command]: readonly string[],
+  nodes: readonly NodeWithState[],
+): Result<readonly string[]> {
+  const found = parseNode(node, nodes);
+  if (!found.ok) return found;
+  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing: runon NODE COMMAND...');
+  return ok(['--node', String(found.value.id), '--files', 'node', '--lock', '--', ...command]);
+}
+
+/**
+ * Arguments of krgrun for `nomig COMMAND...` and `runhome COMMAND...`, which are the same where a program
+ * begins at home.
+ */
+export function homeArguments(command: readonly string[]): Result<readonly string[]> {
+  if (command[0] === '-z') return legacyRefuse('bad-input', UNSUPPORTED_OPTIONS.get('-z') ?? '');
+  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing');
+  return ok(['--home', '--lock', '--', ...command]);
+}

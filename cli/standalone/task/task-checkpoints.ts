@@ -1,0 +1,109 @@
+// The checkpoint of a task that krgrun keeps on disk, in a directory that is its user's alone, beside the key
+// that seals it.
+import { randomBytes } from 'node:crypto';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+
+const KEY_BYTES = 32;
+
+export class TaskCheckpoints {
+  private constructor(
+    private readonly directory: string,
+    private readonly path: string,
+    readonly key: Buffer,
+  ) {}
+
+  /**
+   * Makes the directory where there is none. `isRestart`: the task goes on from what is there; else there may
+   * be nothing that it would write over.
+   */
+  static open(directory: string, file: string, isRestart: boolean): Result<TaskCheckpoints> {
+    const path = join(directory, `${file}.checkpoint`);
+    try {
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      if (!isPrivate(directory, 0o022))
+        return legacyRefuse('not-permitted', `${directory} has to be yours, and nobody else may write there`);
+      if (!isRestart && existsSync(path))
+        return legacyRefuse(
+          'bad-input',
+          `there is a checkpoint already: go on from it with --restart, or remove ${path}`,
+        );
+      const key = loadOrCreateKey(directory);
+      return key.ok ? ok(new TaskCheckpoints(directory, path, key.value)) : key;
+    } catch (error) {
+      return legacyRefuse(
+        'failed',
+        `no checkpoints can be kept in ${directory}: ${(error as Error).message}`,
+      );
+    }
+  }
+
+  /** Undefined: there is none. */
+  read(): Buffer | undefined {
+    return existsSync(this.path) ? readFileSync(this.path) : undefined;
+  }
+
+  /**
+   * Puts a new one in the place of the last, whole or not at all, also when power is lost. Throws when the
+   * disk does not take it.
+   */
+  save(parts: readonly Buffer[]): void {
+    write(`${this.path}.new`, parts);
+    renameSync(`${this.path}.new`, this.path);
+    sync(this.directory);
+  }
+
+  /** There is nothing more to go on from. */
+  remove(): void {
+    rmSync(this.path, { force: true });
+  }
+}
+
+function loadOrCreateKey(directory: string): Result<Buffer> {
+  const path = join(directory, 'key');
+  if (!existsSync(path)) {
+    write(`${path}.new`, [randomBytes(KEY_BYTES)]);
+    renameSync(`${path}.new`, path);
+  }
+  const key = readFileSync(path);
+  if (key.length !== KEY_BYTES || !isPrivate(path, 0o077))
+    return legacyRefuse(
+      'not-permitted',
+      `${path} has to have ${KEY_BYTES} bytes, and nobody but you may read it`,
+    );
+  return ok(key);
+}
+
+/** Whether it is ours, and others lack these rights to it. */
+function isPrivate(path: string, forbiddenModeBits: number): boolean {
+  const { uid, mode } = statSync(path);
+  return uid === process.geteuid?.() && (mode & forbiddenModeBits) === 0;
+}
+
+function write(path: string, parts: readonly Buffer[]): void {
+  const file = openSync(path, 'w', 0o600);
+  try {
+    for (const part of parts) for (let at = 0; at < part.length;) at += writeSync(file, part, at);
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}
+
+function sync(directory: string): void {
+  const file = openSync(directory, 'r');
+  fsyncSync(file);
+  closeSync(file);
+}

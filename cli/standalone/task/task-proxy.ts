@@ -1,0 +1,76 @@
+// What krgrun does while its task runs, here or elsewhere: passes on output and signals, shows how far it is,
+// and ends as it ends.
+import { status, type ServiceError } from '@grpc/grpc-js';
+import type { TaskChunk__Output } from '../../../proto';
+import { decodeRefusal, exitCodeOf, formatRefusal } from '../../../proto/errors';
+import { ProgressBar } from './progress-bar';
+import type { TaskStream } from './task-client';
+import type { Terminal } from '../../in-agent/command';
+
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+const BROKEN_PIPE = 141; // what a shell sees of a program that SIGPIPE has ended
+
+/** Resolves with the exit status when the task has ended. */
+export function proxyTask(stream: TaskStream, name: string, terminal: Terminal): Promise<number> {
+  const bar = new ProgressBar(name, process.stderr);
+  return new Promise((resolve) => {
+    let hasEnded = false;
+    const end = (status: number, message = ''): void => {
+      if (hasEnded) return;
+      hasEnded = true;
+      bar.clear();
+      if (message !== '') terminal.printError(message);
+      stream.end();
+      for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal);
+      resolve(status);
+    };
+    forwardSignals(stream);
+    for (const target of [process.stdout, process.stderr])
+      target.removeAllListeners('error').on('error', () => {
+        stream.cancel();
+        process.exit(BROKEN_PIPE);
+      });
+    stream.on('data', (chunk: TaskChunk__Output) => {
+      if (chunk.kind === 'output' || chunk.kind === 'log') write(stream, bar, chunk);
+      else if (chunk.kind === 'progress') bar.show(chunk.value);
+      else if (chunk.kind === 'done') end(0);
+      else if (chunk.kind === 'refused') {
+        const received = decodeRefusal({
+          kind: chunk.refusalKind,
+          code: chunk.refusalCode,
+          message: chunk.text,
+        });
+        end(exitCodeOf(received), formatRefusal(received));
+      } else if (chunk.kind === 'failed') end(chunk.value === 0 ? 1 : chunk.value, chunk.text);
+      else if (chunk.kind === 'ended') {
+        end(1);
+        process.kill(process.pid, chunk.signal); // nobody listens any more, so that it ends this process too
+      }
+    });
+    stream.on('error', (error: ServiceError) => end(1, describeError(error)));
+    stream.on('end', () => end(1, 'the agent of this node has ended, and the task with it'));
+  });
+}
+
+// The same signal a second time does not wait for the task.
+function forwardSignals(stream: TaskStream): void {
+  for (const signal of FORWARDED_SIGNALS) {
+    process.once(signal, () => stream.write({ kind: 'end', signal }));
+  }
+}
+
+// Who does not read makes the task wait.
+function write(stream: TaskStream, bar: ProgressBar, { kind, data }: TaskChunk__Output): void {
+  const target = kind === 'output' ? process.stdout : process.stderr;
+  bar.clear();
+  if (target.write(data)) return bar.redraw();
+  stream.pause();
+  target.once('drain', () => stream.resume());
+}
+
+function describeError({ code, details }: ServiceError): string {
+  if (/No connection established|ENOENT|ECONNREFUSED/.test(details))
+    return 'no krg agent runs here: krgd --user starts one without root';
+  if (code === status.UNIMPLEMENTED) return 'the agent of this node does not host tasks';
+  return `lost the agent of this node, and the task with it: ${details}`;
+}

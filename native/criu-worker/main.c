@@ -1,0 +1,154 @@
+/*
+ * krg-criu-worker: a worker of CRIU for the agent, which cannot make its socket: starts it before it is
+ * needed, then passes on one request from standard input and the answers to standard output, each with a u32
+ * length before it. krg-criu-worker [--env NAME=VALUE ...] [--clocks-of PID] [--place DIRECTORY [--user
+ * RIGHTS] [--room PID]] -- CRIU [ARGS...] The end of its input before there was a request ends the worker.
+ * After the request it does not: nobody may end CRIU while its code is inside the program. A request of
+ * length 0 does, at any time. Exits with CRIU's status.
+ */
+#include "lib/criu-worker.h"
+#include "lib/errors.h"
+#include "lib/frames.h"
+#include "lib/linux-calls.h"
+#include "lib/user-credentials.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { EXIT_NOT_FOUND = 127, EXIT_BY_SIGNAL = 128, INPUT = 0, OUTPUT = 1 };
+enum { WAIT_INPUT, WAIT_SOCKET, WAIT_EXIT, WAIT_COUNT };
+
+struct worker {
+    pid_t pid;
+    int pidfd, socket;
+    bool request_sent;
+};
+
+/* CRIU takes a process with clocks of its own for a container, which a user's CRIU cannot make again; who
+ * sees the same clocks sees none. A process that has ended, or a kernel without such clocks: CRIU says what
+ * is wrong, if anything is. */
+static void join_time_namespace(const char *pid) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%s/ns/time", pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return;
+    setns(fd, 0);
+    close(fd);
+}
+
+/* In a room /sys is read-only: there CRIU finds the unit's cgroup as /proc/self/fd/FREEZER. */
+static void open_freezer_fd(const char *cgroup) {
+    enum { FREEZER = 3000 }; /* as agent/platform/criu/worker.ts has it */
+    int fd = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0 || dup2(fd, FREEZER) != FREEZER) die(EXIT_REFUSED, "cannot open %s: %m", cgroup);
+    close(fd);
+}
+
+/* Reads argv; a mistake is one sentence and exit 2. Returns the command line that is CRIU. */
+static char **read_options(int argc, char **argv, struct criu_context *criu) {
+    static const struct option long_options[] = {
+        {"env", required_argument, NULL, 'e'},
+        {"clocks-of", required_argument, NULL, 'c'},
+        {"user", required_argument, NULL, 'u'},
+        {"place", required_argument, NULL, 'd'},
+        {"room", required_argument, NULL, 'r'},
+        {"freezer", required_argument, NULL, 'f'},
+        {0},
+    };
+    for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
+        switch (option) {
+        case 'e':
+            if (strchr(optarg, '=') == NULL || putenv(optarg) != 0) die(EXIT_USAGE, "--env wants NAME=VALUE");
+            break;
+        case 'c': join_time_namespace(optarg); break;
+        case 'u': criu->user = optarg; break;
+        case 'd': criu->images_dir = optarg; break;
+        case 'r': criu->sandbox_pid = optarg; break;
+        case 'f': open_freezer_fd(optarg); break;
+        default: exit(EXIT_USAGE);
+        }
+    }
+    if (argv[optind] == NULL) die(EXIT_USAGE, "a command is missing after --");
+    return argv + optind;
+}
+
+static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
+    int child_end;
+    if (!swrk_pair(&worker->socket, &child_end)) die(EXIT_REFUSED, "cannot make a socket: %m");
+    worker->pid = fork();
+    if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (worker->pid == 0) {
+        close_at_exec_from(3);
+        fcntl(3000, F_SETFD, 0); /* if it is there */
+        dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
+        dup2(2, OUTPUT); /* what CRIU says besides its answers is no answer */
+        const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
+        if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);
+        swrk_exec(command, child_end);
+        die(EXIT_NOT_FOUND, "%s: %m", command[0]);
+    }
+    close(child_end);
+    worker->pidfd = pidfd_open(worker->pid);
+}
+
+/* False when there will be no more input. */
+static bool forward_request(struct worker *worker) {
+    size_t size;
+    char *request = receive_message(INPUT, CRIU_MAX_BYTES, &size);
+    if (request != NULL && size > 0) {
+        worker->request_sent = true;
+        swrk_send(worker->socket, request, size); /* a worker that is gone is seen by its end */
+    } else if (request != NULL || !worker->request_sent) {
+        kill(worker->pid, SIGKILL);
+    }
+    free(request);
+    return request != NULL;
+}
+
+static bool forward_response(const struct worker *worker) {
+    static unsigned char response[sizeof(uint32_t) + CRIU_MAX_BYTES];
+    long size = swrk_receive(worker->socket, response + sizeof(uint32_t), CRIU_MAX_BYTES);
+    if (size < 0 && errno == EAGAIN) return true;
+    if (size <= 0) return false;
+    uint32_t length = (uint32_t)size;
+    memcpy(response, &length, sizeof length);
+    /* An agent that is gone hears nothing; CRIU still ends as it would. */
+    return write(OUTPUT, response, sizeof length + length) >= 0 || errno == EPIPE;
+}
+
+/* Until the worker has ended: its socket may live on in a process that it left behind. */
+static void relay(struct worker *worker) {
+    struct pollfd pollfds[WAIT_COUNT] = {[WAIT_INPUT] = {.fd = INPUT, .events = POLLIN},
+                                         [WAIT_SOCKET] = {.fd = worker->socket, .events = POLLIN},
+                                         [WAIT_EXIT] = {.fd = worker->pidfd, .events = POLLIN}};
+    while (pollfds[WAIT_SOCKET].fd >= 0) {
+        if (poll(pollfds, WAIT_COUNT, -1) < 0) continue;
+        if (pollfds[WAIT_SOCKET].revents != 0 && !forward_response(worker)) pollfds[WAIT_SOCKET].fd = -1;
+        else if (pollfds[WAIT_EXIT].revents != 0 && pollfds[WAIT_SOCKET].revents == 0)
+            pollfds[WAIT_SOCKET].fd = -1;
+        if (pollfds[WAIT_INPUT].revents != 0 && !forward_request(worker)) pollfds[WAIT_INPUT].fd = -1;
+    }
+}
+
+int main(int argc, char **argv) {
+    struct worker worker = {.request_sent = false};
+    struct criu_context criu = {.user = NULL};
+    int status;
+    program_name = "krg-criu-worker";
+    signal(SIGPIPE, SIG_IGN);
+    char **command = read_options(argc, argv, &criu);
+    start_worker(&worker, &criu, command);
+    relay(&worker);
+    while (waitpid(worker.pid, &status, 0) < 0)
+        if (errno != EINTR) die(EXIT_REFUSED, "cannot wait for CRIU: %m");
+    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_BY_SIGNAL + WTERMSIG(status);
+}

@@ -1,0 +1,115 @@
+/* What the agent says of saves of the program: from then on streams are kept, and when it is begun again from
+ * one they go back to where they were. */
+#include "deputy/checkpoints.h"
+
+#include "lib/frames.h"
+#include "streams/replay-buffer.h"
+
+#include <stdlib.h>
+
+enum checkpoint_event {
+    CHECKPOINT_RECORD,
+    CHECKPOINT_TAKEN,
+    CHECKPOINT_RESTARTED,
+    CHECKPOINT_DISCARD,
+    CHECKPOINT_HOLD_OUTPUT
+};
+
+static void enable_replay(struct channel *channel) {
+    if (channel->sender.replay != NULL || channel->kind == KIND_FILE) return;
+    struct replay_buffer *replay = calloc(1, sizeof *replay);
+    if (replay == NULL) kill_self();
+    replay->output_start = channel->receiver.received;
+    channel->sender.replay = channel->receiver.replay = replay;
+}
+
+static void disable_replay(struct channel *channel) {
+    struct replay_buffer *replay = channel->sender.replay;
+    if (replay == NULL) return;
+    free(replay->input.data);
+    free(replay->output.data);
+    free(replay);
+    channel->sender.replay = channel->receiver.replay = NULL;
+}
+
+/* What it had closed since it has open again, and finds the end where it was. */
+static void replay_input(struct channel *channel, uint64_t input_offset) {
+    struct sender *sender = &channel->sender;
+    if (!sender->exists) return;
+    size_t secret_bytes = replay_requeue_input(sender->replay, &sender->ring, sender->base);
+    if (input_offset > sender->base)
+        ring_drop(&sender->ring, (size_t)(input_offset - sender->base) < sender->ring.length
+                                     ? (size_t)(input_offset - sender->base)
+                                     : sender->ring.length);
+    for (int i = 0; i < sender->marks.count; i++) sender->marks.offsets[i] -= secret_bytes;
+    sender->base = sender->sent = input_offset;
+    sender->eof |= sender->reader_closed;
+    sender->reader_closed = sender->eof_sent = sender->eof_acked = false;
+    clear_demand(sender);
+}
+
+/* It says something else now, or the same. */
+static void drop_held_output(struct receiver *receiver) {
+    size_t held_bytes = receiver->ring.length - writable_bytes(receiver);
+    receiver->ring.length -= held_bytes;
+    receiver->received -= held_bytes;
+    replay_retract_output(receiver->replay, held_bytes);
+}
+
+static void rewind_output(struct channel *channel, uint64_t output_offset) {
+    struct receiver *receiver = &channel->receiver;
+    struct replay_buffer *replay = receiver->replay;
+    if (!receiver->exists) return;
+    drop_held_output(receiver);
+    replay->discards_output = receiver->eof && channel->io.fd < 0;
+    receiver->eof = false;
+    if (output_offset >= receiver->received) return;
+    replay->matched_bytes = 0;
+    replay->deduplicating = true;
+    receiver->received = output_offset;
+}
+
+void set_output_hold(struct streams *streams, bool hold) {
+    for (int i = 0; i < streams->count; i++)
+        if (streams->channels[i].receiver.replay != NULL)
+            streams->channels[i].receiver.replay->holds_output = hold;
+}
+
+void handle_checkpoint(struct deputy *deputy, struct reader *reader) {
+    struct streams *streams = &deputy->relay.streams;
+    enum checkpoint_event event = read_u8(reader);
+    uint32_t generation = read_u32(reader);
+    if (!reader->ok || (event == CHECKPOINT_RESTARTED && generation <= deputy->replayed_generation)) return;
+    if (event == CHECKPOINT_RESTARTED) deputy->replayed_generation = generation;
+    deputy->checkpoint_requested = false;
+    bool records = event == CHECKPOINT_RECORD || event == CHECKPOINT_HOLD_OUTPUT;
+    if (records || event == CHECKPOINT_DISCARD) signals_set_retain(&deputy->signals, records);
+    if (event == CHECKPOINT_TAKEN) signals_checkpointed(&deputy->signals);
+    for (int i = 0; i < streams->count && records; i++) enable_replay(&streams->channels[i]);
+    if (records) set_output_hold(streams, event == CHECKPOINT_HOLD_OUTPUT && !deputy->guest_exited);
+    for (int i = 0; i < streams->count && event == CHECKPOINT_DISCARD; i++)
+        disable_replay(&streams->channels[i]);
+    while (bytes_left(reader) > 0) {
+        struct channel *channel = find_channel(streams, read_u16(reader));
+        uint64_t input_offset = read_u64(reader), output_offset = read_u64(reader);
+        if (!reader->ok) return;
+        if (channel == NULL || channel->kind == KIND_FILE) continue;
+        enable_replay(channel);
+        replay_checkpointed(channel->sender.replay, channel->sender.base, input_offset, output_offset);
+        if (event != CHECKPOINT_RESTARTED) continue;
+        replay_input(channel, input_offset);
+        rewind_output(channel, output_offset);
+    }
+}
+
+void request_checkpoint_if_full(struct deputy *deputy) {
+    const struct streams *streams = &deputy->relay.streams;
+    for (int i = 0; i < streams->count && !deputy->checkpoint_requested; i++) {
+        const struct channel *channel = &streams->channels[i];
+        bool full =
+            has_held_output(&channel->receiver) && channel->receiver.ring.length >= MAX_HELD_OUTPUT_BYTES;
+        if (!full && !is_replay_full(channel->sender.replay)) continue;
+        queue_frame(&deputy->relay.connection, FRAME_REPLAY_FULL, NULL, 0, NULL, 0);
+        deputy->checkpoint_requested = true;
+    }
+}

@@ -1,0 +1,110 @@
+/* What programs have computed when they end: a pidfd for each that was let go. */
+#include "exec-watch/exec-monitor.h"
+
+#include "lib/clock.h"
+#include "lib/linux-calls.h"
+#include "lib/proc.h"
+#include "lib/text-files.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <time.h>
+
+/* More than that at once nobody needs to learn from. */
+enum { MAX_TRACKED = 2048, MAX_SAMPLES = 4, MS_PER_TICK = 10 };
+
+static struct tracked_process {
+    pid_t pid; /* 0: free */
+    int pidfd;
+    bool report_immediately;
+    bool is_remote;
+    long long start_ms;
+    char name[NAME_BYTES];
+} tracked[MAX_TRACKED];
+
+static struct tracked_process *find_free_slot(void) {
+    static size_t next;
+    for (size_t tries = 0; tries < MAX_TRACKED; tries++) {
+        struct tracked_process *process = &tracked[next++ % MAX_TRACKED];
+        if (process->pid == 0) return process;
+    }
+    return NULL;
+}
+
+/* Half of the descriptors are for programs that wait: the kernel refuses to execute one for which there is
+ * none. */
+static bool is_within_fd_budget(int fd) {
+    struct rlimit files;
+    return fd >= 0 && getrlimit(RLIMIT_NOFILE, &files) == 0 && (rlim_t)fd < files.rlim_cur / 2;
+}
+
+void track_process(int epoll_fd, uint64_t tag, pid_t pid, const char *name, bool report_immediately) {
+    struct tracked_process *process = find_free_slot();
+    if (process == NULL) return;
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = tag | (uint64_t)(process - tracked)};
+    process->pidfd = pidfd_open(pid);
+    if (!is_within_fd_budget(process->pidfd) ||
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, process->pidfd, &event) != 0) {
+        if (process->pidfd >= 0) close(process->pidfd);
+        return;
+    }
+    process->pid = pid;
+    process->report_immediately = report_immediately;
+    process->is_remote = false;
+    process->start_ms = now_ms();
+    snprintf(process->name, sizeof process->name, "%s", name);
+}
+
+long mark_process_remote(pid_t pid) {
+    long long now = now_ms();
+    long elapsed_ms = -1;
+    for (size_t i = 0; i < MAX_TRACKED; i++) {
+        if (tracked[i].pid != pid) continue;
+        elapsed_ms = (long)(now - tracked[i].start_ms);
+        tracked[i].is_remote = true;
+    }
+    return elapsed_ms;
+}
+
+bool is_tracked(pid_t pid) {
+    for (size_t i = 0; i < MAX_TRACKED; i++)
+        if (tracked[i].pid == pid) return true;
+    return false;
+}
+
+/* With the children it has waited for, in milliseconds; -1 when its parent has taken leave of it already.
+ * Ticks are of 10 ms. */
+static long read_cpu_time_ms(pid_t pid) {
+    char text[1024];
+    unsigned long user, system, children, children_system;
+    const char *fields = read_stat(pid, text, sizeof text);
+    if (fields == NULL || sscanf(fields, "%*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %lu %lu", &user,
+                                 &system, &children, &children_system) != 4)
+        return -1;
+    return (long)(user + system + children + children_system) * MS_PER_TICK;
+}
+
+long max_cpu_time_ms(const char *name) {
+    long max_ms = 0;
+    int samples_left = MAX_SAMPLES;
+    for (size_t i = 0; i < MAX_TRACKED && samples_left > 0; i++) {
+        if (tracked[i].pid == 0 || tracked[i].is_remote || strcmp(tracked[i].name, name) != 0) continue;
+        long cpu_ms = read_cpu_time_ms(tracked[i].pid);
+        if (cpu_ms > max_ms) max_ms = cpu_ms;
+        samples_left--;
+    }
+    return max_ms;
+}
+
+void report_process_exit(uint32_t index) {
+    if (index >= MAX_TRACKED || tracked[index].pid == 0) return;
+    struct tracked_process *process = &tracked[index];
+    long cpu_ms = process->is_remote ? -1 : read_cpu_time_ms(process->pid);
+    if (cpu_ms >= 0) queue_for_agent("life %d %s %ld\n", process->pid, process->name, cpu_ms);
+    else queue_for_agent("gone %d\n", process->pid);
+    if (process->report_immediately) flush_agent_pipe();
+    close(process->pidfd);
+    process->pid = 0;
+}

@@ -1,0 +1,145 @@
+/* What a program that is stopped before its first instruction needs to execute krgrun instead. */
+#include "exec-watch/exec-monitor.h"
+
+#include "lib/errors.h"
+
+#include <elf.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* The stack has 128 KiB of room from the start (exec(2) of the kernel); a longer list of arguments stays
+ * here. */
+enum {
+    MAX_ARGUMENTS = 8192,
+    MAX_STRING_BYTES = 4096,
+    VDSO_BYTES = 8192,
+    KRGRUN_ARGUMENTS = 4,
+    STACK_GAP_BYTES = 1024
+};
+
+static const unsigned long long NO_SYSCALL = ~0ULL, CODE_SEGMENT_64 = 0x33;
+
+struct process_image {
+    int memory;
+    /* Addresses: stack pointer, name of the executed file, a syscall instruction. */
+    uint64_t stack, file, instruction;
+    uint64_t arguments[MAX_ARGUMENTS + 1]; /* addresses of the strings; ends with 0 */
+    uint64_t count;
+};
+
+static struct process_image image;
+
+static bool read_memory(uint64_t address, void *to, size_t size) {
+    return pread(image.memory, to, size, (off_t)address) == (ssize_t)size;
+}
+
+static bool find_syscall_instruction(uint64_t vdso) {
+    static unsigned char code[VDSO_BYTES];
+    static const unsigned char syscall_opcode[] = {0x0f, 0x05};
+    ssize_t size = vdso == 0 ? 0 : pread(image.memory, code, sizeof code, (off_t)vdso);
+    const unsigned char *found =
+        size <= 0 ? NULL : memmem(code, (size_t)size, syscall_opcode, sizeof syscall_opcode);
+    if (found == NULL) return fail("its kernel lends it no system call");
+    image.instruction = vdso + (uint64_t)(found - code);
+    return true;
+}
+
+static bool read_auxv(pid_t pid) {
+    char path[64];
+    Elf64_auxv_t values[64];
+    uint64_t vdso = 0;
+    snprintf(path, sizeof path, "/proc/%d/auxv", pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd < 0 ? -1 : read(fd, values, sizeof values);
+    if (fd >= 0) close(fd);
+    image.file = 0;
+    for (ssize_t i = 0; i < size / (ssize_t)sizeof *values; i++) {
+        if (values[i].a_type == AT_EXECFN) image.file = values[i].a_un.a_val;
+        if (values[i].a_type == AT_SYSINFO_EHDR) vdso = values[i].a_un.a_val;
+        if (values[i].a_type == AT_SECURE && values[i].a_un.a_val != 0)
+            return fail("it has got other rights by being executed");
+    }
+    return image.file == 0 ? fail("it does not say what was executed") : find_syscall_instruction(vdso);
+}
+
+static bool read_arguments(void) {
+    if (!read_memory(image.stack, &image.count, sizeof image.count) || image.count < 1)
+        return fail("it has no arguments");
+    if (image.count > MAX_ARGUMENTS) return fail("it has %llu arguments", (unsigned long long)image.count);
+    return read_memory(image.stack + sizeof image.count, image.arguments,
+                       (image.count + 1) * sizeof *image.arguments) ||
+           fail("its arguments cannot be read");
+}
+
+static bool are_strings_equal(uint64_t left, uint64_t right) {
+    char texts[2][4096];
+    ssize_t sizes[2] = {pread(image.memory, texts[0], sizeof texts[0] - 1, (off_t)left),
+                        pread(image.memory, texts[1], sizeof texts[1] - 1, (off_t)right)};
+    if (sizes[0] <= 0 || sizes[1] <= 0) return false;
+    texts[0][sizes[0]] = texts[1][sizes[1]] = '\0';
+    return strcmp(texts[0], texts[1]) == 0;
+}
+
+/* The kernel has put the interpreter, and one argument of it, before the name of a script. Returns where
+ * that is. */
+static uint64_t first_argument_index(bool is_script) {
+    if (!is_script) return 0;
+    for (uint64_t i = 1; i <= 2 && i < image.count; i++)
+        if (are_strings_equal(image.arguments[i], image.file)) return i;
+    return image.count;
+}
+
+static uint64_t append_string(char *block, uint64_t base, size_t *at, const char *text) {
+    uint64_t address = base + *at;
+    memcpy(block + *at, text, strlen(text) + 1);
+    *at += strlen(text) + 1;
+    return address;
+}
+
+static bool write_execve_call(uint64_t first, const char *krgrun, struct user_regs_struct *registers) {
+    static char strings[MAX_STRING_BYTES];
+    static uint64_t pointers[MAX_ARGUMENTS + KRGRUN_ARGUMENTS + 1];
+    size_t used = 0, count = KRGRUN_ARGUMENTS;
+    uint64_t base = (image.stack - STACK_GAP_BYTES - sizeof strings) & ~15ULL,
+             list = (base - sizeof pointers) & ~15ULL;
+    if (strlen(krgrun) > sizeof strings / 2) return fail("the path of krgrun is too long");
+    uint64_t path = append_string(strings, base, &used, krgrun);
+    pointers[0] = append_string(strings, base, &used, "krgrun");
+    pointers[1] = append_string(strings, base, &used, "--distant");
+    pointers[2] = image.file;
+    pointers[3] = append_string(strings, base, &used, "--");
+    for (uint64_t i = first; i < image.count; i++) pointers[count++] = image.arguments[i];
+    pointers[count++] = 0;
+    if (pwrite(image.memory, strings, used, (off_t)base) != (ssize_t)used)
+        return fail("its stack cannot be written: %m");
+    ssize_t size = (ssize_t)(count * sizeof *pointers);
+    if (pwrite(image.memory, pointers, (size_t)size, (off_t)list) != size)
+        return fail("its stack cannot be written: %m");
+    registers->orig_rax = NO_SYSCALL;
+    registers->rax = SYS_execve;
+    registers->rip = image.instruction;
+    registers->rdi = path;
+    registers->rsi = list;
+    registers->rdx = image.stack + sizeof image.count + (image.count + 1) * sizeof *image.arguments;
+    return true;
+}
+
+bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun,
+                           struct user_regs_struct *registers) {
+    char path[64];
+    if (registers->cs != CODE_SEGMENT_64) return fail("it runs 32-bit code");
+    snprintf(path, sizeof path, "/proc/%d/mem", pid);
+    image.memory = open(path, O_RDWR | O_CLOEXEC);
+    if (image.memory < 0) return fail("its memory cannot be opened: %m");
+    image.stack = registers->rsp;
+    bool ok = read_auxv(pid) && read_arguments();
+    uint64_t first = ok ? first_argument_index(is_script) : 0;
+    if (ok && first >= image.count) ok = fail("it is a script whose interpreter is one");
+    ok = ok && write_execve_call(first, krgrun, registers);
+    close(image.memory);
+    return ok;
+}

@@ -1,0 +1,225 @@
+/* Looks into the memory of a process that is in execve(2) for what it is to run. */
+#include "exec-watch/exec-monitor.h"
+
+#include "lib/proc.h"
+#include "lib/text-files.h"
+
+#include <elf.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+/* Nobody has more; where one does, the rest is not looked at. */
+enum { MAX_VARIABLES = 1024 };
+
+bool is_interpreter(const char *name) {
+    static const char *const interpreters[] = {"sh",      "dash",   "bash", "zsh",  "ksh",  "mksh",
+                                               "busybox", "python", "perl", "ruby", "node", "php",
+                                               "lua",     "tclsh",  "java", "env"};
+    for (size_t i = 0; i < sizeof interpreters / sizeof *interpreters; i++) {
+        size_t length = strlen(interpreters[i]);
+        if (strncmp(name, interpreters[i], length) == 0 &&
+            strspn(name + length, "0123456789.") == strlen(name + length))
+            return true;
+    }
+    return false;
+}
+
+/* Addresses of the lists that execve(2) was given. */
+struct execve_arguments {
+    unsigned long arguments, environment;
+};
+
+/* False when it is in another call. */
+static bool read_execve_arguments(pid_t pid, struct execve_arguments *command) {
+    char text[256];
+    long number;
+    return read_proc(pid, "syscall", text, sizeof text) > 0 &&
+           sscanf(text, "%ld %*x %lx %lx", &number, &command->arguments, &command->environment) == 3 &&
+           number == SYS_execve;
+}
+
+static int open_memory_of(pid_t pid) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/mem", pid);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+static const char WHITESPACE[] = " \t\n", WORD_DELIMITERS[] = " \t\n;&|<>()`";
+
+/* The first word of a shell's command line that is a command; variables may be set before it. */
+static void append_shell_command(char name[NAME_BYTES], const char *text) {
+    for (int tries = 0; tries < 8; tries++) {
+        text += strspn(text, WHITESPACE);
+        size_t length = strcspn(text, WORD_DELIMITERS);
+        const char *equals = memchr(text, '=', length);
+        if (equals == NULL) {
+            const char *start = text;
+            for (const char *at = text; at < text + length; at++)
+                if (*at == '/') start = at + 1;
+            return append_to_name(name, start, (size_t)(text + length - start));
+        }
+        text += length;
+    }
+}
+
+static size_t read_string(int memory, unsigned long address, char *text, size_t size) {
+    ssize_t count = address == 0 ? 0 : pread(memory, text, size - 1, (off_t)address);
+    text[count < 0 ? 0 : count] = '\0';
+    return strlen(text);
+}
+
+/* Adds to the name of a shell or interpreter what it is to run: "dash" becomes "dash:gcc". */
+static void append_interpreter_target(pid_t pid, const struct execve_arguments *command,
+                                      char name[NAME_BYTES]) {
+    char text[256];
+    unsigned long arguments[8] = {0};
+    if (!is_interpreter(name)) return;
+    append_to_name(name, ":", 1);
+    int memory = open_memory_of(pid);
+    if (memory < 0) return;
+    if (pread(memory, arguments, sizeof arguments - sizeof *arguments, (off_t)command->arguments) < 0)
+        arguments[1] = 0;
+    bool is_shell_command = false;
+    for (int i = 1; arguments[0] != 0 && arguments[i] != 0; i++) {
+        if (read_string(memory, arguments[i], text, sizeof text) == 0) break;
+        if (*text != '-') {
+            if (is_shell_command) append_shell_command(name, text);
+            else append_to_name(name, base_name(text), strlen(base_name(text)));
+            break;
+        }
+        is_shell_command = strchr(text, 'c') != NULL;
+    }
+    close(memory);
+}
+
+static bool stat_task_directory(pid_t pid, struct stat *status) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%d/task", pid);
+    return stat(path, status) == 0;
+}
+
+bool read_process_uid(pid_t pid, uid_t *user) {
+    struct stat status;
+    if (!stat_task_directory(pid, &status)) return false;
+    *user = status.st_uid;
+    return true;
+}
+
+bool is_single_threaded(pid_t pid) {
+    struct stat status;
+    return stat_task_directory(pid, &status) && status.st_nlink == 3;
+}
+
+static bool is_inherited(pid_t pid, int fd) {
+    int flags = descriptor_flags(pid, fd);
+    return flags != 0 && (flags & O_CLOEXEC) == 0;
+}
+
+/* Make gives its descriptors to those it expects to be makes. From 4.4 on it tells all the name of a pipe
+ * instead, of whom only other makes use it: those stay by their name. */
+static bool has_jobserver_fd(pid_t pid, const char *flags) {
+    const char *jobs = strstr(flags, "--jobserver-auth=");
+    int fd = -1;
+    return jobs != NULL && sscanf(jobs, "--jobserver-auth=%d", &fd) == 1 && fd >= 0 && is_inherited(pid, fd);
+}
+
+/* Whether it takes part in the job server of a make: what it starts finds places of its own, and a token
+ * that went elsewhere with it might be lost. */
+static bool uses_jobserver(pid_t pid, const struct execve_arguments *command) {
+    static unsigned long variables[MAX_VARIABLES + 1];
+    static char text[4096];
+    int memory = open_memory_of(pid);
+    bool found = false;
+    if (memory < 0) return false;
+    ssize_t size =
+        pread(memory, variables, sizeof variables - sizeof *variables, (off_t)command->environment);
+    variables[size < 0 ? 0 : size / (ssize_t)sizeof *variables] = 0;
+    for (const unsigned long *next = variables; *next != 0 && !found; next++) {
+        char start[11] = "";
+        if (pread(memory, start, 10, (off_t)*next) < 10 || strcmp(start, "MAKEFLAGS=") != 0) continue;
+        found = read_string(memory, *next, text, sizeof text) > 0 && has_jobserver_fd(pid, text);
+    }
+    close(memory);
+    return found;
+}
+
+bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
+    struct execve_arguments command;
+    if (!read_execve_arguments(pid, &command)) return false;
+    if (kind == KIND_PROGRAM) append_interpreter_target(pid, &command, name);
+    return should_query_agent(name) && !uses_jobserver(pid, &command);
+}
+
+/* Looks at a process that is about to execute a file, and at that file. */
+
+/* proto/capabilities.ts. */
+static const unsigned DISTANT_FORK = 1U << 2;
+
+/* The name of a capability cgroup: proto/capability-cgroup.ts. Whether root has made it the agent looks. */
+bool has_distant_fork(pid_t pid) {
+    char path[64], text[4096];
+    unsigned effective, permitted, inheritable_effective, inheritable, locked;
+    int owner, used = 0;
+    snprintf(path, sizeof path, "/proc/%d/cgroup", pid);
+    if (read_text(path, text, sizeof text) <= 0) return false;
+    const char *line = strncmp(text, "0::", 3) == 0 ? text : strstr(text, "\n0::");
+    const char *name = line == NULL ? NULL : strrchr(line, '/'); /* this hierarchy is the last */
+    if (name == NULL) return false;
+    if (sscanf(name, "/e%o.p%o.d%o.i%o.l%u%n", &effective, &permitted, &inheritable_effective, &inheritable,
+               &locked, &used) != 5 ||
+        locked != 0)
+        return false;
+    const char *at = strchr(name + used, '@');
+    if (at == NULL || sscanf(at, "@%d", &owner) != 1) return false;
+    return ((owner == pid ? effective : inheritable_effective & inheritable) & DISTANT_FORK) != 0;
+}
+
+const char *base_name(const char *path) {
+    const char *slash = strrchr(path, '/');
+    return slash == NULL ? path : slash + 1;
+}
+
+bool is_krgrun(pid_t pid) {
+    char path[64], link[PATH_MAX];
+    snprintf(path, sizeof path, "/proc/%d/exe", pid);
+    ssize_t length = readlink(path, link, sizeof link - 1);
+    if (length <= 0) return false;
+    link[length] = '\0';
+    return strcmp(base_name(link), "krgrun") == 0;
+}
+
+void append_to_name(char name[NAME_BYTES], const char *text, size_t length) {
+    size_t at = strlen(name);
+    for (size_t i = 0; i < length && at < NAME_BYTES - 1; i++)
+        name[at++] = text[i] > ' ' && text[i] < 127 ? text[i] : '_';
+    name[at] = '\0';
+}
+
+void read_file_name(int fd, char name[NAME_BYTES]) {
+    char path[64], link[PATH_MAX];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    ssize_t length = readlink(path, link, sizeof link - 1);
+    link[length < 0 ? 0 : length] = '\0';
+    name[0] = '\0';
+    append_to_name(name, base_name(link), strlen(base_name(link)));
+    if (name[0] == '\0') append_to_name(name, "?", 1);
+}
+
+enum file_kind classify_executable(int fd) {
+    Elf64_Ehdr header = {.e_type = ET_NONE};
+    struct stat status;
+    ssize_t size = pread(fd, &header, sizeof header, 0);
+    if (fstat(fd, &status) != 0 || (status.st_mode & (S_ISUID | S_ISGID)) != 0 ||
+        fgetxattr(fd, "security.capability", NULL, 0) > 0)
+        return KIND_OTHER;
+    if (size > 2 && memcmp(&header, "#!", 2) == 0) return KIND_SCRIPT;
+    bool is_native_elf = size == sizeof header && memcmp(header.e_ident, ELFMAG, SELFMAG) == 0 &&
+                         header.e_ident[EI_CLASS] == ELFCLASS64 && header.e_machine == EM_X86_64;
+    return is_native_elf ? KIND_PROGRAM : KIND_OTHER;
+}

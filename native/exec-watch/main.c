@@ -1,0 +1,187 @@
+/* krg-exec-watch: sees every program that a process of this node executes before it runs, and has those born
+ * elsewhere that the agent says. The kernel lets every program go on when this process ends. It holds up
+ * nobody who has no DISTANT_FORK. */
+#include "exec-watch/exec-monitor.h"
+#include "lib/clock.h"
+#include "lib/daemon.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/fanotify.h>
+#include <sys/signalfd.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+enum { TAG_FANOTIFY = 1, TAG_AGENT, TAG_MOUNTS, TAG_CHILDREN, TAG_WATCHDOG, TAG_PROCESS_EXIT };
+enum { MAX_EVENTS = 64, EVENT_BYTES = 8192, MAX_SCRIPTS = 64, FLUSH_INTERVAL_MS = 100 };
+static const uint64_t PROCESS_EXIT_TAG = (uint64_t)TAG_PROCESS_EXIT << 32;
+
+static int fanotify, epoll_fd, watchdog_fd;
+static const char *krgrun;
+static pid_t scripts[MAX_SCRIPTS]; /* whose next file is the interpreter of a script */
+static size_t next_script;
+
+static void allow_exec(int event) {
+    struct fanotify_response response = {.fd = event, .response = FAN_ALLOW};
+    while (write(fanotify, &response, sizeof response) < 0 && errno == EINTR) continue;
+    close(event);
+}
+
+/* The agent counts on those it was asked about. */
+static void track_queried_process(pid_t pid, const char *name) {
+    track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, true);
+}
+
+static bool is_interpreter_of_script(pid_t pid) {
+    for (size_t i = 0; i < MAX_SCRIPTS; i++) {
+        if (scripts[i] != pid) continue;
+        scripts[i] = 0;
+        return true;
+    }
+    return false;
+}
+
+/* krgrun becomes the command it was given, or its deputy. */
+static void handle_exec_from_krgrun(pid_t pid, const char *name) {
+    bool is_remote = strcmp(name, "krg-deputy") == 0;
+    long elapsed_ms = is_remote ? mark_process_remote(pid) : -1;
+    if (elapsed_ms >= 0) queue_for_agent("born %d %ld\n", pid, elapsed_ms);
+    if (!is_remote && !is_tracked(pid)) track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, false);
+}
+
+/* Of most programs of users the name is enough. */
+static bool can_run_remotely(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
+    if (kind == KIND_OTHER || !is_single_threaded(pid)) return false;
+    if (user == 0) return inspect_execve(pid, kind, name);
+    return (is_interpreter(name) || should_query_agent(name)) && inspect_user_execve(user, pid, kind, name);
+}
+
+/* True when it waits for the agent's word. */
+static bool handle_exec_event(pid_t pid, int event) {
+    struct pending_exec exec = {.pid = pid, .event = event};
+    uid_t user;
+    if (pid <= 0 || !has_distant_fork(pid) || !read_process_uid(pid, &user)) return false;
+    enum file_kind kind = classify_executable(event);
+    bool is_script_interpreter = is_interpreter_of_script(pid);
+    if (kind == KIND_SCRIPT) scripts[next_script++ % MAX_SCRIPTS] = pid;
+    if (is_script_interpreter) return false;
+    read_file_name(event, exec.name);
+    if (strcmp(exec.name, "krgrun") == 0) return false; /* what it becomes is looked at */
+    if (is_krgrun(pid)) return handle_exec_from_krgrun(pid, exec.name), false;
+    exec.is_script = kind == KIND_SCRIPT;
+    if (can_run_remotely(user, pid, kind, exec.name) && should_query_agent(exec.name) &&
+        request_placement(&exec))
+        return true;
+    track_process(epoll_fd, PROCESS_EXIT_TAG, pid, exec.name, false);
+    return false;
+}
+
+static void read_exec_events(void) {
+    static char buffer[EVENT_BYTES];
+    ssize_t size = read(fanotify, buffer, sizeof buffer);
+    const struct fanotify_event_metadata *event = (const void *)buffer;
+    for (; FAN_EVENT_OK(event, size); event = FAN_EVENT_NEXT(event, size))
+        if (event->fd >= 0 && !handle_exec_event(event->pid, event->fd)) allow_exec(event->fd);
+}
+
+static void handle_agent_line(const char *line) {
+    unsigned long id;
+    char name[NAME_BYTES], policy[8];
+    if (sscanf(line, "go %lu", &id) == 1) resolve_placement(id, true, allow_exec, track_queried_process);
+    else if (sscanf(line, "stay %lu", &id) == 1)
+        resolve_placement(id, false, allow_exec, track_queried_process);
+    else if (sscanf(line, "name %63s %7s", name, policy) == 2)
+        set_query_policy(name, strcmp(policy, "ask") == 0);
+    else if (strcmp(line, "forget") == 0) clear_query_policies();
+}
+
+static void watch_fd(int fd, uint32_t events, uint64_t tag) {
+    struct epoll_event event = {.events = events, .data.u64 = tag << 32};
+    if (fd < 0 || epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
+        die(EXIT_REFUSED, "cannot wait for events: %m");
+}
+
+static int watch_children(void) {
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    return signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
+}
+
+static void dispatch_event(const struct epoll_event *event, int children, int mounts) {
+    struct signalfd_siginfo signals[8];
+    char text[4096];
+    switch (event->data.u64 >> 32) {
+    case TAG_FANOTIFY: return read_exec_events();
+    case TAG_AGENT:
+        if (!receive_from_agent(handle_agent_line)) exit(0);
+        return;
+    case TAG_MOUNTS:
+        while (pread(mounts, text, sizeof text, 0) < 0 && errno == EINTR) continue;
+        mark_mounts(fanotify);
+        return;
+    case TAG_CHILDREN:
+        while (read(children, signals, sizeof signals) > 0) continue;
+        return poll_redirects(krgrun);
+    case TAG_WATCHDOG: return answer_watchdog(watchdog_fd);
+    default: return report_process_exit((uint32_t)event->data.u64);
+    }
+}
+
+void raise_priority(void) {
+    int priority = 1;
+    syscall(SYS_sched_setscheduler, 0, SCHED_RR | SCHED_RESET_ON_FORK, &priority);
+    raise_descriptor_limit();
+}
+
+/* Before Linux 6.8 the file was opened under a lock that a tracer needs, too. */
+static void require_kernel_version(void) {
+    struct utsname name;
+    int major = 0, minor = 0;
+    if (uname(&name) == 0 && sscanf(name.release, "%d.%d", &major, &minor) == 2 &&
+        (major > 6 || (major == 6 && minor >= 8)))
+        return;
+    die(EXIT_REFUSED, "DISTANT_FORK needs Linux 6.8, this is %s", name.release);
+}
+
+int main(int argc, char **argv) {
+    struct epoll_event events[MAX_EVENTS];
+    program_name = "krg-exec-watch";
+    if (argc != 2) die(EXIT_USAGE, "wanted the path of krgrun");
+    krgrun = argv[1];
+    require_kernel_version();
+    watchdog_fd = start_watchdog(); /* before there is anything that it should not keep open */
+    start_memory_reader();
+    raise_priority();
+    open_agent_pipe();
+    fanotify =
+        fanotify_init(FAN_CLASS_CONTENT | FAN_CLOEXEC | FAN_NONBLOCK, O_RDONLY | O_LARGEFILE | O_CLOEXEC);
+    if (fanotify < 0) die(EXIT_REFUSED, "fanotify_init: %m");
+    epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    int children = watch_children(), mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
+    watch_fd(fanotify, EPOLLIN, TAG_FANOTIFY);
+    watch_fd(0, EPOLLIN, TAG_AGENT);
+    watch_fd(children, EPOLLIN, TAG_CHILDREN);
+    watch_fd(mounts, EPOLLPRI, TAG_MOUNTS);
+    watch_fd(watchdog_fd, EPOLLIN, TAG_WATCHDOG);
+    if (mark_mounts(fanotify) == 0) die(EXIT_REFUSED, "no mount can be watched: %m");
+    send_to_agent("ready\n");
+    for (long long flushed_ms = now_ms();;) {
+        int count = epoll_wait(epoll_fd, events, MAX_EVENTS,
+                               has_queued_lines() || has_pending_execs() ? FLUSH_INTERVAL_MS : -1);
+        for (int i = 0; i < count; i++) dispatch_event(&events[i], children, mounts);
+        if (has_pending_execs()) expire_pending_execs(allow_exec, track_queried_process);
+        if (now_ms() < flushed_ms + FLUSH_INTERVAL_MS) continue;
+        flush_agent_pipe();
+        flushed_ms = now_ms();
+    }
+}

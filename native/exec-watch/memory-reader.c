@@ -1,0 +1,113 @@
+/* Looks into the memory of users' processes. It may be a file that never answers who reads it, so a process
+ * of its own reads it, and is given up when it is silent: every program of the node would wait. */
+#include "exec-watch/exec-monitor.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "lib/clock.h"
+
+static const int READ_TIMEOUT_MS = 100;
+static const long long BLOCK_DURATION_MS = 60000;
+enum { MAX_BLOCKED_USERS = 32 };
+
+struct inspection {
+    pid_t pid;
+    enum file_kind kind;
+    bool can_run_remotely;
+    char name[NAME_BYTES];
+};
+
+static int reader = -1;
+static pid_t reader_pid;
+static bool is_ready; /* on a busy machine it takes a while until it comes before others */
+
+/* Users whose memory kept a reader waiting, which may not have ended yet. */
+static struct blocked_user {
+    uid_t user;
+    pid_t reader_pid; /* 0: free */
+    long long deadline_ms;
+} blocked_users[MAX_BLOCKED_USERS];
+
+static _Noreturn void run_reader(int socket) {
+    struct inspection inspection = {0};
+    /* What krg-exec-watch has open must end with it. */
+    if (dup2(socket, 0) != 0 || syscall(SYS_close_range, 1U, ~0U, 0U) != 0) _exit(1);
+    prctl(PR_SET_NAME, "krg-exec-reader");
+    raise_priority();
+    clear_query_policies(); /* krg-exec-watch knows who is asked about */
+    send(0, &inspection, sizeof inspection, MSG_NOSIGNAL);
+    while (recv(0, &inspection, sizeof inspection, 0) == (ssize_t)sizeof inspection) {
+        inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);
+        if (send(0, &inspection, sizeof inspection, MSG_NOSIGNAL) != (ssize_t)sizeof inspection) break;
+    }
+    _exit(0);
+}
+
+void start_memory_reader(void) {
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return;
+    is_ready = false;
+    reader_pid = fork();
+    if (reader_pid == 0) run_reader(pair[1]);
+    close(pair[1]);
+    reader = pair[0];
+    if (reader_pid < 0) close(reader), reader = -1;
+}
+
+static bool ensure_reader(void) {
+    struct inspection ready;
+    if (reader < 0) start_memory_reader();
+    if (reader >= 0 && !is_ready) is_ready = recv(reader, &ready, sizeof ready, MSG_DONTWAIT) > 0;
+    return reader >= 0 && is_ready;
+}
+
+static bool has_block_expired(const struct blocked_user *entry) {
+    return entry->reader_pid == 0 || (now_ms() > entry->deadline_ms && kill(entry->reader_pid, 0) != 0);
+}
+
+/* When there is no room for one more, all are barred. */
+static bool is_user_blocked(uid_t user) {
+    bool has_free_slot = false;
+    for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {
+        if (has_block_expired(&blocked_users[i])) blocked_users[i].reader_pid = 0;
+        if (blocked_users[i].reader_pid == 0) has_free_slot = true;
+        else if (blocked_users[i].user == user) return true;
+    }
+    return !has_free_slot;
+}
+
+static void abandon_reader(uid_t user) {
+    kill(reader_pid, SIGKILL);
+    close(reader);
+    reader = -1;
+    for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {
+        if (blocked_users[i].reader_pid != 0) continue;
+        blocked_users[i] = (struct blocked_user){
+            .user = user, .reader_pid = reader_pid, .deadline_ms = now_ms() + BLOCK_DURATION_MS};
+        return;
+    }
+}
+
+static bool query_reader(struct inspection *inspection) {
+    struct pollfd answer = {.fd = reader, .events = POLLIN};
+    return send(reader, inspection, sizeof *inspection, MSG_NOSIGNAL) == (ssize_t)sizeof *inspection &&
+           poll(&answer, 1, READ_TIMEOUT_MS) == 1 &&
+           recv(reader, inspection, sizeof *inspection, MSG_DONTWAIT) == (ssize_t)sizeof *inspection;
+}
+
+bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
+    struct inspection inspection = {.pid = pid, .kind = kind};
+    if (is_user_blocked(user) || !ensure_reader()) return false;
+    snprintf(inspection.name, sizeof inspection.name, "%s", name);
+    if (!query_reader(&inspection)) return abandon_reader(user), false;
+    snprintf(name, NAME_BYTES, "%s", inspection.name);
+    return inspection.can_run_remotely;
+}

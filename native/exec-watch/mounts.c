@@ -1,0 +1,63 @@
+/* Asks the kernel to be told of every program that is executed from a mount of this node. It marks mounts,
+ * not file systems, which others share. */
+#include "exec-watch/exec-monitor.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/fanotify.h>
+
+/* Every program's second step; to hear of it would cost as much again. */
+static const char LOADER[] = "/lib64/ld-linux-x86-64.so.2";
+
+static bool can_hold_executables(const char *options, const char *type) {
+    static const char *const skipped_types[] = {"proc",   "sysfs",    "cgroup",  "cgroup2",    "devpts",
+                                                "mqueue", "debugfs",  "tracefs", "securityfs", "pstore",
+                                                "bpf",    "configfs", "fusectl", "nsfs"};
+    for (size_t i = 0; i < sizeof skipped_types / sizeof *skipped_types; i++)
+        if (strcmp(type, skipped_types[i]) == 0) return false;
+    /* Reading a file of it may wait for a program, which may wait for us. */
+    if (strncmp(type, "fuse", 4) == 0) return false;
+    return strstr(options, "noexec") == NULL;
+}
+
+/* proc(5): space, tab, newline and backslash are written as \ooo. */
+static void unescape(char *path) {
+    char *to = path;
+    for (const char *at = path; *at != '\0'; to++) {
+        unsigned code;
+        if (*at == '\\' && sscanf(at + 1, "%3o", &code) == 1) {
+            *to = (char)code;
+            at += 4;
+        } else {
+            *to = *at++;
+        }
+    }
+    *to = '\0';
+}
+
+static bool mark_mount(int fanotify, const char *line) {
+    char point[PATH_MAX], options[512], type[64];
+    const char *dash = strstr(line, " - ");
+    if (dash == NULL || sscanf(line, "%*s %*s %*s %*s %4095s %511s", point, options) != 2 ||
+        sscanf(dash, " - %63s", type) != 1)
+        return false;
+    if (!can_hold_executables(options, type)) return false;
+    unescape(point);
+    return fanotify_mark(fanotify, FAN_MARK_ADD | FAN_MARK_MOUNT, FAN_OPEN_EXEC_PERM, AT_FDCWD, point) == 0;
+}
+
+int mark_mounts(int fanotify) {
+    char line[2 * PATH_MAX];
+    int count = 0;
+    FILE *mounts = fopen("/proc/self/mountinfo", "re");
+    if (mounts == NULL) return 0;
+    while (fgets(line, sizeof line, mounts) != NULL) count += mark_mount(fanotify, line);
+    fclose(mounts);
+    fanotify_mark(fanotify, FAN_MARK_ADD | FAN_MARK_IGNORED_MASK | FAN_MARK_IGNORED_SURV_MODIFY,
+                  FAN_OPEN_EXEC_PERM, AT_FDCWD, LOADER);
+    return count;
+}

@@ -1,0 +1,101 @@
+/* What the agent says, and what it hears: now, and again when another one comes. */
+#include "homefs/agent-link.h"
+
+#include "homefs/supervisor.h"
+#include "lib/agent-connection.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Whoever starts it connects and says what to do at once, or is dead. */
+static const int CONFIG_TIMEOUT_MS = 10000;
+
+struct saved_report {
+    enum frame_type type; /* 0: nothing yet */
+    size_t size;
+    char payload[256];
+};
+
+static struct agent agent;
+static int *connected; /* shared: the agent's connection, which outlives a killed worker; 0: none */
+static struct saved_report endpoint_report, link_report; /* LISTENING or ROOM; LINKED or BROKEN */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void init_agent_link(void) {
+    agent_prepare(&agent);
+    connected = allocate_shared(sizeof *connected, true);
+}
+
+static void resend_report(const struct saved_report *saved) {
+    if (saved->type != 0) agent_queue(&agent, saved->type, saved->payload, saved->size);
+}
+
+/* After poll(2) over what agent_watch filled in. */
+static void service_agent(const struct pollfd *poll_entries, frame_handler *handle) {
+    pthread_mutex_lock(&state_lock);
+    if (agent_receive(&agent, poll_entries, handle, NULL)) {
+        resend_report(&endpoint_report);
+        resend_report(&link_report);
+    }
+    *connected = is_connected(&agent.connection) ? agent.connection.fd : 0;
+    agent_flush(&agent);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void poll_agent(frame_handler *handle) {
+    struct pollfd poll_entries[AGENT_POLLS];
+    agent_watch(&agent, poll_entries);
+    if (poll(poll_entries, AGENT_POLLS, 0) > 0) service_agent(poll_entries, handle);
+}
+
+void serve_agent(frame_handler *handle, const bool *is_configured) {
+    struct pollfd poll_entries[AGENT_POLLS];
+    while (is_configured == NULL || !*is_configured) {
+        pthread_mutex_lock(&state_lock);
+        agent_watch(&agent, poll_entries);
+        pthread_mutex_unlock(&state_lock);
+        int ready = poll(poll_entries, AGENT_POLLS, is_configured == NULL ? -1 : CONFIG_TIMEOUT_MS);
+        if (ready < 0) continue;
+        service_agent(poll_entries, handle);
+        if (is_configured != NULL && !*is_configured && (ready == 0 || has_agent_disconnected(&agent)))
+            exit(0);
+    }
+}
+
+void recover_agent_link(void) {
+    agent.connection = (struct connection){.fd = -1};
+    if (*connected != 0) connection_open(&agent.connection, *connected);
+}
+
+size_t list_agent_link_descriptors(int *into, size_t count) {
+    into[count++] = agent.listener;
+    if (*connected != 0) into[count++] = *connected;
+    return count;
+}
+
+void report_status(enum frame_type type, const void *payload, size_t size) {
+    struct saved_report *saved =
+        type == FRAME_LISTENING || type == FRAME_SANDBOX ? &endpoint_report : &link_report;
+    pthread_mutex_lock(&state_lock);
+    saved->type = type;
+    saved->size = size < sizeof saved->payload ? size : sizeof saved->payload;
+    if (size > 0) memcpy(saved->payload, payload, saved->size);
+    resend_report(saved);
+    agent_flush(&agent);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void report_status_text(enum frame_type type, const char *text) {
+    report_status(type, text, strlen(text));
+}
+
+void reply_to_agent(enum frame_type type, const void *payload, size_t size) {
+    agent_queue(&agent, type, payload, size);
+}
+
+void report_fatal(const char *reason) {
+    agent_send_final(&agent, FRAME_FATAL, reason);
+    _exit(0);
+}

@@ -1,0 +1,326 @@
+/* What others change at home, told to the other kernel, which believes all else for long. */
+#include "homefs/home/cache-invalidation.h"
+
+#include "homefs/home/content-log.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/replies.h"
+#include "homefs/supervisor.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stddef.h>
+#include <string.h>
+#include <sys/fanotify.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    HANDLE_BYTES = 48, /* as of Linux 6.18 the longest are those of btrfs, 40 */
+    BUCKETS = 1 << 16,
+    /* As many may be under way when a connection breaks. */
+    MAX_INVALIDATIONS = 1 << 14,
+    MAX_NEGATIVE_ENTRIES = 1 << 16,
+    MAX_RECENT = 256,
+    /* Linux 6.5: a handle that need not lead back to the file, which overlays have too. */
+    HANDLE_FID = 0x200,
+};
+
+static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO | FAN_MODIFY |
+                                       FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
+static const uint64_t NAME_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO;
+
+struct watch {
+    bool is_active; /* of what changes there */
+    uint32_t next, length;
+    unsigned char handle[HANDLE_BYTES];
+};
+
+/* A name that was looked for and not found. */
+struct negative_entry {
+    uint32_t directory;
+    char name[60]; /* longer ones are looked for each time */
+};
+
+struct invalidation_state {
+    uint64_t count, invalidation_count;
+    uint32_t recent[MAX_RECENT]; /* what has changed, by the count; 0: nobody knows what */
+    uint32_t next_negative_entry;
+    struct negative_entry negative_entries[MAX_NEGATIVE_ENTRIES];
+    struct watch watches[MAX_NODES]; /* by the number of the directory */
+};
+
+struct invalidation {
+    struct fuse_out_header head;
+    union {
+        struct fuse_notify_inval_inode_out inode;
+        struct {
+            struct fuse_notify_inval_entry_out entry;
+            char name[NAME_MAX + 1];
+        };
+    };
+};
+
+static struct invalidation_state *state; /* shared */
+static int fanotify_fd;                  /* of fanotify */
+static uint32_t buckets[BUCKETS];
+static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER, invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct invalidation replay_buffer[MAX_INVALIDATIONS]; /* by their number */
+static uint64_t oldest_invalidation;                         /* that is there */
+
+bool init_invalidation(void) {
+    state = allocate_shared(sizeof *state, false);
+    unsigned report_flags = FAN_REPORT_DFID_NAME | FAN_REPORT_FID;
+    fanotify_fd = fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | report_flags | FAN_UNLIMITED_MARKS,
+                                O_RDONLY | O_CLOEXEC);
+    return fanotify_fd >= 0;
+}
+
+static uint32_t *bucket_of(const unsigned char *handle, size_t length) {
+    uint32_t hash = 2166136261U; /* FNV-1a */
+    while (length-- > 0) hash = (hash ^ *handle++) * 16777619U;
+    return &buckets[hash % BUCKETS];
+}
+
+static void index_watch(uint32_t id) {
+    struct watch *watch = &state->watches[id];
+    uint32_t *bucket = bucket_of(watch->handle, watch->length);
+    watch->next = *bucket;
+    *bucket = id;
+}
+
+static bool update_fanotify_mark(int action, int fd) {
+    return fanotify_mark(fanotify_fd, (unsigned)action, WATCHED_EVENTS, AT_FDCWD, proc_path(fd)) == 0;
+}
+
+static bool read_handle(struct watch *watch, int fd) {
+    struct {
+        struct file_handle head;
+        unsigned char bytes[HANDLE_BYTES];
+    } handle = {.head.handle_bytes = HANDLE_BYTES};
+    int mount;
+    if (name_to_handle_at(fd, "", &handle.head, &mount, AT_EMPTY_PATH | HANDLE_FID) != 0 &&
+        name_to_handle_at(fd, "", &handle.head, &mount, AT_EMPTY_PATH) != 0)
+        return false;
+    watch->length = handle.head.handle_bytes;
+    memcpy(watch->handle, handle.bytes, watch->length);
+    return true;
+}
+
+void watch_node(uint32_t id, int fd) {
+    struct watch *watch = &state->watches[id];
+    pthread_mutex_lock(&watch_lock);
+    if (!watch->is_active && read_handle(watch, fd) && update_fanotify_mark(FAN_MARK_ADD, fd)) {
+        index_watch(id);
+        watch->is_active = true;
+    }
+    pthread_mutex_unlock(&watch_lock);
+}
+
+void unwatch_node(uint32_t id, int fd) {
+    struct watch *watch = &state->watches[id];
+    pthread_mutex_lock(&watch_lock);
+    if (watch->is_active) {
+        uint32_t *at = bucket_of(watch->handle, watch->length);
+        while (*at != id) at = &state->watches[*at].next;
+        *at = watch->next;
+        if (fd >= 0) update_fanotify_mark(FAN_MARK_REMOVE, fd);
+    }
+    watch->is_active = false;
+    pthread_mutex_unlock(&watch_lock);
+}
+
+bool is_watched(uint32_t id) {
+    return id < MAX_NODES && state->watches[id].is_active;
+}
+
+uint64_t current_change_count(void) {
+    return __atomic_load_n(&state->count, __ATOMIC_ACQUIRE);
+}
+
+bool has_changed(uint64_t since, uint32_t id) {
+    uint64_t now = current_change_count();
+    if (now - since >= MAX_RECENT) return true;
+    for (; since < now; since++) {
+        uint32_t changed = __atomic_load_n(&state->recent[(since + 1) % MAX_RECENT], __ATOMIC_RELAXED);
+        if (changed == 0 || changed == id) return true;
+    }
+    return false;
+}
+
+/* Several threads may find that all has changed. */
+static void record_change(uint32_t id) {
+    static pthread_mutex_t count_lock = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&count_lock);
+    uint64_t count = state->count + 1;
+    __atomic_store_n(&state->recent[count % MAX_RECENT], id, __ATOMIC_RELAXED);
+    __atomic_store_n(&state->count, count, __ATOMIC_RELEASE);
+    pthread_mutex_unlock(&count_lock);
+}
+
+int fanotify_descriptor(void) {
+    return fanotify_fd;
+}
+
+/* Notices are sent in the order of their numbers, and kept until others take their place. */
+static void send_invalidation(struct invalidation *invalidation, int code, size_t size) {
+    invalidation->head =
+        (struct fuse_out_header){.len = (uint32_t)(sizeof invalidation->head + size), .error = code};
+    pthread_mutex_lock(&invalidation_lock);
+    uint64_t number = ++state->invalidation_count;
+    replay_buffer[number % MAX_INVALIDATIONS] = *invalidation;
+    if (number - oldest_invalidation >= MAX_INVALIDATIONS)
+        oldest_invalidation = number - MAX_INVALIDATIONS + 1;
+    send_notification(&invalidation->head);
+    pthread_mutex_unlock(&invalidation_lock);
+}
+
+static void invalidate_inode(uint32_t id, bool data) {
+    struct invalidation invalidation = {.inode = {.ino = id, .off = data ? 0 : -1}};
+    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_INODE, sizeof invalidation.inode);
+}
+
+/* The name is only asked for again: what is mounted on it there, or has it as working directory, stays. */
+static void invalidate_entry(uint32_t directory, const char *name) {
+    size_t length = strnlen(name, NAME_MAX);
+    struct invalidation invalidation = {
+        .entry = {.parent = directory, .namelen = (uint32_t)length, .flags = FUSE_EXPIRE_ONLY}};
+    memcpy(invalidation.name, name, length);
+    send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
+}
+
+/* By the name as well, where the kernel waits until whoever looks for it has what he was told: what is said
+ * of a file that it does not know yet is lost. */
+static void invalidate_file(uint32_t id, bool data) {
+    char name[NAME_MAX + 1];
+    uint32_t directory = name_of_node(id, name);
+    if (directory != 0) invalidate_entry(directory, name);
+    if (type_of_node(id) != 0) invalidate_inode(id, data);
+}
+
+void invalidate_all(void) {
+    record_change(0);
+    for (uint32_t id = 1; id <= highest_node(); id++) invalidate_file(id, true);
+    for (const struct negative_entry *at = state->negative_entries;
+         at < state->negative_entries + MAX_NEGATIVE_ENTRIES; at++)
+        if (at->directory != 0) invalidate_entry(at->directory, at->name);
+}
+
+bool track_negative_entry(uint32_t directory, const char *name) {
+    if (!is_watched(directory) || strlen(name) >= sizeof state->negative_entries->name) return false;
+    pthread_mutex_lock(&watch_lock);
+    struct negative_entry *slot =
+                              &state->negative_entries[state->next_negative_entry++ % MAX_NEGATIVE_ENTRIES],
+                          evicted = *slot;
+    slot->directory = directory;
+    strcpy(slot->name, name);
+    pthread_mutex_unlock(&watch_lock);
+    if (evicted.directory != 0) invalidate_entry(evicted.directory, evicted.name);
+    return true;
+}
+
+static void invalidate_child(uint32_t directory, const char *name, uint64_t event_mask) {
+    struct stat file;
+    record_change(directory);
+    if (name[0] == '\0' || strcmp(name, ".") == 0) {
+        invalidate_inode(directory, false);
+        return;
+    }
+    invalidate_entry(directory, name);                                      /* as above */
+    if ((event_mask & NAME_EVENTS) != 0) invalidate_inode(directory, true); /* its listing */
+    int fd = pin_node(directory);
+    if (fd < 0) return;
+    bool found = fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    unpin_node(directory);
+    if (found && (event_mask & FAN_MODIFY) != 0) log_foreign_change(NO_TREE, &file);
+    uint32_t id = found ? find_node(&file) : 0;
+    if (id == 0) return;
+    record_change(id);
+    invalidate_inode(id, (event_mask & FAN_MODIFY) != 0);
+}
+
+static uint32_t find_watch(const struct file_handle *handle) {
+    pthread_mutex_lock(&watch_lock);
+    uint32_t id = *bucket_of(handle->f_handle, handle->handle_bytes);
+    while (id != 0 && (state->watches[id].length != handle->handle_bytes ||
+                       memcmp(state->watches[id].handle, handle->f_handle, handle->handle_bytes) != 0))
+        id = state->watches[id].next;
+    pthread_mutex_unlock(&watch_lock);
+    return id;
+}
+
+static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
+    const char *at = (const char *)(event + 1), *end = (const char *)event + event->event_len;
+    const struct fanotify_event_info_fid *info;
+    if ((event->mask & FAN_Q_OVERFLOW) != 0) {
+        log_foreign_change(NO_TREE, NULL);
+        invalidate_all();
+    }
+    /* What the programs of the room do themselves their kernel knows. */
+    if (event->pid == self) return;
+    /* The directory with the name in it, and the file: either may be watched. */
+    for (; at + sizeof *info < end; at += info->hdr.len) {
+        info = (const void *)at;
+        const struct file_handle *handle = (const void *)info->handle;
+        uint32_t id = find_watch(handle);
+        if (id == 0) continue;
+        if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
+            invalidate_child(id, (const char *)handle->f_handle + handle->handle_bytes, event->mask);
+        } else {
+            record_change(id);
+            invalidate_file(id, (event->mask & FAN_MODIFY) != 0);
+        }
+    }
+}
+
+/* Events are as long as their names, and so lie anywhere. */
+static void handle_events(const char *at, const char *end, pid_t self) {
+    _Alignas(8) char copy[1024];
+    struct fanotify_event_metadata *event = (void *)copy;
+    for (; at < end; at += event->event_len) {
+        size_t left = (size_t)(end - at);
+        memcpy(copy, at, left < sizeof copy ? left : sizeof copy);
+        handle_event(event, self);
+    }
+}
+
+static void *read_events(void *unused) {
+    static char buffer[1 << 16];
+    const pid_t self = getpid();
+    for (;;) {
+        ssize_t length = read(fanotify_fd, buffer, sizeof buffer);
+        if (length < 0 && errno != EINTR) return unused;
+        if (length > 0) handle_events(buffer, buffer + length, self);
+    }
+}
+
+void start_invalidation(bool is_restart) {
+    pthread_t thread;
+    for (uint32_t id = 1; id <= highest_node(); id++)
+        if (state->watches[id].is_active) index_watch(id);
+    if (!state->watches[FUSE_ROOT_ID].is_active) {
+        int root = pin_node(FUSE_ROOT_ID);
+        fanotify_mark(fanotify_fd, FAN_MARK_FLUSH, 0, AT_FDCWD, NULL); /* those of an earlier session */
+        watch_node(FUSE_ROOT_ID, root);
+        unpin_node(FUSE_ROOT_ID);
+    }
+    state->invalidation_count += is_restart; /* one that nobody has heard */
+    oldest_invalidation = state->invalidation_count + 1;
+    if (pthread_create(&thread, NULL, read_events, NULL) != 0) die(EXIT_REFUSED, "no threads");
+}
+
+bool resume_session(struct tls_link *connection, struct hello *hello) {
+    pthread_mutex_lock(&invalidation_lock);
+    bool can_replay = hello->invalidation_count <= state->invalidation_count &&
+                      hello->invalidation_count + 1 >= oldest_invalidation;
+    if (!can_replay) hello->invalidation_count = state->invalidation_count;
+    bool sent = tls_link_send(connection, hello, sizeof *hello);
+    if (sent) set_reply_link(connection);
+    for (uint64_t number = hello->invalidation_count + 1; sent && number <= state->invalidation_count;
+         number++)
+        send_notification(&replay_buffer[number % MAX_INVALIDATIONS].head);
+    pthread_mutex_unlock(&invalidation_lock);
+    if (sent && !can_replay) invalidate_all();
+    return sent;
+}

@@ -1,0 +1,114 @@
+/* Names and attributes of files as the kernel of the host wants them, with how long it may believe them. */
+#include "homefs/home/entries.h"
+
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/exports.h"
+#include "homefs/home/hidden-paths.h"
+#include "homefs/home/inodes.h"
+#include "homefs/protocol.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+/* It is told of what changes. */
+static const uint64_t LONG_TTL_S = 3600;
+/* A file with other names may be changed by one in a directory that nobody watches. And a directory may lie
+ * in one that its user cannot watch, as he may go through it and not read it: homes often do. */
+static const uint64_t SHORT_TTL_S = 1;
+
+uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type) {
+    static uint64_t root_dev;
+    struct stat file;
+    if (root_dev == 0 && fstat(home_root_descriptor(), &file) == 0) root_dev = file.st_dev;
+    return type == S_IFDIR && dev != root_dev ? ino ^ dev << 40 : ino;
+}
+
+static void fill_attributes(struct fuse_attr *attributes, const struct stat *file) {
+    *attributes = (struct fuse_attr){
+        .ino = exported_inode_number(file->st_dev, file->st_ino, file->st_mode & S_IFMT),
+        .size = (uint64_t)file->st_size,
+        .blocks = (uint64_t)file->st_blocks,
+        .atime = (uint64_t)file->st_atim.tv_sec,
+        .mtime = (uint64_t)file->st_mtim.tv_sec,
+        .ctime = (uint64_t)file->st_ctim.tv_sec,
+        .atimensec = (uint32_t)file->st_atim.tv_nsec,
+        .mtimensec = (uint32_t)file->st_mtim.tv_nsec,
+        .ctimensec = (uint32_t)file->st_ctim.tv_nsec,
+        .mode = file->st_mode,
+        .nlink = (uint32_t)file->st_nlink,
+        .uid = file->st_uid,
+        .gid = file->st_gid,
+        .rdev = (uint32_t)file->st_rdev,
+        .blksize = (uint32_t)file->st_blksize,
+    };
+}
+
+/* Attributes of a directory change with what is in it, those of a file are told with its directory. */
+static uint64_t attr_ttl_s(const struct stat *file, uint32_t id, uint32_t directory) {
+    if (S_ISDIR(file->st_mode))
+        return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : SHORT_TTL_S;
+    if (!is_watched(directory)) return 0;
+    return file->st_nlink > 1 && !is_watched(id) ? SHORT_TTL_S : LONG_TTL_S;
+}
+
+static int check_file(int fd, struct stat *file, uint32_t directory, const char *name) {
+    uint64_t dev, ino;
+    identify_node(directory, &dev, &ino);
+    if (fstat(fd, file) != 0) return -errno;
+    return is_hidden(dev, ino, name, file->st_dev) || !may_look_up(directory, name, file) ? -EACCES : 0;
+}
+
+/* Directories are watched, and files with other names by themselves, as soon as that can be: a directory may
+ * have been closed to its user before, or a file have had one name. `file`: as it is from then on. */
+static void ensure_watched(uint32_t id, struct stat *file) {
+    bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !is_watched(id);
+    int fd = wanted ? pin_node(id) : -1;
+    if (fd < 0) return;
+    watch_node(id, fd);
+    fstat(fd, file);
+    unpin_node(id);
+}
+
+int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name) {
+    struct stat file;
+    char unused;
+    memset(entry, 0, sizeof *entry);
+    int error = check_file(fd, &file, directory, name);
+    if (error != 0) {
+        close(fd);
+        return error;
+    }
+    /* Most files have no extended attributes, and ls asks for those of each. */
+    bool has_no_xattrs = !S_ISLNK(file.st_mode) && listxattr(proc_path(fd), &unused, 0) == 0;
+    uint32_t id = add_node(fd, &file, directory, name);
+    if (id == 0) return -ENFILE;
+    ensure_watched(id, &file);
+    entry->nodeid = id;
+    entry->generation = generation_of_node(id);
+    fill_attributes(&entry->attr, &file);
+    if (has_no_xattrs) entry->attr.flags |= ATTR_NO_XATTRS;
+    entry->entry_valid = is_watched(directory) ? LONG_TTL_S : S_ISDIR(file.st_mode) ? SHORT_TTL_S : 0;
+    entry->attr_valid = attr_ttl_s(&file, id, directory);
+    return 0;
+}
+
+int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name) {
+    int found = openat(fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (found >= 0) return make_entry(entry, found, directory, name);
+    if (errno != ENOENT) return -errno;
+    memset(entry, 0, sizeof *entry);
+    entry->entry_valid = track_negative_entry(directory, name) ? LONG_TTL_S : 0;
+    return 0;
+}
+
+int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id) {
+    struct stat file;
+    if (fstat(fd, &file) != 0) return -errno;
+    ensure_watched(id, &file);
+    *out = (struct fuse_attr_out){.attr_valid = attr_ttl_s(&file, id, parent_of_node(id))};
+    fill_attributes(&out->attr, &file);
+    return 0;
+}

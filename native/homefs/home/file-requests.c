@@ -1,0 +1,187 @@
+/* Requests that open files and use open ones. */
+#include "homefs/home/append-log.h"
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/content-log.h"
+#include "homefs/home/handles.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/locks.h"
+#include "homefs/home/requests.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+/* Not O_APPEND: what programs write through mappings comes over the same open file, and has its place. */
+int home_open_flags(uint32_t flags) {
+    return (int)flags & (O_ACCMODE | O_TRUNC | O_SYNC | O_DSYNC | O_NOATIME);
+}
+
+/* Whether what was read of it before still holds. Where nobody tells of changes it is as with NFS: what
+ * others have written is seen by whoever opens the file after that. */
+static bool is_unchanged(uint32_t id, int file) {
+    struct stat now;
+    if (fstat(file, &now) != 0) return false;
+    uint64_t stamp = (uint64_t)now.st_size * 31 + (uint64_t)now.st_ctim.tv_sec * 1000000000 +
+                     (uint64_t)now.st_ctim.tv_nsec;
+    return update_node_stamp(id, stamp) || (now.st_nlink == 1 && is_watched(parent_of_node(id)));
+}
+
+int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags) {
+    *out = (struct fuse_open_out){0};
+    /* Others append to it as well: where it ends only home knows. */
+    if ((flags & O_APPEND) != 0) out->open_flags = FOPEN_DIRECT_IO;
+    /* Who writes may have it mapped with others, whose changes nobody tells of. */
+    else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
+    if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;
+    out->fh = add_handle(file, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
+    return out->fh == 0 ? -ENFILE : 0;
+}
+
+/* FUSE_OPEN and FUSE_OPENDIR. */
+int do_open(struct request *request) {
+    const struct fuse_open_in *in = (const void *)request->argument;
+    struct fuse_open_out *out = (void *)request->reply->body;
+    bool directory = request->in.opcode == FUSE_OPENDIR;
+    /* Opening anything else does something, or waits. */
+    if (type_of_node(request->in.nodeid) != (directory ? S_IFDIR : S_IFREG)) return -ENXIO;
+    int fd = pin_node(request->in.nodeid);
+    if (fd < 0) return fd;
+    int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
+    if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
+    int file = reopen(fd, flags);
+    /* One that can only be appended to. */
+    if (file < 0 && errno == EPERM && (in->flags & O_APPEND) != 0) file = reopen(fd, flags | O_APPEND);
+    if ((flags & O_TRUNC) != 0) finish_file_change(request->in.pid, fd);
+    int result = file < 0 ? -errno
+                          : fill_open_reply(out, request->in.pid, (uint32_t)request->in.nodeid, file,
+                                            directory ? 0 : in->flags);
+    unpin_node(request->in.nodeid);
+    if (result < 0) return result;
+    if (directory) out->open_flags &= OPEN_NOT_SHAREABLE;
+    if (directory && is_watched((uint32_t)request->in.nodeid))
+        out->open_flags |= FOPEN_KEEP_CACHE | FOPEN_CACHE_DIR;
+    return (int)sizeof *out;
+}
+
+int do_read(struct request *request) {
+    const struct fuse_read_in *in = (const void *)request->argument;
+    int file = pin_handle(in->fh);
+    if (file < 0) return file;
+    size_t size = in->size < MAX_DATA_BYTES ? in->size : MAX_DATA_BYTES;
+    ssize_t length = pread(file, request->reply->body, size, (off_t)in->offset);
+    int result = length < 0 ? -errno : (int)length;
+    unpin_handle(in->fh);
+    return result;
+}
+
+/* Whether a killed worker has appended it: others may have appended before and behind. */
+static bool was_appended(int file, uint64_t before, const void *data, size_t size) {
+    struct stat now;
+    if (fstat(file, &now) != 0 || (uint64_t)now.st_size < before + size) return false;
+    size_t length = (size_t)now.st_size - before;
+    char *tail = length <= 2 * MAX_DATA_BYTES ? malloc(length) : NULL;
+    int reader = tail != NULL ? reopen(file, O_RDONLY) : -1;
+    ssize_t got = reader >= 0 ? pread(reader, tail, length, (off_t)before) : -1;
+    bool found = got > 0 && memmem(tail, (size_t)got, data, size) != NULL;
+    if (reader >= 0) close(reader);
+    free(tail);
+    return found;
+}
+
+static ssize_t append_once(struct request *request, int file, const void *data, size_t size) {
+    struct stat now = {0};
+    uint64_t *before = &request->in_flight->prior_state; /* one more than its size */
+    if (request->is_in_doubt && *before != 0 && was_appended(file, *before - 1, data, size))
+        return (ssize_t)size;
+    bool logged = log_growth(request->in.pid, file);
+    if (fstat(file, &now) == 0) *before = (uint64_t)now.st_size + 1;
+    ssize_t length = pwritev2(file, &(struct iovec){(void *)(uintptr_t)data, size}, 1, 0, RWF_APPEND);
+    if (length > 0 && !logged) log_append(request->in.pid, file, &now, (size_t)length);
+    return length;
+}
+
+int do_write(struct request *request) {
+    const struct fuse_write_in *in = (const void *)request->argument;
+    struct fuse_write_out *out = (void *)request->reply->body;
+    const char *data = (const char *)(in + 1);
+    if (in->size > request->size - sizeof *in) return -EINVAL;
+    int file = pin_handle(in->fh);
+    if (file < 0) return file;
+    bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
+    if (mapped) request->in.pid = mapping_tree_pid(in->fh); /* the kernel writes that, whenever it likes */
+    if (!appends) log_overwrite(request->in.pid, file, in->offset, in->offset + in->size);
+    ssize_t length = appends ? append_once(request, file, data, in->size)
+                             : pwrite(file, data, in->size, (off_t)in->offset);
+    int result = length < 0 ? -errno : (int)sizeof *out;
+    finish_file_change(request->in.pid, file);
+    unpin_handle(in->fh);
+    *out = (struct fuse_write_out){.size = (uint32_t)length};
+    return result;
+}
+
+/* FUSE_RELEASE and FUSE_RELEASEDIR. */
+int do_release(struct request *request) {
+    const struct fuse_release_in *in = (const void *)request->argument;
+    if ((in->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) != 0) drop_locks(request->in.nodeid, in->lock_owner);
+    drop_handle_locks(in->fh);
+    close_handle(in->fh);
+    return 0;
+}
+
+/* FUSE_FSYNC and FUSE_FSYNCDIR. */
+int do_fsync(struct request *request) {
+    const struct fuse_fsync_in *in = (const void *)request->argument;
+    int file = pin_handle(in->fh);
+    if (file < 0) return file;
+    int result =
+        ((in->fsync_flags & FUSE_FSYNC_FDATASYNC) != 0 ? fdatasync(file) : fsync(file)) != 0 ? -errno : 0;
+    unpin_handle(in->fh);
+    return result;
+}
+
+int do_fallocate(struct request *request) {
+    const struct fuse_fallocate_in *in = (const void *)request->argument;
+    int file = pin_handle(in->fh);
+    if (file < 0) return file;
+    uint64_t to = (in->mode & ~(uint32_t)FALLOC_FL_KEEP_SIZE) == 0 ? in->offset : END_OF_FILE;
+    log_overwrite(request->in.pid, file, in->offset, to);
+    int result = fallocate(file, (int)in->mode, (off_t)in->offset, (off_t)in->length) != 0 ? -errno : 0;
+    finish_file_change(request->in.pid, file);
+    unpin_handle(in->fh);
+    return result;
+}
+
+int do_lseek(struct request *request) {
+    const struct fuse_lseek_in *in = (const void *)request->argument;
+    struct fuse_lseek_out *out = (void *)request->reply->body;
+    int file = pin_handle(in->fh);
+    if (file < 0) return file;
+    off_t offset = lseek(file, (off_t)in->offset, (int)in->whence);
+    int result = offset < 0 ? -errno : (int)sizeof *out;
+    unpin_handle(in->fh);
+    out->offset = (uint64_t)offset;
+    return result;
+}
+
+int do_copy(struct request *request) {
+    const struct fuse_copy_file_range_in *in = (const void *)request->argument;
+    struct fuse_write_out *out = (void *)request->reply->body;
+    off_t from = (off_t)in->off_in, to = (off_t)in->off_out;
+    int source = pin_handle(in->fh_in);
+    if (source < 0) return source;
+    int target = pin_handle(in->fh_out);
+    size_t size = in->len < 1U << 30 ? in->len : 1U << 30;
+    if (target >= 0) log_overwrite(request->in.pid, target, in->off_out, in->off_out + size);
+    ssize_t length = target < 0 ? -1 : copy_file_range(source, &from, target, &to, size, 0);
+    int result = target < 0 ? target : length < 0 ? -errno : (int)sizeof *out;
+    if (target >= 0) {
+        finish_file_change(request->in.pid, target);
+        unpin_handle(in->fh_out);
+    }
+    unpin_handle(in->fh_in);
+    *out = (struct fuse_write_out){.size = (uint32_t)length};
+    return result;
+}

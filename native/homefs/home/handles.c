@@ -1,0 +1,144 @@
+/* The files that the other kernel has open. It knows them by numbers of this table, never by descriptors. */
+#include "homefs/home/handles.h"
+
+#include "homefs/home/savepoints.h"
+#include "homefs/protocol.h"
+#include "homefs/supervisor.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+struct handle {
+    uint32_t generation; /* odd while it is open */
+    int fd, users;
+    bool closing;
+    struct mapper mapper;
+    uint32_t next; /* of those that are free */
+};
+
+static struct handle *handles;       /* shared */
+static uint32_t first_free, highest; /* that has been open */
+static int open_count, open_soft_limit;
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void init_handles(void) {
+    handles = allocate_shared(MAX_HANDLES * sizeof *handles, false);
+}
+
+void recover_handles(void) {
+    struct rlimit limit = {0};
+    getrlimit(RLIMIT_NOFILE, &limit);
+    /* Half of them are for files that are known (room/home/nodes.c). */
+    open_soft_limit = limit.rlim_cur / 4 < MAX_HANDLES / 2 ? (int)(limit.rlim_cur / 4) : MAX_HANDLES / 2;
+    for (uint32_t i = MAX_HANDLES - 1; i > 0; i--) {
+        struct handle *handle = &handles[i];
+        handle->users = 0;
+        if (handle->generation % 2 == 1 && !handle->closing) {
+            open_count++;
+            if (i > highest) highest = i;
+            continue;
+        }
+        handle->generation += handle->generation % 2;
+        handle->next = first_free;
+        first_free = i;
+    }
+}
+
+uint64_t add_handle(int fd, struct mapper mapper) {
+    uint64_t number = 0;
+    pthread_mutex_lock(&state_lock);
+    uint32_t index = first_free;
+    if (index != 0) {
+        struct handle *handle = &handles[index];
+        first_free = handle->next;
+        handle->fd = fd;
+        handle->closing = false;
+        handle->mapper = mapper;
+        if (index > highest) highest = index;
+        handle->generation++;
+        open_count++;
+        number = (uint64_t)handle->generation << 32 | index;
+    }
+    pthread_mutex_unlock(&state_lock);
+    if (number == 0) close(fd);
+    return number;
+}
+
+bool is_near_handle_limit(void) {
+    pthread_mutex_lock(&state_lock);
+    bool many = open_count > open_soft_limit;
+    pthread_mutex_unlock(&state_lock);
+    return many;
+}
+
+static struct handle *find_locked(uint64_t number) {
+    uint32_t index = (uint32_t)number;
+    if (index == 0 || index >= MAX_HANDLES) return NULL;
+    struct handle *handle = &handles[index];
+    return handle->generation == number >> 32 && handle->generation % 2 == 1 ? handle : NULL;
+}
+
+int pin_handle(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
+    struct handle *handle = find_locked(number);
+    int fd = handle != NULL && !handle->closing ? handle->fd : -EBADF;
+    if (fd >= 0) handle->users++;
+    pthread_mutex_unlock(&state_lock);
+    return fd;
+}
+
+uint32_t mapping_tree_pid(uint64_t number) {
+    if (latest_savepoint() == 0) return NO_TREE; /* nobody asks */
+    pthread_mutex_lock(&state_lock);
+    const struct handle *handle = find_locked(number);
+    const struct mapper mapper = handle != NULL ? handle->mapper : (struct mapper){0};
+    bool is_ambiguous = false;
+    for (const struct handle *at = handles; mapper.node != 0 && at <= handles + highest; at++) {
+        if (at->generation % 2 == 0 || at->mapper.node != mapper.node) continue;
+        if (at->mapper.tree_pid == mapper.tree_pid) continue;
+        is_ambiguous = true;
+        mark_unrecoverable(at->mapper.tree_pid, latest_savepoint());
+    }
+    pthread_mutex_unlock(&state_lock);
+    if (is_ambiguous) mark_unrecoverable(mapper.tree_pid, latest_savepoint());
+    return is_ambiguous ? NO_TREE : mapper.tree_pid;
+}
+
+/* Whoever is killed in here leaves a descriptor that is nobody's. */
+static void free_locked(struct handle *handle) {
+    int fd = handle->fd;
+    if (!handle->closing || handle->users > 0) return;
+    handle->generation++;
+    open_count--;
+    handle->next = first_free;
+    first_free = (uint32_t)(handle - handles);
+    close(fd);
+}
+
+void unpin_handle(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
+    struct handle *handle = find_locked(number);
+    if (handle != NULL) {
+        handle->users--;
+        free_locked(handle);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+void close_handle(uint64_t number) {
+    pthread_mutex_lock(&state_lock);
+    struct handle *handle = find_locked(number);
+    if (handle != NULL && !handle->closing) {
+        handle->closing = true;
+        free_locked(handle);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+size_t list_handle_descriptors(int *into, size_t count) {
+    for (uint32_t i = 1; i < MAX_HANDLES; i++)
+        if (handles[i].generation % 2 == 1 && !handles[i].closing) into[count++] = handles[i].fd;
+    return count;
+}

@@ -1,0 +1,104 @@
+/* Names that are never served. */
+#include "homefs/home/hidden-paths.h"
+
+#include "homefs/supervisor.h"
+#include "lib/clock.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { MAX_HIDDEN_ENTRIES = 4096 };
+/* How long a link to what is hidden may be unknown; whoever goes by its name is kept out at once. */
+static const long long RESOLVE_INTERVAL_US = 1000000;
+
+/* None is ever forgotten: a directory that gets another name still has in it what is hidden. */
+struct hidden_table {
+    size_t count;
+    struct hidden_entry {
+        uint64_t dev, ino; /* of the directory */
+        uint64_t mask_dev;
+        char name[NAME_MAX + 1];
+    } entries[MAX_HIDDEN_ENTRIES];
+};
+
+static struct hidden_table *hidden; /* shared */
+static const char *paths[MAX_HIDDEN];
+static size_t path_count;
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void init_hidden_paths(void) {
+    hidden = allocate_shared(sizeof *hidden, true);
+}
+
+bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]) {
+    char directory[PATH_MAX];
+    const char *slash = strrchr(path, '/');
+    if (realpath(path, resolved) != NULL) return true;
+    snprintf(directory, sizeof directory, "%.*s/", (int)(slash - path), path);
+    if (realpath(directory, resolved) == NULL) return false;
+    size_t length = strlen(resolved);
+    return (size_t)snprintf(resolved + length, PATH_MAX - length, "%s", slash) < PATH_MAX - length;
+}
+
+static const struct hidden_entry *find_locked(uint64_t dev, uint64_t ino, const char *name) {
+    for (const struct hidden_entry *at = hidden->entries; at < hidden->entries + hidden->count; at++)
+        if (at->ino == ino && at->dev == dev && strcmp(at->name, name) == 0) return at;
+    return NULL;
+}
+
+static void add_hidden_entry(const char *path, uint64_t mask_dev) {
+    char resolved[PATH_MAX];
+    struct stat directory;
+    if (!resolve_hidden_path(path, resolved)) return;
+    char *name = strrchr(resolved, '/') + 1;
+    struct hidden_entry entry = {.mask_dev = mask_dev};
+    if (snprintf(entry.name, sizeof entry.name, "%s", name) > NAME_MAX) return;
+    *name = '\0';
+    if (stat(resolved, &directory) != 0) return;
+    entry.dev = directory.st_dev;
+    entry.ino = directory.st_ino;
+    pthread_mutex_lock(&state_lock);
+    if (hidden->count < MAX_HIDDEN_ENTRIES && find_locked(entry.dev, entry.ino, entry.name) == NULL) {
+        hidden->entries[hidden->count] = entry;
+        hidden->count++; /* last: whoever is killed here leaves none half written */
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+void add_hidden_path(const char *path, uint64_t mask_dev) {
+    paths[path_count++] = path;
+    add_hidden_entry(path, mask_dev);
+}
+
+void resolve_all_hidden_paths(void) {
+    for (size_t i = 0; i < path_count; i++) add_hidden_entry(paths[i], 0);
+}
+
+static bool is_resolve_due(void) {
+    static _Atomic long long resolved_us;
+    long long now = now_us();
+    if (now - resolved_us < RESOLVE_INTERVAL_US) return false;
+    resolved_us = now;
+    return true;
+}
+
+static bool matches_hidden_basename(const char *name) {
+    for (size_t i = 0; i < path_count; i++)
+        if (strcmp(strrchr(paths[i], '/') + 1, name) == 0) return true;
+    return false;
+}
+
+bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev) {
+    bool basename_matches = matches_hidden_basename(name);
+    if (basename_matches || is_resolve_due()) resolve_all_hidden_paths();
+    pthread_mutex_lock(&state_lock);
+    const struct hidden_entry *entry = find_locked(dev, ino, name);
+    /* Who has filled the table to have one left out gains nothing. */
+    bool hides = entry != NULL ? entry->mask_dev != found_dev
+                               : basename_matches && hidden->count == MAX_HIDDEN_ENTRIES;
+    pthread_mutex_unlock(&state_lock);
+    return hides;
+}

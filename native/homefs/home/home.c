@@ -1,0 +1,173 @@
+/* The home's end of a room: serves the files of this node to one user's programs on one host. */
+#include "homefs/home/home.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/home/append-log.h"
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/content-log.h"
+#include "homefs/home/exports.h"
+#include "homefs/home/handles.h"
+#include "homefs/home/hidden-paths.h"
+#include "homefs/home/incoming-locks.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/lock-owners.h"
+#include "homefs/home/locks.h"
+#include "homefs/home/mask-mounts.h"
+#include "homefs/home/name-log.h"
+#include "homefs/home/requests.h"
+#include "homefs/home/savepoints.h"
+#include "homefs/home/server.h"
+#include "homefs/privileges.h"
+#include "homefs/supervisor.h"
+#include "lib/errors.h"
+#include "lib/pairs.h"
+#include "lib/text-files.h"
+
+#include <linux/capability.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* What root may do with files, for programs of root's; all others have what their user has. */
+static const uint64_t FILE_CAPABILITIES =
+    1ULL << CAP_CHOWN | 1ULL << CAP_DAC_OVERRIDE | 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_FOWNER |
+    1ULL << CAP_FSETID | 1ULL << CAP_LINUX_IMMUTABLE | 1ULL << CAP_MKNOD | 1ULL << CAP_SETFCAP;
+
+/* What LISTEN says. */
+static struct config {
+    bool is_set;
+    const char *address, *locks;
+    long port;
+    unsigned char token[TLS_TOKEN_BYTES];
+    bool has_token, has_user;
+    struct user user;
+    char *hidden[MAX_HIDDEN];
+    size_t hidden_count;
+    bool exports_only; /* nothing is served but what is lent */
+    const char *home;  /* the user's home directory */
+} config;
+
+static bool parse_config_pair(const char *key, char *value) {
+    if (strcmp(key, "address") == 0) config.address = value;
+    if (strcmp(key, "locks") == 0) config.locks = value;
+    if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
+        return fail("port=%.20s is no port", value);
+    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
+    if (strcmp(key, "lends") == 0) config.exports_only = true;
+    if (strcmp(key, "home") == 0) config.home = value;
+    if (strcmp(key, "hide") != 0) return true;
+    if (config.hidden_count == MAX_HIDDEN) return fail("more than %d paths are hidden", MAX_HIDDEN);
+    config.hidden[config.hidden_count++] = value;
+    return true;
+}
+
+static void handle_config_frame(void *context, const struct frame *frame) {
+    char *key, *value;
+    (void)context;
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
+    if (frame->type != FRAME_LISTEN || config.is_set) return;
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    while (next_pair(&pairs, &key, &value))
+        if (!parse_config_pair(key, value)) report_fatal(failure());
+    if (!config.has_token || !config.has_user) report_fatal("token= and user= must be given");
+    config.is_set = true;
+}
+
+static void handle_export_frame(const struct frame *frame) {
+    char *path, *value;
+    struct pairs pairs = make_pairs(frame->payload, frame->size);
+    while (next_pair(&pairs, &path, &value))
+        if (strcmp(path, "path") == 0) export_path(value);
+    free_pairs(&pairs);
+    reply_to_agent(FRAME_EXPORT_PATHS, NULL, 0);
+}
+
+static void roll_back_changes(const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    uint64_t departed_ms = frame->type == FRAME_ROLLBACK ? read_u64(&reader) : UINT64_MAX;
+    begin_rollback(reader);
+    check_rename_conflicts(departed_ms);
+    roll_back_contents(departed_ms);
+    roll_back_appends();
+    roll_back_names(departed_ms);
+    finish_rollback(frame->type, reader);
+    if (frame->type == FRAME_ROLLBACK) invalidate_all(); /* others live there */
+}
+
+static void handle_agent_frame(void *context, const struct frame *frame) {
+    static char text[FRAME_MAX_BYTES / 2];
+    (void)context;
+    if (frame->type == FRAME_SHUTDOWN) shut_down_server();
+    if (frame->type == FRAME_LOCKS) reply_to_agent(FRAME_LOCKS, text, describe_locks(text, sizeof text));
+    if (frame->type == FRAME_EXPORT_PATHS) handle_export_frame(frame);
+    if (frame->type == FRAME_SAVEPOINT) {
+        handle_savepoint_frame(frame);
+        uint64_t savepoint = latest_savepoint();
+        reply_to_agent(FRAME_SAVEPOINT, &savepoint, sizeof savepoint);
+    }
+    if (frame->type == FRAME_FENCE) fence_requests();
+    if (frame->type == FRAME_FENCE || frame->type == FRAME_ROLLBACK) roll_back_changes(frame);
+    if (frame->type == FRAME_MIGRATION_BEGIN || frame->type == FRAME_MIGRATION_END)
+        handle_migration_frame(frame);
+}
+
+/* The keeper's part: what takes root, and then nobody is root any more. */
+static void init_home(void) {
+    umask(0); /* the kernel there has applied that of the program */
+    if (!open_listener(config.address, config.port, config.token)) report_fatal(failure());
+    if (config.locks != NULL && !open_lock_listener(config.locks)) report_fatal("cannot listen for locks");
+    if (!init_invalidation()) report_fatal("this kernel does not tell of changes (fanotify)");
+    int empty, home_root = mask_files(config.hidden, config.hidden_count, &config.user, &empty);
+    if (home_root < 0) report_fatal(failure());
+    init_nodes(home_root, empty);
+    init_handles();
+    init_lock_owners();
+    init_savepoints();
+    init_append_log();
+    init_name_log();
+    init_replies();
+    if (config.exports_only) init_exports(config.home);
+    if (!switch_credentials(&config.user, config.user.uid == 0 ? FILE_CAPABILITIES : 0) ||
+        !restrict_syscalls(false))
+        report_fatal("cannot take the rights of the user");
+    init_content_log();
+}
+
+static void close_leaked_descriptors(void) {
+    static int kept[MAX_NODES + MAX_HANDLES + MAX_EXPORTS + (1 << 14)];
+    size_t count = list_node_descriptors(kept, 0);
+    count = list_handle_descriptors(kept, count);
+    count = list_owner_descriptors(kept, count);
+    count = list_export_descriptors(kept, count);
+    kept[count++] = listener_descriptor();
+    kept[count++] = fanotify_descriptor();
+    kept[count++] = content_store_descriptor();
+    count = list_agent_link_descriptors(kept, count);
+    kept[count++] = lock_listener_descriptor();
+    close_all_but(kept, count);
+    recover_agent_link();
+}
+
+void run_home(void) {
+    init_agent_link();
+    serve_agent(handle_config_frame, &config.is_set);
+    init_home();
+    bool is_restart = supervise_worker();
+    recover_nodes();
+    recover_append_log();
+    recover_name_log();
+    recover_content_log();
+    recover_handles();
+    if (is_restart) close_leaked_descriptors();
+    recover_replies();
+    start_invalidation(is_restart);
+    start_lock_retries();
+    uint16_t port = listener_port();
+    report_status(FRAME_LISTENING, &port, sizeof port);
+    start_serving();
+    if (config.locks != NULL) start_lock_listener();
+    serve_agent(handle_agent_frame, NULL);
+    exit(0);
+}

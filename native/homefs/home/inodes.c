@@ -1,0 +1,334 @@
+/* The files that the other kernel knows, by the number it has for each. It can name no file but these, and
+ * what is found below them. */
+#include "homefs/home/inodes.h"
+
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/supervisor.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/fuse.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+enum { BUCKETS = 1 << 18 };
+
+struct node {
+    uint64_t dev, ino, lookups, stamp;
+    uint64_t btime_ns; /* while it is closed */
+    uint32_t parent, children, generation, type;
+    uint32_t next; /* in its bucket, or of those that are free */
+    int fd;        /* -1: closed for now, and opened again by name */
+    int pins;
+    bool used, recent;
+    char name[NAME_MAX + 1];
+};
+
+struct nodes {
+    uint32_t highest;
+    struct node entries[MAX_NODES];
+};
+
+static struct nodes *nodes; /* shared; all below is found again from it */
+static uint32_t buckets[BUCKETS], first_free;
+static int home_root_fd, fuse_root_fd;
+static int open_count, max_open;
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static uint32_t *bucket_of(uint64_t dev, uint64_t ino) {
+    return &buckets[(uint32_t)((ino * 0x9E3779B97F4A7C15ULL ^ dev * 31) >> 40) % BUCKETS];
+}
+
+static uint32_t find_locked(uint64_t dev, uint64_t ino) {
+    uint32_t id = *bucket_of(dev, ino);
+    while (id != 0 && (nodes->entries[id].dev != dev || nodes->entries[id].ino != ino))
+        id = nodes->entries[id].next;
+    return id;
+}
+
+/* 0: its file system does not know. */
+static uint64_t read_btime_ns(int fd) {
+    struct statx file = {0};
+    statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &file);
+    return (uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec;
+}
+
+/* Once it is closed, and removed, others get its number. Directories that lie in an overlay are born again
+ * when somebody writes there. */
+static bool is_same_file(const struct node *node, int fd, const struct stat *file) {
+    return file->st_dev == node->dev && file->st_ino == node->ino && (file->st_mode & S_IFMT) == node->type &&
+           (node->type != S_IFREG || read_btime_ns(fd) == node->btime_ns);
+}
+
+void init_nodes(int home_root, int empty) {
+    nodes = allocate_shared(sizeof *nodes, false);
+    home_root_fd = home_root;
+    fuse_root_fd = empty;
+}
+
+int home_root_descriptor(void) {
+    return home_root_fd;
+}
+
+static void init_root_node(void) {
+    struct stat file = {0};
+    fstat(fuse_root_fd, &file);
+    nodes->entries[FUSE_ROOT_ID] = (struct node){.dev = file.st_dev,
+                                                 .ino = file.st_ino,
+                                                 .lookups = 1,
+                                                 .type = S_IFDIR,
+                                                 .fd = fuse_root_fd,
+                                                 .used = true};
+    nodes->highest = FUSE_ROOT_ID;
+}
+
+void recover_nodes(void) {
+    struct rlimit limit = {0};
+    if (!nodes->entries[FUSE_ROOT_ID].used) init_root_node();
+    getrlimit(RLIMIT_NOFILE, &limit);
+    max_open = limit.rlim_cur > MAX_NODES ? MAX_NODES / 2 : (int)(limit.rlim_cur / 2);
+    for (uint32_t id = 1; id <= nodes->highest; id++) nodes->entries[id].children = 0;
+    for (uint32_t id = nodes->highest; id > 0; id--) {
+        struct node *node = &nodes->entries[id];
+        uint32_t *first = node->used ? bucket_of(node->dev, node->ino) : &first_free;
+        node->next = *first;
+        *first = id;
+        node->pins = 0;
+        if (!node->used) continue;
+        nodes->entries[node->parent].children++;
+        open_count += node->fd >= 0;
+    }
+}
+
+/* Opens again by name what was closed; it must still be the same file. */
+static int open_locked(uint64_t id) {
+    struct stat file;
+    if (id == 0 || id >= MAX_NODES || !nodes->entries[id].used) return -ESTALE;
+    struct node *node = &nodes->entries[id];
+    node->recent = true;
+    if (node->fd >= 0) return node->fd;
+    int parent = open_locked(node->parent);
+    if (parent < 0) return parent;
+    int fd = openat(parent, node->name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) return errno == ENOENT ? -ESTALE : -errno;
+    if (fstat(fd, &file) != 0 || !is_same_file(node, fd, &file)) {
+        close(fd);
+        return -ESTALE;
+    }
+    open_count++;
+    return node->fd = fd;
+}
+
+static void index_node(uint32_t id) {
+    uint32_t *bucket = bucket_of(nodes->entries[id].dev, nodes->entries[id].ino);
+    nodes->entries[id].next = *bucket;
+    *bucket = id;
+}
+
+static void unindex_node(uint32_t id) {
+    uint32_t *at = bucket_of(nodes->entries[id].dev, nodes->entries[id].ino);
+    while (*at != id) at = &nodes->entries[*at].next;
+    *at = nodes->entries[id].next;
+}
+
+/* It is not there any more: nothing is found by its number, and it is not opened again. */
+static void mark_stale_locked(uint32_t id) {
+    unindex_node(id);
+    nodes->entries[id].dev = nodes->entries[id].ino = 0;
+    index_node(id);
+}
+
+/* Whoever is killed in here leaves a descriptor that is nobody's, never one that is somebody else's soon. */
+static void free_locked(uint32_t id) {
+    while (id > FUSE_ROOT_ID) {
+        struct node *node = &nodes->entries[id];
+        uint32_t parent = node->parent;
+        if (!node->used || node->lookups > 0 || node->children > 0 || node->pins > 0) return;
+        unindex_node(id);
+        unwatch_node(id, node->fd);
+        int fd = node->fd;
+        node->fd = -1;
+        node->used = false;
+        if (fd >= 0) {
+            open_count--;
+            close(fd);
+        }
+        nodes->entries[parent].children--;
+        node->next = first_free;
+        first_free = id;
+        id = parent;
+    }
+}
+
+/* Closes some of those that were not used for long. */
+static void evict_descriptors(void) {
+    static uint32_t clock_hand = FUSE_ROOT_ID;
+    for (uint32_t tries = 0; open_count > max_open && tries < 2 * nodes->highest; tries++) {
+        clock_hand = clock_hand >= nodes->highest ? FUSE_ROOT_ID + 1 : clock_hand + 1;
+        struct node *node = &nodes->entries[clock_hand];
+        bool keep_open =
+            !node->used || node->fd < 0 || node->pins > 0 || node->name[0] == '\0' || node->recent;
+        node->recent = false;
+        if (keep_open || clock_hand == FUSE_ROOT_ID) continue;
+        int fd = node->fd;
+        node->btime_ns = read_btime_ns(fd);
+        node->fd = -1;
+        open_count--;
+        close(fd);
+    }
+}
+
+int pin_node(uint64_t id) {
+    pthread_mutex_lock(&state_lock);
+    int fd = open_locked(id);
+    if (fd >= 0) nodes->entries[id].pins++;
+    if (open_count > max_open) evict_descriptors();
+    pthread_mutex_unlock(&state_lock);
+    return fd;
+}
+
+void unpin_node(uint64_t id) {
+    pthread_mutex_lock(&state_lock);
+    nodes->entries[id].pins--;
+    free_locked((uint32_t)id); /* it may have been forgotten meanwhile */
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* What is mounted twice can be found below itself, and keeps the name it has. */
+static bool is_ancestor(uint32_t id, uint32_t child) {
+    while (child > FUSE_ROOT_ID && child != id) child = nodes->entries[child].parent;
+    return child == id;
+}
+
+static void rename_locked(uint32_t id, uint32_t parent, const char *name) {
+    struct node *node = &nodes->entries[id];
+    uint32_t old = node->parent;
+    if ((old == parent && strcmp(node->name, name) == 0) || is_ancestor(id, parent)) return;
+    snprintf(node->name, sizeof node->name, "%s", name);
+    nodes->entries[parent].children++;
+    node->parent = parent;
+    nodes->entries[old].children--;
+    free_locked(old);
+}
+
+static uint32_t create_locked(int fd, const struct stat *file) {
+    uint32_t id = first_free;
+    if (id != 0) first_free = nodes->entries[id].next;
+    else if (nodes->highest + 1 < MAX_NODES) id = ++nodes->highest;
+    else return 0;
+    struct node *node = &nodes->entries[id];
+    node->dev = file->st_dev;
+    node->ino = file->st_ino;
+    node->type = file->st_mode & S_IFMT;
+    node->lookups = node->stamp = node->parent = node->children = 0;
+    node->pins = 0;
+    node->generation++;
+    node->fd = fd;
+    index_node(id);
+    nodes->entries[0].children++; /* whose child it is until it has a name */
+    open_count++;
+    node->used = true;
+    return id;
+}
+
+uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name) {
+    pthread_mutex_lock(&state_lock);
+    uint32_t id = find_locked(file->st_dev, file->st_ino);
+    bool is_stale = id != 0 && nodes->entries[id].fd < 0 && !is_same_file(&nodes->entries[id], fd, file);
+    if (is_stale) mark_stale_locked(id);
+    bool is_new = id == 0 || is_stale;
+    if (is_new) id = create_locked(fd, file);
+    if (id == 0 || (!is_new && nodes->entries[id].fd >= 0)) {
+        close(fd);
+    } else if (!is_new) {
+        nodes->entries[id].fd = fd;
+        open_count++;
+    }
+    if (id != 0) {
+        nodes->entries[id].lookups++;
+        rename_locked(id, parent, name);
+    }
+    if (open_count > max_open) evict_descriptors();
+    pthread_mutex_unlock(&state_lock);
+    return id;
+}
+
+void forget_node(uint64_t id, uint64_t count) {
+    pthread_mutex_lock(&state_lock);
+    if (id > FUSE_ROOT_ID && id < MAX_NODES && nodes->entries[id].used) {
+        struct node *node = &nodes->entries[id];
+        node->lookups = node->lookups > count ? node->lookups - count : 0;
+        free_locked((uint32_t)id);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+uint32_t find_node(const struct stat *file) {
+    pthread_mutex_lock(&state_lock);
+    uint32_t id = find_locked(file->st_dev, file->st_ino);
+    pthread_mutex_unlock(&state_lock);
+    return id;
+}
+
+void rename_node(uint32_t id, uint32_t parent, const char *name) {
+    pthread_mutex_lock(&state_lock);
+    if (nodes->entries[id].used && nodes->entries[parent].used) rename_locked(id, parent, name);
+    pthread_mutex_unlock(&state_lock);
+}
+
+uint32_t highest_node(void) {
+    return nodes->highest;
+}
+
+uint32_t type_of_node(uint64_t id) {
+    return id < MAX_NODES && nodes->entries[id].used ? nodes->entries[id].type : 0;
+}
+
+uint32_t generation_of_node(uint32_t id) {
+    return nodes->entries[id].generation;
+}
+
+uint32_t parent_of_node(uint32_t id) {
+    return id < MAX_NODES ? nodes->entries[id].parent : 0;
+}
+
+bool update_node_stamp(uint32_t id, uint64_t stamp) {
+    return __atomic_exchange_n(&nodes->entries[id].stamp, stamp, __ATOMIC_RELAXED) == stamp;
+}
+
+void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino) {
+    bool used = id < MAX_NODES && nodes->entries[id].used;
+    *dev = used ? nodes->entries[id].dev : 0;
+    *ino = used ? nodes->entries[id].ino : 0;
+}
+
+uint32_t name_of_node(uint32_t id, char *name) {
+    pthread_mutex_lock(&state_lock);
+    const struct node *node = &nodes->entries[id];
+    bool named = node->used && node->name[0] != '\0';
+    if (named) strcpy(name, node->name);
+    uint32_t parent = named ? node->parent : 0;
+    pthread_mutex_unlock(&state_lock);
+    return parent;
+}
+
+const char *proc_path(int fd) {
+    static __thread char path[32];
+    snprintf(path, sizeof path, "self/fd/%d", fd);
+    return path;
+}
+
+int reopen(int fd, int flags) {
+    return open(proc_path(fd), flags | O_CLOEXEC);
+}
+
+size_t list_node_descriptors(int *into, size_t count) {
+    into[count++] = home_root_fd;
+    for (uint32_t id = 1; id <= nodes->highest; id++)
+        if (nodes->entries[id].used && nodes->entries[id].fd >= 0) into[count++] = nodes->entries[id].fd;
+    return count;
+}

@@ -1,0 +1,161 @@
+/* Whose locks on files are held here. */
+#include "homefs/home/lock-owners.h"
+
+#include "homefs/home/entries.h"
+#include "homefs/home/inodes.h"
+#include "homefs/supervisor.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { MAX_OWNERS = 4096, CALL_TIMEOUT_MS = 1000 };
+/* Of locks that nobody can tell of now. */
+static const char PENDING_LOCK_TEXT[] = "\nlock: 1: PROMISED ADVISORY WRITE 0 0 0 EOF";
+
+static struct owner *owners;  /* shared */
+static uint32_t *last_number; /* shared */
+
+void init_lock_owners(void) {
+    owners = allocate_shared(MAX_OWNERS * sizeof *owners, false);
+    last_number = allocate_shared(sizeof *last_number, false);
+}
+
+struct owner *next_owner(struct owner *at) {
+    at = at == NULL ? owners : at + 1;
+    while (at < owners + MAX_OWNERS && at->fd == 0) at++;
+    return at < owners + MAX_OWNERS ? at : NULL;
+}
+
+struct owner *find_owner(uint64_t node, uint64_t owner) {
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->kind == OWNER_PROCESS && at->node == node && at->owner == owner) return at;
+    return NULL;
+}
+
+struct owner *find_sandbox_owner(uint64_t node, enum owner_kind kind) {
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->kind == kind && at->node == node) return at;
+    return NULL;
+}
+
+struct owner *add_owner(const struct owner *owner, int fd) {
+    for (struct owner *at = owners; at < owners + MAX_OWNERS; at++) {
+        if (at->fd != 0) continue;
+        *at = *owner;
+        at->number = ++*last_number;
+        at->fd = fd;
+        return at;
+    }
+    close(fd);
+    return NULL;
+}
+
+void drop_owner(struct owner *owner) {
+    int fd = owner->fd;
+    owner->fd = 0; /* first: whoever is killed here leaves a descriptor that is nobody's */
+    close(fd);
+}
+
+/* Of krg-locks. Returns the length of its answer, or -1 with errno: it is a process of the user's, who may
+ * have stopped it. An answer to an earlier question comes too late. */
+static ssize_t call_lock_holder(int fd, struct lock_request *call, size_t size) {
+    static uint32_t last;
+    struct pollfd poll_entry = {.fd = fd, .events = POLLIN};
+    uint32_t serial = call->serial = ++last;
+    if (send(fd, call, sizeof *call, MSG_NOSIGNAL | MSG_DONTWAIT) < 0) return -1;
+    while (poll(&poll_entry, 1, CALL_TIMEOUT_MS) == 1) {
+        ssize_t length = recv(fd, call, size, MSG_DONTWAIT);
+        if (length < (ssize_t)sizeof *call || call->serial == serial) return length;
+    }
+    errno = ETIMEDOUT;
+    return -1;
+}
+
+int delegate_lock_call(const struct owner *owner, int command, struct flock *range) {
+    struct lock_request call = {.command = command, .range = *range};
+    ssize_t size = call_lock_holder(owner->fd, &call, sizeof call);
+    if (size != (ssize_t)sizeof call) return size < 0 && errno == ETIMEDOUT ? -ETIMEDOUT : -ENOLCK;
+    *range = call.range;
+    return -call.error;
+}
+
+/* How the kernel describes the locks that are held by an owner. */
+static const char *read_locks(const struct owner *owner) {
+    static struct lock_list list;
+    char path[32];
+    memset(&list, 0, sizeof list);
+    if (!owner->awaits_handover && !owner->is_delegated) {
+        snprintf(path, sizeof path, "self/fdinfo/%d", owner->fd);
+        return read_text(path, list.text, sizeof list.text) > 0 ? list.text : "";
+    }
+    bool has_list = owner->is_delegated &&
+                    call_lock_holder(owner->fd, &list.call, sizeof list - 1) >= (ssize_t)sizeof list.call;
+    return has_list ? list.text : PENDING_LOCK_TEXT;
+}
+
+/* The file itself, opened with O_PATH; the caller gives it back with put_node(). */
+static int stat_owner_file(const struct owner *owner, char *path, ssize_t *size, struct stat *file) {
+    int fd = pin_node(owner->node);
+    if (fd < 0) return fd;
+    *size = readlink(proc_path(fd), path, PATH_MAX);
+    int result = *size > 0 && fstat(fd, file) == 0 ? 0 : -1;
+    unpin_node(owner->node);
+    return result;
+}
+
+static size_t describe_owner(const struct owner *owner, char *text, size_t capacity) {
+    char path[PATH_MAX], kind[16], type[16], end[24];
+    long long start, last;
+    struct stat file;
+    size_t length = 0;
+    ssize_t size;
+    if (stat_owner_file(owner, path, &size, &file) != 0) return 0;
+    const char *locks = read_locks(owner);
+    uint64_t inode = exported_inode_number(file.st_dev, file.st_ino, file.st_mode & S_IFMT);
+    for (const char *at = locks; (at = strstr(at, "\nlock:")) != NULL; at++) {
+        if (sscanf(at, "\nlock: %*d: %15s %*s %15s %*d %*s %lld %23s", kind, type, &start, end) != 4)
+            continue;
+        if (start >= SHADOW_OFFSET && sscanf(end, "%lld", &last) == 1)
+            snprintf(end, sizeof end, "%lld", last - SHADOW_OFFSET);
+        if (start >= SHADOW_OFFSET) start -= SHADOW_OFFSET;
+        int written = snprintf(text + length, capacity - length, "%u %u %s %s %lld %s %lu %.*s",
+                               owner->number, owner->pid, kind, type, start, end, inode, (int)size, path);
+        if (written < 0 || (size_t)written >= capacity - length) return length;
+        length += (size_t)written + 1;
+    }
+    return length;
+}
+
+size_t describe_owners(char *text, size_t capacity) {
+    size_t length = 0;
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        length += describe_owner(at, text + length, capacity - length);
+    return length;
+}
+
+int copy_owner_descriptor(uint32_t number, struct lock_copy *lock, struct owner **owner) {
+    int fd = -1;
+    lock->kind = LOCK_KIND_RANGE;
+    for (struct owner *at = NULL; fd < 0 && (at = next_owner(at)) != NULL;) {
+        if (at->number != number) continue;
+        fd = dup(at->fd);
+        if (at->kind != OWNER_PROCESS) lock->kind = LOCK_KIND_SANDBOX;
+        else if (at->is_delegated) lock->kind = LOCK_KIND_PROCESS;
+        else if (strstr(read_locks(at), "FLOCK") != NULL) lock->kind = LOCK_KIND_FLOCK;
+        identify_node(at->node, &lock->dev, &lock->ino);
+        at->is_migrating = true;
+        *owner = at;
+    }
+    return fd;
+}
+
+size_t list_owner_descriptors(int *into, size_t count) {
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) into[count++] = at->fd;
+    return count;
+}

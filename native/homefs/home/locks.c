@@ -1,0 +1,381 @@
+/* Locks of the programs away. Each owner has an open file here, so that the home's kernel tells them apart
+ * and from those of its own programs. */
+#include "homefs/home/locks.h"
+
+#include "homefs/home/database-locks.h"
+#include "homefs/home/handles.h"
+#include "homefs/home/incoming-locks.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/lock-owners.h"
+#include "homefs/home/requests.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { MAX_WAITERS = 1024, MAX_EARLY_INTERRUPTS = 64 };
+/* Somebody at home may let go, and nobody says so. */
+static const long MIN_RETRY_NS = 1000000, MAX_RETRY_NS = 20000000;
+static const long long HANDOVER_TIMEOUT_US = 5000000;
+
+struct lock_waiter {
+    struct request request; /* without its answer */
+    struct fuse_lk_in lock;
+    bool used, interrupted;
+};
+
+static struct lock_waiter waiters[MAX_WAITERS];
+static uint64_t early_interrupts[MAX_EARLY_INTERRUPTS]; /* interrupts that came before what they interrupt */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+
+/* How the program has it open, to whom it may be given back. */
+static int access_mode_of(const struct fuse_lk_in *in) {
+    int file = pin_handle(in->fh);
+    if (file < 0) return O_RDWR;
+    int flags = fcntl(file, F_GETFL);
+    unpin_handle(in->fh);
+    return flags & O_ACCMODE;
+}
+
+static int open_to_lock(uint64_t node, const struct fuse_lk_in *in) {
+    /* A process may lock a range through any descriptor that it has of the file. */
+    bool is_flock = (in->lk_flags & FUSE_LK_FLOCK) != 0;
+    const int access_modes[] = {is_flock ? access_mode_of(in) : O_RDWR, O_RDONLY, O_WRONLY};
+    uint32_t type = type_of_node(node);
+    int file = -1, fd = pin_node(node);
+    if (fd < 0) return fd;
+    for (int i = 0; i < 3 && file < 0 && (type == S_IFREG || type == S_IFDIR); i++)
+        file = reopen(fd, access_modes[i]);
+    unpin_node(node);
+    return file < 0 ? -EBADF : file;
+}
+
+/* Of a program that has brought the lock. */
+static int claim_migrated_lock(uint64_t node, const struct fuse_lk_in *in) {
+    struct stat file;
+    int fd = pin_node(node);
+    if (fd < 0) return -1;
+    bool has_stat = fstat(fd, &file) == 0;
+    unpin_node(node);
+    enum lock_kind kind = (in->lk_flags & FUSE_LK_FLOCK) != 0 ? LOCK_KIND_FLOCK : LOCK_KIND_RANGE;
+    return has_stat ? claim_lock_copy(in->lk.pid, kind, &file) : -1;
+}
+
+static struct owner *create_owner_locked(uint64_t node, const struct fuse_lk_in *in) {
+    struct stat found;
+    int fd = claim_migrated_lock(node, in);
+    bool is_delegated = fd >= 0 && fstat(fd, &found) == 0 && S_ISSOCK(found.st_mode);
+    if (fd < 0) fd = open_to_lock(node, in);
+    if (fd < 0) return NULL;
+    return add_owner(
+        &(struct owner){.owner = in->owner, .node = node, .handle = in->fh, .is_delegated = is_delegated},
+        fd);
+}
+
+static struct flock range_of(const struct fuse_file_lock *lock) {
+    bool to_end = lock->end >= INT64_MAX;
+    return (struct flock){.l_type = (short)lock->type,
+                          .l_whence = SEEK_SET,
+                          .l_start = (off_t)lock->start,
+                          .l_len = to_end ? 0 : (off_t)(lock->end - lock->start + 1)};
+}
+
+static int flock_operation(uint32_t type) {
+    return (type == F_UNLCK ? LOCK_UN : type == F_WRLCK ? LOCK_EX : LOCK_SH) | LOCK_NB;
+}
+
+static int set_lock(const struct owner *owner, struct flock range) {
+    if (owner->is_delegated) return delegate_lock_call(owner, F_SETLK, &range);
+    return fcntl(owner->fd, F_OFD_SETLK, &range) == 0 ? 0 : -errno;
+}
+
+/* Returns 0 or an error, below 0. */
+static int lock_range(const struct owner *owner, const struct flock *range) {
+    struct flock shadow_range = *range;
+    shadow_range.l_start += SHADOW_OFFSET;
+    /* By then a database may be the room's own, or not any more. */
+    if (range->l_type == F_UNLCK && range->l_len != 0) set_lock(owner, shadow_range);
+    return set_lock(owner, *range);
+}
+
+/* What a program had locked for itself when it was frozen at home is held by what it has left there. */
+static bool is_held_by_frozen_copy(const struct owner *owner, struct flock range, uint32_t pid) {
+    return is_being_restored(pid) && !owner->is_delegated && fcntl(owner->fd, F_OFD_GETLK, &range) == 0 &&
+           range.l_type == F_WRLCK && range.l_pid == (pid_t)pid;
+}
+
+/* Whether this process of the home is, or was, that program: one that had come home has its number from
+ * before in a namespace there. The working directory is /proc. */
+static bool is_same_process(pid_t process, uint32_t pid) {
+    char path[32], text[2048];
+    snprintf(path, sizeof path, "%d/status", process);
+    const char *numbers = read_text(path, text, sizeof text) > 0 ? strstr(text, "\nNSpid:") : NULL;
+    char *end = numbers == NULL ? NULL : strchr(numbers + 1, '\n');
+    if (end == NULL) return process == (pid_t)pid;
+    *end = '\0';
+    return strtoul(strrchr(numbers, '\t') + 1, NULL, 10) == pid;
+}
+
+/* What the program has left at home still has a lock for reading, and lets go when it has become the deputy;
+ * or has let go just now. */
+static bool will_release_soon(struct owner *owner, struct flock range, uint32_t pid) {
+    if (owner->is_delegated || fcntl(owner->fd, F_OFD_GETLK, &range) != 0 ||
+        (range.l_type != F_UNLCK && !is_same_process(range.l_pid, pid)))
+        return false;
+    if (owner->wait_started_us == 0) owner->wait_started_us = now_us();
+    return now_us() - owner->wait_started_us < HANDOVER_TIMEOUT_US;
+}
+
+/* Never waits. Returns 0 or an error, below 0; -EAGAIN: somebody else has it; NOT_YET: as -EAGAIN, for a
+ * moment. */
+static int try_locked(const struct request *request, const struct fuse_lk_in *in) {
+    struct owner *owner = find_owner(request->in.nodeid, in->owner);
+    struct flock range = range_of(&in->lk);
+    bool is_flock = (in->lk_flags & FUSE_LK_FLOCK) != 0, is_unlock = in->lk.type == F_UNLCK;
+    if (owner == NULL && is_unlock) return 0;
+    if (owner != NULL && owner->awaits_handover && !is_being_restored(in->lk.pid)) return RETRY_LATER;
+    int result = is_flock || is_unlock
+                     ? 0
+                     : prepare_database_lock(request->in.nodeid, in->lk.pid, owner != NULL, &range);
+    if (result != 0) return result;
+    if (owner == NULL) owner = create_owner_locked(request->in.nodeid, in);
+    if (owner == NULL) return -ENOLCK;
+    owner->is_migrating = false; /* it has not gone after all */
+    if (!is_flock) result = lock_range(owner, &range);
+    else if (flock(owner->fd, flock_operation(in->lk.type)) != 0) result = -errno;
+    if (result == -EAGAIN && !is_flock && is_held_by_frozen_copy(owner, range, in->lk.pid)) {
+        owner->awaits_handover = true;
+        result = 0;
+    }
+    if (result == -EAGAIN && !is_flock && will_release_soon(owner, range, in->lk.pid)) return RETRY_LATER;
+    owner->wait_started_us = 0;
+    if (result != 0) return result == -EACCES ? -EAGAIN : result == -ETIMEDOUT ? RETRY_LATER : result;
+    if (is_unlock) pthread_cond_signal(&changed);
+    else owner->pid = in->lk.pid;
+    return 0;
+}
+
+static bool was_interrupted(uint64_t unique) {
+    for (int i = 0; i < MAX_EARLY_INTERRUPTS; i++)
+        if (early_interrupts[i] == unique) return true;
+    return false;
+}
+
+static int enqueue_waiter_locked(const struct request *request, const struct fuse_lk_in *in) {
+    if (was_interrupted(request->in.unique)) return -EINTR;
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
+        if (at->used) continue;
+        *at = (struct lock_waiter){.request = *request, .lock = *in, .used = true};
+        pthread_cond_signal(&changed);
+        return REPLY_DEFERRED;
+    }
+    return -ENOLCK;
+}
+
+static bool must_wait(const struct request *request, int result) {
+    return result == RETRY_LATER || (result == -EAGAIN && request->in.opcode == FUSE_SETLKW);
+}
+
+/* FUSE_SETLK and FUSE_SETLKW. */
+int do_setlk(struct request *request) {
+    const struct fuse_lk_in *in = (const void *)request->argument;
+    pthread_mutex_lock(&state_lock);
+    int result = try_locked(request, in);
+    if (must_wait(request, result)) result = enqueue_waiter_locked(request, in);
+    pthread_mutex_unlock(&state_lock);
+    return result;
+}
+
+int do_interrupt(struct request *request) {
+    static unsigned next;
+    const struct fuse_interrupt_in *in = (const void *)request->argument;
+    bool found = false;
+    pthread_mutex_lock(&state_lock);
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
+        if (at->used && at->request.in.unique == in->unique) found = at->interrupted = true;
+    if (!found) early_interrupts[next++ % MAX_EARLY_INTERRUPTS] = in->unique;
+    pthread_cond_signal(&changed);
+    pthread_mutex_unlock(&state_lock);
+    return 0;
+}
+
+/* Tries for all that wait; returns how many still do. */
+static int retry_waiters_locked(void) {
+    static struct reply_buffer reply_buffer;
+    int left = 0;
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++) {
+        if (!at->used) continue;
+        int result = at->interrupted ? -EINTR : try_locked(&at->request, &at->lock);
+        bool waits = must_wait(&at->request, result);
+        left += waits;
+        if (waits) continue;
+        at->used = false;
+        at->request.reply = &reply_buffer;
+        send_reply(&at->request, result);
+    }
+    return left;
+}
+
+static void *run_retry_thread(void *unused) {
+    long delay_ns = MIN_RETRY_NS;
+    pthread_mutex_lock(&state_lock);
+    for (;;) {
+        struct timespec until;
+        if (retry_waiters_locked() == 0) {
+            pthread_cond_wait(&changed, &state_lock);
+            delay_ns = MIN_RETRY_NS;
+            continue;
+        }
+        clock_gettime(CLOCK_REALTIME, &until);
+        until.tv_nsec += delay_ns;
+        until.tv_sec += until.tv_nsec / 1000000000;
+        until.tv_nsec %= 1000000000;
+        pthread_cond_timedwait(&changed, &state_lock, &until);
+        if (delay_ns < MAX_RETRY_NS) delay_ns *= 2;
+    }
+    return unused;
+}
+
+void start_lock_retries(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, run_retry_thread, NULL) != 0) die(EXIT_REFUSED, "no threads");
+}
+
+/* Answers with the number of this owner's locks, if it has any. */
+static void report_lock_number(const struct owner *owner, struct flock *range) {
+    range->l_type = owner == NULL ? F_UNLCK : F_WRLCK;
+    if (owner == NULL) return;
+    range->l_start = owner->number;
+    range->l_len = 1;
+}
+
+/* Returns 0 or an error, below 0. */
+static int find_lock_locked(uint64_t node, const struct fuse_lk_in *in, struct flock *range) {
+    const struct owner *owner = find_owner(node, in->owner);
+    if (range->l_start == LOCK_ID_PROBE_OFFSET) {
+        report_lock_number(owner, range);
+        return 0;
+    }
+    bool is_exclusive = prepare_database_query(node, range);
+    if (owner != NULL && owner->is_delegated) return delegate_lock_call(owner, F_GETLK, range);
+    int file = owner != NULL ? owner->fd : open_to_lock(node, in);
+    int result = file < 0 ? -ENOLCK : fcntl(file, F_OFD_GETLK, range) != 0 ? -errno : 0;
+    if (owner == NULL && file >= 0) close(file);
+    if (is_exclusive && range->l_type != F_UNLCK) range->l_type = F_WRLCK;
+    if (range->l_start >= SHADOW_OFFSET) range->l_start -= SHADOW_OFFSET;
+    return result;
+}
+
+int do_getlk(struct request *request) {
+    const struct fuse_lk_in *in = (const void *)request->argument;
+    struct fuse_lk_out *out = (void *)request->reply->body;
+    struct flock range = range_of(&in->lk);
+    pthread_mutex_lock(&state_lock);
+    int result = find_lock_locked(request->in.nodeid, in, &range);
+    pthread_mutex_unlock(&state_lock);
+    uint64_t end = range.l_len == 0 ? INT64_MAX : (uint64_t)(range.l_start + range.l_len - 1);
+    *out = (struct fuse_lk_out){.lk = {.start = (uint64_t)range.l_start,
+                                       .end = end,
+                                       .type = (uint32_t)range.l_type,
+                                       .pid = range.l_pid > 0 ? (uint32_t)range.l_pid : 0}};
+    return result < 0 ? result : (int)sizeof *out;
+}
+
+static void release_owner(struct owner *owner) {
+    static const struct flock UNLOCK_ALL = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+    uint64_t node = owner->node;
+    /* Who waits for the program's end finds them free; if it has gone on they are not this room's to free. */
+    if (owner->is_delegated && !owner->is_migrating) set_lock(owner, UNLOCK_ALL);
+    drop_owner(owner);
+    release_database(node);
+    pthread_cond_signal(&changed);
+}
+
+/* Who was killed waits no more. */
+static void stop_waiting_locked(uint64_t node, uint64_t owner) {
+    for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
+        if (at->used && at->request.in.nodeid == node && at->lock.owner == owner) at->interrupted = true;
+}
+
+void drop_locks(uint64_t node, uint64_t owner) {
+    pthread_mutex_lock(&state_lock);
+    struct owner *found = find_owner(node, owner);
+    stop_waiting_locked(node, owner);
+    if (found != NULL) release_owner(found);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void drop_handle_locks(uint64_t handle) {
+    pthread_mutex_lock(&state_lock);
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->kind == OWNER_PROCESS && at->handle == handle) release_owner(at);
+    pthread_mutex_unlock(&state_lock);
+}
+
+void drop_process_locks(uint32_t pid, bool has_returned_home) {
+    pthread_mutex_lock(&state_lock);
+    for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
+        if (at->kind == OWNER_PROCESS && at->pid == pid) {
+            at->is_migrating = !has_returned_home; /* it has them where it has stayed */
+            release_owner(at);
+        }
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* A process has closed the file, and so has no locks on it any more. */
+int do_flush(struct request *request) {
+    const struct fuse_flush_in *in = (const void *)request->argument;
+    pthread_mutex_lock(&state_lock);
+    stop_waiting_locked(request->in.nodeid, in->lock_owner);
+    struct owner *found = find_owner(request->in.nodeid, in->lock_owner);
+    if (found != NULL && !is_being_restored(found->pid)) release_owner(found);
+    pthread_mutex_unlock(&state_lock);
+    return 0;
+}
+
+bool adopt_process_locks(const struct lock_copy *lock, int fd) {
+    uint64_t dev, ino;
+    bool taken = false;
+    pthread_mutex_lock(&state_lock);
+    for (struct owner *at = NULL; !taken && (at = next_owner(at)) != NULL;) {
+        if (!at->awaits_handover || at->pid != lock->pid) continue;
+        identify_node(at->node, &dev, &ino);
+        if (dev != lock->dev || ino != lock->ino) continue;
+        int old = at->fd;
+        at->fd = fd;
+        at->is_delegated = taken = true;
+        at->awaits_handover = false;
+        close(old);
+        pthread_cond_signal(&changed);
+    }
+    pthread_mutex_unlock(&state_lock);
+    return taken;
+}
+
+size_t describe_locks(char *text, size_t capacity) {
+    pthread_mutex_lock(&state_lock);
+    size_t length = describe_owners(text, capacity);
+    pthread_mutex_unlock(&state_lock);
+    return length;
+}
+
+int copy_lock(uint32_t number, struct lock_copy *lock) {
+    struct owner *owner;
+    bool goes_home = lock->pid == 0; /* who goes elsewhere is named */
+    pthread_mutex_lock(&state_lock);
+    int fd = copy_owner_descriptor(number, lock, &owner);
+    if (fd >= 0 && owner->kind == OWNER_LMDB) owner->is_returned_home = false;
+    if (fd >= 0 && owner->kind == OWNER_LMDB && goes_home) return_lmdb_to_home(owner);
+    pthread_mutex_unlock(&state_lock);
+    return fd;
+}

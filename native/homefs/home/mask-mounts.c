@@ -1,0 +1,133 @@
+/* What of the home's files is never served: a mount of nothing lies over it, so the kernel keeps the list. */
+#include "homefs/home/mask-mounts.h"
+
+#include "homefs/home/hidden-paths.h"
+#include "homefs/mounts.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <limits.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/fsuid.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char *const NODE_LOCAL_PATHS[] = {"/sys", "/dev", "/run"};
+/* Files like others, though they lie among devices: programs share memory and semaphores by these names. */
+static const char SHM_PATH[] = "/dev/shm";
+
+/* An empty file system; each is another, since the same would be one directory with several names. */
+static int make_empty_mount(void) {
+    return make_mount("tmpfs", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC,
+                      (const char *const[]){"mode", "0555", NULL});
+}
+
+/* With a file that nobody may read, to cover others. */
+static int make_mask_source(void) {
+    int mount = make_empty_mount(), file = mount < 0 ? -1 : openat(mount, "file", O_CREAT | O_CLOEXEC, 0);
+    if (file >= 0) close(file);
+    return file >= 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ? mount : -1;
+}
+
+/* What is not there, or out of reach, need not be covered. `over`: what covers it. */
+static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
+    struct stat file;
+    int mount_point = open_mount_point(AT_FDCWD, path);
+    if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == EACCES)) return true;
+    if (mount_point < 0 || fstat(mount_point, &file) != 0) return fail("cannot hide %s: %m", path);
+    int mount = S_ISDIR(file.st_mode) ? make_empty_mount() : clone_mount(mask_source, "file", false);
+    if (strcmp(path, "/dev") == 0) mkdirat(mount, "shm", 0755);
+    return (mount >= 0 && fstat(mount, mask_stat) == 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) &&
+            attach_mount(mount, mount_point)) ||
+           fail("cannot hide %s: %m", path);
+}
+
+/* A mount goes with the file it covers, when that is removed or replaced at home, and what has the name then
+ * is no less secret. */
+static bool hide_path(int mask_source, const char *path) {
+    struct stat mask_stat = {0};
+    char found[PATH_MAX];
+    if (path[0] != '/') return fail("cannot hide %s: it does not begin with /", path);
+    if (resolve_hidden_path(path, found) && !mask_path(mask_source, found, &mask_stat)) return false;
+    add_hidden_path(path, mask_stat.st_dev);
+    return true;
+}
+
+/* As mountinfo has it: \040 is a space. */
+static void unescape(char *text) {
+    char *to = text;
+    for (; *text != '\0'; text++) {
+        if (text[0] == '\\' && strspn(text + 1, "01234567") >= 3) {
+            *to++ = (char)((text[1] - '0') * 64 + (text[2] - '0') * 8 + text[3] - '0');
+            text += 3;
+        } else {
+            *to++ = *text;
+        }
+    }
+    *to = '\0';
+}
+
+/* Another /proc, in a chroot perhaps, leads into this very process. */
+static bool mask_proc_mounts(int mask_source) {
+    char *line = NULL, path[PATH_MAX];
+    struct stat mask_stat;
+    size_t size = 0;
+    bool ok = true;
+    FILE *mounts = fopen("self/mountinfo", "re");
+    if (mounts == NULL) return fail("cannot read the mounts: %m");
+    while (ok && getline(&line, &size, mounts) > 0) {
+        if (strstr(line, " - proc ") == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", path) != 1) continue;
+        unescape(path);
+        if (strcmp(path, "/proc") != 0) ok = mask_path(mask_source, path, &mask_stat);
+    }
+    free(line);
+    fclose(mounts);
+    return ok;
+}
+
+/* A copy from before /dev was covered. */
+static bool unmask_shm(int shm_mount) {
+    return (restrict_mount(shm_mount, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, false) &&
+            attach_mount(shm_mount, open_mount_point(AT_FDCWD, SHM_PATH))) ||
+           fail("cannot serve %s: %m", SHM_PATH);
+}
+
+/* As their user finds them, for root may be kept out of his home directory by a file server. */
+static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user) {
+    bool ok = setgroups(user->group_count, user->groups) == 0 || fail("cannot take the user's groups: %m");
+    setfsgid(user->gid);
+    setfsuid(user->uid);
+    init_hidden_paths();
+    for (size_t i = 0; ok && i < count; i++) ok = hide_path(mask_source, paths[i]);
+    setfsuid(0);
+    setfsgid(0);
+    return ok;
+}
+
+int mask_files(char *const *paths, size_t count, const struct user *user, int *empty) {
+    struct stat mask_stat;
+    /* Private: what is mounted at home later would otherwise come to lie on top. */
+    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
+        chdir("/proc") != 0)
+        return fail("cannot make a mount namespace: %m") - 1;
+    int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1: there is none */
+    int mask_source = make_mask_source(), mount_point = open_mount_point(AT_FDCWD, "/proc"),
+        source_copy = dup(mask_source);
+    bool ok = (mask_source >= 0 && attach_mount(mask_source, mount_point)) || fail("cannot hide /proc: %m");
+    for (size_t i = 0; ok && i < sizeof NODE_LOCAL_PATHS / sizeof *NODE_LOCAL_PATHS; i++)
+        ok = mask_path(source_copy, NODE_LOCAL_PATHS[i], &mask_stat);
+    ok = ok && (shm_mount < 0 || unmask_shm(shm_mount)) && hide_all(source_copy, paths, count, user) &&
+         mask_proc_mounts(source_copy);
+    close(source_copy);
+    *empty = make_empty_mount();
+    ok = ok && ((*empty >= 0 && restrict_mount(*empty, MOUNT_ATTR_RDONLY, false)) ||
+                fail("cannot make an empty directory: %m"));
+    int root = ok ? open("/", O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
+    return root >= 0 || !ok ? root : fail("cannot open /: %m") - 1;
+}

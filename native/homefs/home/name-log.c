@@ -1,0 +1,322 @@
+/* Names that programs of the room have made, changed and removed since each was saved. */
+#include "homefs/home/name-log.h"
+
+#include "homefs/home/append-log.h"
+#include "homefs/home/cache-invalidation.h"
+#include "homefs/home/content-log.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/savepoints.h"
+#include "homefs/supervisor.h"
+#include "lib/file-btime.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { MAX_CHANGES = 4096, MAX_PINNED = 1024, MAX_PINNED_BYTES = 1 << 28 };
+static const char STAGED_NAME[] = "again";
+
+struct location {
+    uint32_t directory; /* its node */
+    uint64_t dev, ino;  /* of that: the number may be another one's by now */
+    char name[NAME_MAX + 1];
+};
+
+struct change {
+    enum { CHANGE_NONE, CHANGE_CREATED, CHANGE_REMOVED, CHANGE_RENAMED } kind;
+    uint32_t tree_pid;
+    uint64_t savepoint, ino; /* of the file; in REMOVED its size */
+    uint32_t pinned;         /* node of the file that was removed, which stays open; 0: it was too large */
+    int64_t born_ns;         /* of what was made; 0: not known */
+    struct location location, to;
+    bool is_monitored; /* this node is told when others change what was made */
+};
+
+static struct {
+    uint64_t count;
+    uint64_t pinned, pinned_bytes; /* files that were removed and stay open */
+    struct change records[MAX_CHANGES];
+} *name_log; /* shared */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void init_name_log(void) {
+    name_log = allocate_shared(sizeof *name_log, true);
+}
+
+void recover_name_log(void) {
+    for (int i = 0; i < MAX_CHANGES && name_log->pinned > 0; i++) name_log->records[i].pinned = 0;
+    name_log->pinned = name_log->pinned_bytes = 0;
+}
+
+static struct location make_location(uint32_t directory, const char *name) {
+    struct location location = {.directory = directory};
+    identify_node(directory, &location.dev, &location.ino);
+    snprintf(location.name, sizeof location.name, "%s", name);
+    return location;
+}
+
+static void release_change(struct change *change) {
+    if (change->kind == CHANGE_REMOVED && change->pinned != 0) {
+        name_log->pinned--;
+        name_log->pinned_bytes -= change->ino;
+        unpin_node(change->pinned);
+    }
+    change->kind = CHANGE_NONE;
+}
+
+static struct change *add_change(uint32_t tree_pid, int kind, struct location location) {
+    struct change *change = &name_log->records[name_log->count++ % MAX_CHANGES];
+    if (change->kind != CHANGE_NONE) mark_unrecoverable(change->tree_pid, change->savepoint);
+    release_change(change);
+    *change = (struct change){
+        .kind = kind, .tree_pid = tree_pid, .savepoint = latest_savepoint(), .location = location};
+    return change;
+}
+
+void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char *name) {
+    struct stat file;
+    if (!is_undo_logged(tree_pid) || fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    pthread_mutex_lock(&state_lock);
+    struct change *change = add_change(tree_pid, CHANGE_CREATED, make_location(parent, name));
+    change->ino = file.st_ino;
+    change->born_ns = file_btime_ns(directory, name);
+    change->is_monitored = is_watched(parent);
+    pthread_mutex_unlock(&state_lock);
+    if (S_ISREG(file.st_mode) && file.st_nlink == 1) log_new_file(tree_pid, &file);
+}
+
+/* A file that was there for less long than a save lasts, as those that databases have beside them, leaves
+ * nothing to undo. */
+static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t parent, const char *name) {
+    for (uint64_t i = name_log->count; i > 0 && i + MAX_CHANGES > name_log->count; i--) {
+        struct change *change = &name_log->records[(i - 1) % MAX_CHANGES];
+        if (change->savepoint != latest_savepoint() || S_ISDIR(file->st_mode)) return false;
+        if (change->kind == CHANGE_RENAMED && change->ino == file->st_ino) return false;
+        bool is_creation = change->kind == CHANGE_CREATED && change->ino == file->st_ino &&
+                           change->location.directory == parent;
+        if (!is_creation || strcmp(change->location.name, name) != 0) continue;
+        if (change->tree_pid != tree_pid) return false;
+        change->kind = CHANGE_NONE;
+        /* Nor does it take a place: there is one for each transaction. */
+        while (name_log->count > 0 &&
+               name_log->records[(name_log->count - 1) % MAX_CHANGES].kind == CHANGE_NONE)
+            name_log->count--;
+        return true;
+    }
+    return false;
+}
+
+/* Whether the file is kept. */
+static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id,
+                               const struct stat *file) {
+    if (!is_undo_logged(tree_pid) || (file->st_ino != 0 && cancel_creation(tree_pid, file, parent, name)))
+        return false;
+    struct change *change = add_change(tree_pid, CHANGE_REMOVED, make_location(parent, name));
+    uint64_t size = (uint64_t)file->st_size;
+    if (file->st_ino == 0 || name_log->pinned >= MAX_PINNED ||
+        name_log->pinned_bytes + size > MAX_PINNED_BYTES)
+        return false;
+    name_log->pinned++;
+    name_log->pinned_bytes += change->ino = size;
+    change->pinned = id;
+    return true;
+}
+
+/* Another name of it was removed, and is to lead to it again. */
+static bool is_pinned(uint32_t id) {
+    for (int i = 0; i < MAX_CHANGES && name_log->pinned > 0; i++)
+        if (name_log->records[i].kind == CHANGE_REMOVED && name_log->records[i].pinned == id) return true;
+    return false;
+}
+
+void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id) {
+    struct stat file = {0};
+    if (latest_savepoint() == 0) return;
+    int fd = pin_node(id);
+    if (fd >= 0 && fstat(fd, &file) == 0) log_foreign_change(tree_pid, &file);
+    pthread_mutex_lock(&state_lock);
+    bool is_retained = log_removal_locked(tree_pid, parent, name, id, &file);
+    bool is_deleted = !is_retained && file.st_nlink == 0 && !is_pinned(id);
+    pthread_mutex_unlock(&state_lock);
+    if (fd < 0 || is_retained) return;
+    if (is_deleted) {
+        forget_appends(tree_pid, &file);
+        forget_contents(tree_pid, &file);
+    }
+    unpin_node(id);
+}
+
+void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to, int directory,
+                const char *new_name) {
+    struct stat file;
+    if (latest_savepoint() == 0 || fstatat(directory, new_name, &file, AT_SYMLINK_NOFOLLOW) != 0) return;
+    log_foreign_change(tree_pid, &file);
+    if (!is_undo_logged(tree_pid)) return;
+    pthread_mutex_lock(&state_lock);
+    struct change *change = add_change(tree_pid, CHANGE_RENAMED, make_location(from, name));
+    change->to = make_location(to, new_name);
+    change->ino = file.st_ino;
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* Until put_node(); below 0: it is not there any more. */
+static int pin_directory(const struct location *location) {
+    uint64_t dev, ino;
+    int fd = pin_node(location->directory);
+    if (fd < 0) return fd;
+    identify_node(location->directory, &dev, &ino);
+    if (dev == location->dev && ino == location->ino) return fd;
+    unpin_node(location->directory);
+    return -ESTALE;
+}
+
+static bool roll_back_creation(const struct change *change, int directory, uint64_t departed_ms) {
+    struct stat file;
+    const char *name = change->location.name;
+    if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
+    if (change->born_ns != 0 && file_btime_ns(directory, name) != change->born_ns) return false;
+    bool is_last_link = S_ISREG(file.st_mode) && file.st_size > 0 && file.st_nlink == 1;
+    return file.st_ino == change->ino &&
+           (!is_last_link ||
+            (change->is_monitored && is_changed_only_by(change->tree_pid, &file, departed_ms))) &&
+           unlinkat(directory, name, S_ISDIR(file.st_mode) ? AT_REMOVEDIR : 0) == 0;
+}
+
+static bool copy_back(int removed, int stage) {
+    int from = reopen(removed, O_RDONLY);
+    int to = openat(stage, STAGED_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    ssize_t count = from >= 0 && to >= 0 ? 1 : -1;
+    while (count > 0) count = copy_file_range(from, NULL, to, NULL, MAX_PINNED_BYTES, 0);
+    if (from >= 0) close(from);
+    if (to >= 0) close(to);
+    return count == 0;
+}
+
+/* As it was, and whose. */
+static bool make_copy(int removed, int stage, const struct stat *file) {
+    char target[PATH_MAX] = "";
+    bool done = false;
+    if (S_ISDIR(file->st_mode)) done = mkdirat(stage, STAGED_NAME, 0700) == 0;
+    if (S_ISLNK(file->st_mode))
+        done = readlinkat(removed, "", target, sizeof target - 1) > 0 &&
+               symlinkat(target, stage, STAGED_NAME) == 0;
+    if (S_ISREG(file->st_mode)) done = copy_back(removed, stage);
+    bool owned = done && fchownat(stage, STAGED_NAME, file->st_uid, file->st_gid, AT_SYMLINK_NOFOLLOW) == 0;
+    if (done && !S_ISLNK(file->st_mode))
+        done = fchmodat(stage, STAGED_NAME, file->st_mode & (owned ? 07777 : 0777), 0) == 0;
+    utimensat(stage, STAGED_NAME, (struct timespec[]){file->st_atim, file->st_mtim}, AT_SYMLINK_NOFOLLOW);
+    return done;
+}
+
+/* What root gives to somebody by its name must be what he has made: it is made where nobody else comes. */
+static bool recreate_file(int removed, int directory, const char *name, const struct stat *file) {
+    struct stat stage_stat;
+    char path[64];
+    snprintf(path, sizeof path, "%s/.krg-undo-XXXXXX", proc_path(directory));
+    int stage = mkdtemp(path) != NULL ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+    if (stage < 0) return false;
+    bool done = fstat(stage, &stage_stat) == 0 && stage_stat.st_uid == geteuid() &&
+                (stage_stat.st_mode & 0777) == 0700 && make_copy(removed, stage, file) &&
+                syscall(SYS_renameat2, stage, STAGED_NAME, directory, name, RENAME_NOREPLACE) == 0;
+    if (!done) unlinkat(stage, STAGED_NAME, S_ISDIR(file->st_mode) ? AT_REMOVEDIR : 0);
+    close(stage);
+    rmdir(path);
+    return done;
+}
+
+static void retarget_location(struct location *location, uint32_t old, const struct location *new) {
+    if (location->directory != old) return;
+    location->directory = new->directory;
+    location->dev = new->dev;
+    location->ino = new->ino;
+}
+
+/* What was done to the file before its name was removed is undone with the one that has that name now. */
+static void retarget_changes(const struct change *removed, const struct stat *file, int directory) {
+    struct stat now;
+    const char *name = removed->location.name;
+    int fd = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &now) != 0) return;
+    struct location new = {.directory = add_node(fd, &now, removed->location.directory, name)};
+    identify_node(new.directory, &new.dev, &new.ino);
+    log_replacement(file, &now);
+    for (struct change *change = name_log->records; change < name_log->records + MAX_CHANGES; change++) {
+        if ((change->kind == CHANGE_CREATED || change->kind == CHANGE_RENAMED) &&
+            change->ino == file->st_ino) {
+            change->ino = now.st_ino;
+            change->born_ns = 0;
+        }
+        retarget_location(&change->location, removed->pinned, &new);
+        if (change->kind == CHANGE_RENAMED) retarget_location(&change->to, removed->pinned, &new);
+    }
+}
+
+static bool roll_back_removal(const struct change *change, int directory) {
+    struct stat file;
+    const char *name = change->location.name;
+    int removed = change->pinned == 0 ? -1 : pin_node(change->pinned);
+    bool done = removed >= 0 && fstat(removed, &file) == 0;
+    if (done && file.st_nlink > 0 && !S_ISDIR(file.st_mode)) { /* it has another name */
+        done = linkat(AT_FDCWD, proc_path(removed), directory, name, AT_SYMLINK_FOLLOW) == 0;
+    } else if (done) {
+        done = recreate_file(removed, directory, name, &file);
+        if (done) retarget_changes(change, &file, directory);
+    }
+    if (removed >= 0) unpin_node(change->pinned);
+    return done;
+}
+
+static bool roll_back_rename(const struct change *change, int directory) {
+    int to = pin_directory(&change->to);
+    struct stat file;
+    if (to < 0) return false;
+    bool done =
+        fstatat(to, change->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == change->ino &&
+        syscall(SYS_renameat2, to, change->to.name, directory, change->location.name, RENAME_NOREPLACE) == 0;
+    unpin_node(change->to.directory);
+    return done;
+}
+
+static bool roll_back_change(const struct change *change, uint64_t departed_ms) {
+    int directory = pin_directory(&change->location);
+    if (directory < 0) return false;
+    bool done = change->kind == CHANGE_CREATED   ? roll_back_creation(change, directory, departed_ms)
+                : change->kind == CHANGE_REMOVED ? roll_back_removal(change, directory)
+                                                 : roll_back_rename(change, directory);
+    unpin_node(change->location.directory);
+    return done;
+}
+
+void check_rename_conflicts(uint64_t departed_ms) {
+    struct stat file;
+    pthread_mutex_lock(&state_lock);
+    for (const struct change *at = name_log->records; at < name_log->records + MAX_CHANGES; at++) {
+        int to = at->kind == CHANGE_RENAMED && is_in_rollback(at->tree_pid, at->savepoint)
+                     ? pin_directory(&at->to)
+                     : -1;
+        if (to < 0) continue;
+        if (fstatat(to, at->to.name, &file, AT_SYMLINK_NOFOLLOW) == 0 && file.st_ino == at->ino &&
+            has_foreign_changes(at->tree_pid, &file, departed_ms))
+            mark_unrecoverable(at->tree_pid, at->savepoint);
+        unpin_node(at->to.directory);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+void roll_back_names(uint64_t departed_ms) {
+    pthread_mutex_lock(&state_lock);
+    for (uint64_t i = name_log->count; i > 0 && i + MAX_CHANGES > name_log->count; i--) {
+        struct change *change = &name_log->records[(i - 1) % MAX_CHANGES];
+        if (change->kind == CHANGE_NONE || !is_in_rollback(change->tree_pid, change->savepoint)) continue;
+        if (is_unrecoverable(change->tree_pid) || !roll_back_change(change, departed_ms))
+            count_skipped_change(change->tree_pid);
+        release_change(change);
+    }
+    pthread_mutex_unlock(&state_lock);
+}

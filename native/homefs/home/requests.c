@@ -1,0 +1,181 @@
+/* Which request is done where, and what each must have: what makes no sense is answered with an error before
+ * it comes that far. */
+#include "homefs/home/requests.h"
+
+#include "homefs/home/entries.h"
+#include "homefs/home/exports.h"
+#include "homefs/home/hidden-paths.h"
+#include "homefs/home/inodes.h"
+#include "homefs/home/savepoints.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <pthread.h>
+#include <string.h>
+
+struct operation {
+    int (*run)(struct request *request);
+    uint8_t fixed_bytes;   /* bytes before the strings */
+    uint8_t names;         /* strings that are names of files */
+    uint8_t other_strings; /* and others behind them */
+};
+
+static int do_init(struct request *request) {
+    static const uint64_t WANTED_FLAGS =
+        FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_BIG_WRITES |
+        FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
+        FUSE_MAX_PAGES | FUSE_CACHE_SYMLINKS | FUSE_INIT_EXT | FUSE_EXPLICIT_INVAL_DATA |
+        FUSE_HAS_EXPIRE_ONLY | FUSE_POSIX_ACL | FUSE_DIRECT_IO_ALLOW_MMAP_ | FUSE_HAS_RESEND_;
+    const struct fuse_init_in *in = (const void *)request->argument;
+    bool extended = (in->flags & FUSE_INIT_EXT) != 0 && request->size >= sizeof *in;
+    uint64_t offered = in->flags | (extended ? (uint64_t)in->flags2 << 32 : 0),
+             agreed = offered & WANTED_FLAGS;
+    *(struct fuse_init_out *)(void *)request->reply->body =
+        (struct fuse_init_out){.major = FUSE_KERNEL_VERSION,
+                               .minor = in->minor,
+                               .max_readahead = in->max_readahead,
+                               .flags = (uint32_t)agreed,
+                               .flags2 = (uint32_t)(agreed >> 32),
+                               .max_background = 64,
+                               .congestion_threshold = 48,
+                               .max_write = MAX_DATA_BYTES,
+                               .time_gran = 1,
+                               .max_pages = MAX_DATA_BYTES / 4096};
+    return (int)sizeof(struct fuse_init_out);
+}
+
+static int do_nothing(struct request *request) {
+    (void)request;
+    return 0;
+}
+
+static int do_forget(struct request *request) {
+    forget_node(request->in.nodeid,
+                ((const struct fuse_forget_in *)(const void *)request->argument)->nlookup);
+    return 0;
+}
+
+static int do_forget_many(struct request *request) {
+    const struct fuse_batch_forget_in *in = (const void *)request->argument;
+    const struct fuse_forget_one *entries = (const void *)(in + 1);
+    size_t count = (request->size - sizeof *in) / sizeof *entries;
+    for (size_t i = 0; i < count && i < in->count; i++) forget_node(entries[i].nodeid, entries[i].nlookup);
+    return 0;
+}
+
+static const struct operation OPERATIONS[] = {
+    [FUSE_LOOKUP] = {do_lookup, .names = 1},
+    [FUSE_FORGET] = {do_forget, sizeof(struct fuse_forget_in)},
+    [FUSE_GETATTR] = {do_getattr, sizeof(struct fuse_getattr_in)},
+    [FUSE_SETATTR] = {do_setattr, sizeof(struct fuse_setattr_in)},
+    [FUSE_READLINK] = {do_readlink},
+    [FUSE_SYMLINK] = {do_symlink, .names = 1, .other_strings = 1},
+    [FUSE_MKNOD] = {do_mknod, sizeof(struct fuse_mknod_in), .names = 1},
+    [FUSE_MKDIR] = {do_mkdir, sizeof(struct fuse_mkdir_in), .names = 1},
+    [FUSE_UNLINK] = {do_unlink, .names = 1},
+    [FUSE_RMDIR] = {do_unlink, .names = 1},
+    [FUSE_RENAME] = {do_rename, sizeof(struct fuse_rename_in), .names = 2},
+    [FUSE_LINK] = {do_link, sizeof(struct fuse_link_in), .names = 1},
+    [FUSE_OPEN] = {do_open, sizeof(struct fuse_open_in)},
+    [FUSE_READ] = {do_read, sizeof(struct fuse_read_in)},
+    [FUSE_WRITE] = {do_write, sizeof(struct fuse_write_in)},
+    [FUSE_STATFS] = {do_statfs},
+    [FUSE_RELEASE] = {do_release, sizeof(struct fuse_release_in)},
+    [FUSE_FSYNC] = {do_fsync, sizeof(struct fuse_fsync_in)},
+    [FUSE_SETXATTR] = {do_setxattr, FUSE_COMPAT_SETXATTR_IN_SIZE, .other_strings = 1},
+    [FUSE_GETXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in), .other_strings = 1},
+    [FUSE_LISTXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in)},
+    [FUSE_REMOVEXATTR] = {do_removexattr, .other_strings = 1},
+    [FUSE_FLUSH] = {do_flush, sizeof(struct fuse_flush_in)},
+    [FUSE_INIT] = {do_init, offsetof(struct fuse_init_in, flags2)},
+    [FUSE_OPENDIR] = {do_open, sizeof(struct fuse_open_in)},
+    [FUSE_READDIR] = {do_readdir, sizeof(struct fuse_read_in)},
+    [FUSE_RELEASEDIR] = {do_release, sizeof(struct fuse_release_in)},
+    [FUSE_FSYNCDIR] = {do_fsync, sizeof(struct fuse_fsync_in)},
+    [FUSE_GETLK] = {do_getlk, sizeof(struct fuse_lk_in)},
+    [FUSE_SETLK] = {do_setlk, sizeof(struct fuse_lk_in)},
+    [FUSE_SETLKW] = {do_setlk, sizeof(struct fuse_lk_in)},
+    [FUSE_ACCESS] = {do_access, sizeof(struct fuse_access_in)},
+    [FUSE_CREATE] = {do_create, sizeof(struct fuse_create_in), .names = 1},
+    [FUSE_INTERRUPT] = {do_interrupt, sizeof(struct fuse_interrupt_in)},
+    [FUSE_DESTROY] = {do_nothing},
+    [FUSE_BATCH_FORGET] = {do_forget_many, sizeof(struct fuse_batch_forget_in)},
+    [FUSE_FALLOCATE] = {do_fallocate, sizeof(struct fuse_fallocate_in)},
+    [FUSE_READDIRPLUS] = {do_readdir, sizeof(struct fuse_read_in)},
+    [FUSE_RENAME2] = {do_rename, sizeof(struct fuse_rename2_in), .names = 2},
+    [FUSE_LSEEK] = {do_lseek, sizeof(struct fuse_lseek_in)},
+    [FUSE_COPY_FILE_RANGE] = {do_copy, sizeof(struct fuse_copy_file_range_in)},
+    [FUSE_SYNCFS] = {do_nothing},
+    [FUSE_TMPFILE] = {do_create, sizeof(struct fuse_create_in)},
+};
+
+/* What is found in a directory itself, and nowhere else. */
+static int check_name(const char *name) {
+    if (name[0] == '\0' || strchr(name, '/') != NULL || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+        return -EINVAL;
+    return strlen(name) > NAME_MAX ? -ENAMETOOLONG : 0;
+}
+
+/* Finds the strings. Returns 0 or an error, below 0. */
+static int parse_request(struct request *request, const struct operation *operation) {
+    const char *at = request->argument + operation->fixed_bytes, *end = request->argument + request->size;
+    const char **strings[] = {&request->name, &request->second_name};
+    if (request->size < operation->fixed_bytes) return -EINVAL;
+    for (int i = 0; i < operation->names + operation->other_strings; i++) {
+        if (at >= end || memchr(at, '\0', (size_t)(end - at)) == NULL) return -EINVAL;
+        int error = i < operation->names ? check_name(at) : 0;
+        if (error != 0) return error;
+        *strings[i] = at;
+        at += strlen(at) + 1;
+    }
+    return 0;
+}
+
+static bool is_hidden_name(uint64_t directory, const char *name) {
+    uint64_t dev, ino;
+    identify_node(directory, &dev, &ino);
+    return is_hidden(dev, ino, name, UINT64_MAX); /* not even what covers it */
+}
+
+/* What is hidden is not made, removed or given another name either. */
+static bool changes_hidden(const struct request *request, const struct operation *operation) {
+    const struct fuse_rename_in *in = (const void *)request->argument;
+    if (operation->names == 0 || request->in.opcode == FUSE_LOOKUP) return false;
+    if (operation->names == 2) resolve_all_hidden_paths();
+    return is_hidden_name(request->in.nodeid, request->name) ||
+           (operation->names == 2 && is_hidden_name(in->newdir, request->second_name));
+}
+
+/* Returns the length of the answer with them. */
+static int add_attributes(const struct request *request, int length) {
+    struct fuse_attr_out *out = (void *)(request->reply->body + length);
+    int fd = pin_node(request->in.nodeid);
+    if (fd < 0 || make_attributes(out, fd, (uint32_t)request->in.nodeid) != 0)
+        *out = (struct fuse_attr_out){0};
+    if (fd >= 0) unpin_node(request->in.nodeid);
+    return length + (int)sizeof *out;
+}
+
+/* Whoever does a request has it to read. */
+static pthread_rwlock_t request_lock = PTHREAD_RWLOCK_INITIALIZER;
+
+void fence_requests(void) {
+    set_fenced();
+    pthread_rwlock_wrlock(&request_lock);
+    pthread_rwlock_unlock(&request_lock);
+}
+
+void dispatch_request(struct request *request) {
+    uint32_t opcode = request->in.opcode;
+    bool is_supported = opcode < sizeof OPERATIONS / sizeof *OPERATIONS && OPERATIONS[opcode].run != NULL;
+    const struct operation *operation = is_supported ? &OPERATIONS[opcode] : NULL;
+    int result = is_supported ? parse_request(request, operation) : -ENOSYS;
+    pthread_rwlock_rdlock(&request_lock);
+    if (result == 0 && is_server_fenced()) result = -EIO;
+    if (request->in.pid == UNKNOWN_TREE) mark_all_unrecoverable();
+    if (result == 0) result = check_exports(request);
+    if (result == 0) result = changes_hidden(request, operation) ? -EACCES : operation->run(request);
+    pthread_rwlock_unlock(&request_lock);
+    if (result >= 0 && has_trailing_attributes(opcode)) result = add_attributes(request, result);
+    if (result != REPLY_DEFERRED) send_reply(request, result);
+}

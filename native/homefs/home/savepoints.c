@@ -1,0 +1,160 @@
+/* The programs of the room whose changes of files can be undone. */
+#include "homefs/home/savepoints.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/supervisor.h"
+
+#include <pthread.h>
+
+enum { MAX_TREES = 4096, ROLLBACK_ENTRY_BYTES = 12 };
+
+struct tree_state {
+    uint32_t pid;
+    uint64_t last_savepoint;      /* its last mark */
+    uint64_t unrecoverable_since; /* see lose_since() */
+    uint64_t skipped_since;       /* see leave_since() */
+    uint64_t rollback_savepoint;  /* see undone_mark() */
+    uint32_t skipped_count;
+};
+
+static struct {
+    uint64_t savepoint;
+    bool is_fenced;
+    uint32_t count;
+    struct tree_state entries[MAX_TREES];
+} *trees; /* shared */
+/* Taken under the locks of the journals, and none of those under this. */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+void init_savepoints(void) {
+    trees = allocate_shared(sizeof *trees, true);
+}
+
+/* Takes the lock. Of one that was never marked nothing is remembered, and all is lost. */
+static struct tree_state *lock_tree(uint32_t pid) {
+    static struct tree_state unknown;
+    pthread_mutex_lock(&state_lock);
+    for (struct tree_state *at = trees->entries; at < trees->entries + trees->count; at++)
+        if (at->pid == pid) return at;
+    unknown = (struct tree_state){.unrecoverable_since = UINT64_MAX};
+    return &unknown;
+}
+
+static void unlock_trees(void) {
+    pthread_mutex_unlock(&state_lock);
+}
+
+/* A free one, or that of the one which was marked longest ago, and has probably ended. */
+static struct tree_state *allocate_tree(void) {
+    if (trees->count < MAX_TREES) return &trees->entries[trees->count++];
+    struct tree_state *oldest = trees->entries;
+    for (struct tree_state *at = trees->entries; at < trees->entries + MAX_TREES; at++)
+        if (at->last_savepoint < oldest->last_savepoint) oldest = at;
+    return oldest;
+}
+
+void handle_savepoint_frame(const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    uint64_t savepoint = read_u64(&reader);
+    uint32_t pid = read_u32(&reader);
+    struct tree_state *tree = lock_tree(pid);
+    if (reader.ok && pid != 0 && savepoint > trees->savepoint) {
+        if (tree->pid != pid) {
+            tree = allocate_tree();
+            *tree = (struct tree_state){.pid = pid, .unrecoverable_since = savepoint - 1};
+        }
+        tree->last_savepoint = trees->savepoint = savepoint;
+    }
+    unlock_trees();
+}
+
+uint64_t latest_savepoint(void) {
+    return trees->savepoint;
+}
+
+bool has_savepoint(uint32_t pid) {
+    bool is_present = lock_tree(pid)->last_savepoint != 0;
+    unlock_trees();
+    return is_present;
+}
+
+bool is_undo_logged(uint32_t pid) {
+    bool logged = lock_tree(pid)->unrecoverable_since < trees->savepoint;
+    unlock_trees();
+    return logged;
+}
+
+void mark_unrecoverable(uint32_t pid, uint64_t savepoint) {
+    struct tree_state *tree = lock_tree(pid);
+    if (savepoint > tree->unrecoverable_since) tree->unrecoverable_since = savepoint;
+    unlock_trees();
+}
+
+void mark_all_unrecoverable(void) {
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t i = 0; i < trees->count; i++) trees->entries[i].unrecoverable_since = trees->savepoint;
+    unlock_trees();
+}
+
+void mark_incomplete(uint32_t pid, uint64_t savepoint) {
+    struct tree_state *tree = lock_tree(pid);
+    if (savepoint > tree->skipped_since) tree->skipped_since = savepoint;
+    unlock_trees();
+}
+
+void begin_rollback(struct reader entries) {
+    pthread_mutex_lock(&state_lock);
+    for (uint32_t i = 0; i < trees->count; i++)
+        trees->entries[i].rollback_savepoint = trees->entries[i].skipped_count = 0;
+    unlock_trees();
+    while (bytes_left(&entries) >= ROLLBACK_ENTRY_BYTES) {
+        uint64_t savepoint = read_u64(&entries);
+        lock_tree(read_u32(&entries))->rollback_savepoint = savepoint;
+        unlock_trees();
+    }
+}
+
+uint64_t rollback_target(uint32_t pid) {
+    uint64_t savepoint = lock_tree(pid)->rollback_savepoint;
+    unlock_trees();
+    return savepoint;
+}
+
+bool is_in_rollback(uint32_t pid, uint64_t savepoint) {
+    uint64_t since = rollback_target(pid);
+    return since != 0 && savepoint >= since;
+}
+
+bool is_unrecoverable(uint32_t pid) {
+    const struct tree_state *tree = lock_tree(pid);
+    bool unrecoverable = tree->unrecoverable_since >= tree->rollback_savepoint;
+    unlock_trees();
+    return unrecoverable;
+}
+
+void count_skipped_change(uint32_t pid) {
+    lock_tree(pid)->skipped_count++;
+    unlock_trees();
+}
+
+void finish_rollback(uint8_t type, struct reader entries) {
+    static uint32_t counts[FRAME_MAX_BYTES / ROLLBACK_ENTRY_BYTES];
+    size_t count = 0;
+    while (bytes_left(&entries) >= ROLLBACK_ENTRY_BYTES) {
+        uint64_t savepoint = read_u64(&entries);
+        const struct tree_state *tree = lock_tree(read_u32(&entries));
+        /* What was never in the journals, or was pushed out of them, is not there to be counted. */
+        bool uncounted = tree->unrecoverable_since >= savepoint || tree->skipped_since >= savepoint;
+        counts[count++] = tree->skipped_count > 0 ? tree->skipped_count : uncounted;
+        unlock_trees();
+    }
+    reply_to_agent(type, counts, count * sizeof *counts);
+}
+
+void set_fenced(void) {
+    trees->is_fenced = true;
+}
+
+bool is_server_fenced(void) {
+    return trees->is_fenced;
+}

@@ -1,0 +1,58 @@
+/* Mounts that are made and put in place by descriptor, so that no name leads them elsewhere. */
+#include "homefs/mounts.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <stddef.h>
+#include <sys/mount.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { RECURSIVE = 0x8000 /* AT_RECURSIVE */ };
+
+static int close_failed(int fd) {
+    int error = errno;
+    close(fd);
+    errno = error;
+    return -1;
+}
+
+int make_mount(const char *type, unsigned attributes, const char *const *options) {
+    int context = fsopen(type, FSOPEN_CLOEXEC);
+    if (context < 0) return -1;
+    for (; options != NULL && *options != NULL; options += 2)
+        if (fsconfig(context, FSCONFIG_SET_STRING, options[0], options[1], 0) != 0)
+            return close_failed(context);
+    if (fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) return close_failed(context);
+    int mount = fsmount(context, FSMOUNT_CLOEXEC, attributes);
+    if (mount < 0) return close_failed(context);
+    close(context);
+    return mount;
+}
+
+int clone_mount(int directory, const char *path, bool recursive) {
+    unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | (recursive ? RECURSIVE : 0);
+    return open_tree(directory, path, flags);
+}
+
+bool restrict_mount(int mount, unsigned long long attributes, bool recursive) {
+    struct mount_attr change = {.attr_set = attributes};
+    return mount_setattr(mount, "", AT_EMPTY_PATH | (recursive ? RECURSIVE : 0), &change, sizeof change) == 0;
+}
+
+int open_mount_point(int directory, const char *path) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC,
+                           .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS};
+    return (int)syscall(SYS_openat2, directory, path, &how, sizeof how);
+}
+
+bool attach_mount(int mount, int mount_point) {
+    bool done =
+        move_mount(mount, "", mount_point, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
+    int error = errno;
+    close(mount);
+    close(mount_point);
+    errno = error;
+    return done;
+}

@@ -1,0 +1,352 @@
+/* What the home need not be asked: it has said so, and tells when that changes. */
+#include "homefs/remote/attr-cache.h"
+
+#include "homefs/privileges.h"
+#include "homefs/protocol.h"
+#include "homefs/supervisor.h"
+#include "lib/byte-queue.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    BUCKETS = 1 << 14,
+    MAX_SHARED_HANDLES = 4096,
+    MAX_ACCESS_GRANTS = 4,
+    LOCK_OWNER_SLOTS = 1 << 16,
+    UNCACHED_SLOTS = 4096,
+    MIN_TTL_S = 60
+};
+
+/* In the number of an open file: the home has none with it. */
+static const uint64_t KEEP_OPEN_BIT = 1ULL << 63;
+
+/* One open file at home for all who only read it here. */
+struct shared_handle {
+    uint64_t node, handle; /* 0: free */
+    uint32_t uid, flags;   /* FOPEN_* */
+    uint32_t users;        /* never too low, whenever a worker is killed */
+    uint32_t next;         /* of those that are free */
+};
+
+struct cache_entry {
+    struct cache_entry *next;
+    uint64_t node;
+    uint64_t changed_sequence; /* sequence of the last request that changed it */
+    struct fuse_attr attributes;
+    bool has_attributes, has_no_xattrs; /* no extended attributes */
+    uint64_t link_epoch;                /* how many names had come or gone by then */
+    struct shared_handle *shared_handle;
+    bool can_share; /* whoever opens it now may share that */
+    struct {
+        uint32_t uid, mask;
+    } grants[MAX_ACCESS_GRANTS];
+    int grant_count;
+};
+
+static struct {
+    struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* 0 is not used */
+    bool lock_owners[LOCK_OWNER_SLOTS]; /* who may hold a lock on a file tells the home when he closes it */
+    uint64_t home_root;                 /* the home's / */
+} *persistent;                          /* shared */
+
+static struct cache_entry *buckets[BUCKETS];
+static uint32_t first_free;
+static uint64_t link_epoch;
+static uint64_t uncached_changed[UNCACHED_SLOTS]; /* as `changed`, of files that are not known */
+static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static struct cache_entry *find_locked(uint64_t node) {
+    struct cache_entry *cached = buckets[node % BUCKETS];
+    while (cached != NULL && cached->node != node) cached = cached->next;
+    return cached;
+}
+
+static struct cache_entry *get_or_create_locked(uint64_t node) {
+    struct cache_entry *cached = find_locked(node);
+    if (cached != NULL) return cached;
+    cached = calloc(1, sizeof *cached);
+    if (cached == NULL) kill_self();
+    cached->node = node;
+    cached->next = buckets[node % BUCKETS];
+    return buckets[node % BUCKETS] = cached;
+}
+
+void init_attr_cache(void) {
+    persistent = allocate_shared(sizeof *persistent, false);
+}
+
+void recover_attr_cache(bool is_restart) {
+    if (is_restart) memset(persistent->lock_owners, true, sizeof persistent->lock_owners);
+    for (uint32_t i = MAX_SHARED_HANDLES - 1; i > 0; i--) {
+        struct shared_handle *shared_handle = &persistent->shared_handles[i];
+        if (shared_handle->handle != 0) {
+            get_or_create_locked(shared_handle->node)->shared_handle = shared_handle;
+            continue;
+        }
+        shared_handle->next = first_free;
+        first_free = i;
+    }
+}
+
+static void invalidate_locked(uint64_t node, uint64_t sequence, bool drops_grants) {
+    struct cache_entry *cached = get_or_create_locked(node);
+    cached->changed_sequence = sequence;
+    cached->has_attributes = false;
+    if (!drops_grants) return;
+    cached->grant_count = 0;
+    cached->can_share = cached->has_no_xattrs = false;
+}
+
+static int serve_access(const struct cache_entry *cached, const struct fuse_in_header *in) {
+    const struct fuse_access_in *wanted = (const void *)(in + 1);
+    for (int i = 0; i < cached->grant_count; i++)
+        if (cached->grants[i].uid == in->uid && cached->grants[i].mask == wanted->mask) return 0;
+    return CACHE_MISS;
+}
+
+static int serve_attributes(const struct cache_entry *cached, struct fuse_attr_out *out) {
+    if (!cached->has_attributes || cached->link_epoch != link_epoch) return CACHE_MISS;
+    *out = (struct fuse_attr_out){.attr_valid = MIN_TTL_S, .attr = cached->attributes};
+    return (int)sizeof *out;
+}
+
+static bool is_read_only(const struct fuse_in_header *in) {
+    return (((const struct fuse_open_in *)(const void *)(in + 1))->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
+}
+
+/* Of a file without attributes that hold the home may not tell that it has changed. */
+static int serve_open(const struct cache_entry *cached, const struct fuse_in_header *in,
+                      struct fuse_open_out *out) {
+    bool fits = in->opcode == FUSE_OPENDIR || (cached->has_attributes && is_read_only(in));
+    if (cached->shared_handle == NULL || !cached->can_share || cached->shared_handle->uid != in->uid || !fits)
+        return CACHE_MISS;
+    cached->shared_handle->users++;
+    *out = (struct fuse_open_out){.fh = cached->shared_handle->handle,
+                                  .open_flags = cached->shared_handle->flags};
+    return (int)sizeof *out;
+}
+
+/* With a lock it is the home's to answer, but the file stays open for the others. Counted before the kernel
+ * hears of it, and may forget the file. */
+static int serve_release(const struct cache_entry *cached, struct fuse_in_header *in) {
+    struct fuse_release_in *release = (void *)(in + 1);
+    if (cached->shared_handle == NULL || cached->shared_handle->handle != release->fh) return CACHE_MISS;
+    if ((in->unique & RESEND_BIT) == 0) cached->shared_handle->users--; /* else it may have been counted */
+    if ((release->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) == 0) return 0;
+    release->fh |= KEEP_OPEN_BIT;
+    return CACHE_MISS;
+}
+
+static int serve_xattrs(const struct cache_entry *cached, const struct fuse_in_header *in,
+                        struct fuse_getxattr_out *out) {
+    if (!cached->has_no_xattrs) return CACHE_MISS;
+    if (in->opcode == FUSE_GETXATTR) return -ENODATA;
+    *out = (struct fuse_getxattr_out){0};
+    return ((const struct fuse_getxattr_in *)(const void *)(in + 1))->size == 0 ? (int)sizeof *out : 0;
+}
+
+static int serve_locked(struct fuse_in_header *in, void *body) {
+    const struct cache_entry *cached = find_locked(in->nodeid);
+    if (cached == NULL) return CACHE_MISS;
+    switch (in->opcode) {
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR: return serve_xattrs(cached, in, body);
+    case FUSE_GETATTR: return serve_attributes(cached, body);
+    case FUSE_ACCESS: return serve_access(cached, in);
+    case FUSE_OPEN:
+    case FUSE_OPENDIR: return serve_open(cached, in, body);
+    case FUSE_RELEASE:
+    case FUSE_RELEASEDIR: return serve_release(cached, in);
+    default: return CACHE_MISS;
+    }
+}
+
+/* What requests do to what is known: once when they are sent, and again when they are answered. */
+static void invalidate_for_request_locked(const struct fuse_in_header *in, uint64_t sequence) {
+    switch (in->opcode) {
+    case FUSE_OPEN:
+        if ((((const struct fuse_open_in *)(const void *)(in + 1))->flags & O_TRUNC) != 0)
+            invalidate_locked(in->nodeid, sequence, false);
+        break;
+    case FUSE_COPY_FILE_RANGE:
+        invalidate_locked(((const struct fuse_copy_file_range_in *)(const void *)(in + 1))->nodeid_out,
+                          sequence, false);
+        break;
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_LINK:
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        link_epoch++;
+        invalidate_locked(in->nodeid, sequence, false);
+        break;
+    case FUSE_CREATE:
+    case FUSE_MKDIR:
+    case FUSE_MKNOD:
+    case FUSE_SYMLINK:
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE: invalidate_locked(in->nodeid, sequence, false); break;
+    case FUSE_SETATTR:
+    case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR: invalidate_locked(in->nodeid, sequence, true); break;
+    default: break;
+    }
+}
+
+/* The kernel gives the number of an owner to others after him. */
+static bool *lock_owner_slot(uint64_t node, uint64_t owner) {
+    return &persistent->lock_owners[(owner ^ node * 0x9E3779B97F4A7C15ULL >> 32) % LOCK_OWNER_SLOTS];
+}
+
+int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
+    const void *argument = in + 1;
+    if (in->opcode == FUSE_IOCTL) return -ENOTTY;
+    /* The way to /proc and /sys must not lead over the home: of / the mode alone counts. */
+    if (in->opcode == FUSE_GETXATTR && (in->nodeid == FUSE_ROOT_ID || in->nodeid == persistent->home_root))
+        return -ENODATA;
+    /* Asked for before each write; what it would say does not count here. */
+    const char *name = (const char *)argument + sizeof(struct fuse_getxattr_in);
+    if (in->opcode == FUSE_GETXATTR && strncmp(name, "security.", 9) == 0)
+        return strcmp(name, "security.selinux") == 0 ? -EOPNOTSUPP : -ENODATA; /* so that ls asks only once */
+    if (in->opcode == FUSE_FLUSH &&
+        !*lock_owner_slot(in->nodeid, ((const struct fuse_flush_in *)argument)->lock_owner))
+        return 0;
+    if (in->opcode == FUSE_SETLK || in->opcode == FUSE_SETLKW)
+        *lock_owner_slot(in->nodeid, ((const struct fuse_lk_in *)argument)->owner) = true;
+    pthread_mutex_lock(&state_lock);
+    int result = serve_locked(in, body);
+    if (result == CACHE_MISS) invalidate_for_request_locked(in, sequence);
+    pthread_mutex_unlock(&state_lock);
+    return result;
+}
+
+static void cache_attributes(uint64_t node, const struct fuse_attr *attributes, uint64_t ttl_s,
+                             uint64_t sequence) {
+    if (node == 0 || ttl_s < MIN_TTL_S || uncached_changed[node % UNCACHED_SLOTS] > sequence) return;
+    struct cache_entry *cached = get_or_create_locked(node);
+    if (cached->changed_sequence > sequence) return;
+    cached->attributes = *attributes;
+    cached->has_attributes = true;
+    cached->link_epoch = link_epoch;
+    cached->has_no_xattrs = cached->has_no_xattrs || (attributes->flags & ATTR_NO_XATTRS) != 0;
+}
+
+static void cache_listing(const struct fuse_out_header *response, uint64_t sequence) {
+    const char *at = (const char *)(response + 1), *end = (const char *)response + response->len;
+    while (at + FUSE_NAME_OFFSET_DIRENTPLUS < end) {
+        const struct fuse_direntplus *entry = (const void *)at;
+        const struct fuse_entry_out *out = &entry->entry_out;
+        cache_attributes(out->nodeid, &out->attr, out->attr_valid, sequence);
+        at += FUSE_DIRENTPLUS_SIZE(entry);
+    }
+}
+
+static void cache_access_grant(const struct fuse_in_header *in, uint64_t sequence) {
+    struct cache_entry *cached = get_or_create_locked(in->nodeid);
+    if (cached->grant_count == MAX_ACCESS_GRANTS || cached->changed_sequence > sequence ||
+        uncached_changed[in->nodeid % UNCACHED_SLOTS] > sequence)
+        return;
+    cached->grants[cached->grant_count].uid = in->uid;
+    cached->grants[cached->grant_count++].mask =
+        ((const struct fuse_access_in *)(const void *)(in + 1))->mask;
+}
+
+static void cache_handle(const struct fuse_in_header *in, const struct fuse_open_out *out) {
+    struct cache_entry *cached = get_or_create_locked(in->nodeid);
+    bool is_cacheable = in->opcode == FUSE_OPEN ? (out->open_flags & FOPEN_DIRECT_IO) == 0
+                                                : (out->open_flags & FOPEN_CACHE_DIR) != 0;
+    if (!is_cacheable || !is_read_only(in) || (out->open_flags & OPEN_NOT_SHAREABLE) != 0) return;
+    /* Who may open it again may share again. */
+    if (cached->shared_handle != NULL)
+        cached->can_share = cached->can_share || cached->shared_handle->uid == in->uid;
+    if (cached->shared_handle != NULL || first_free == 0) return;
+    struct shared_handle *shared_handle = &persistent->shared_handles[first_free];
+    first_free = shared_handle->next;
+    *shared_handle = (struct shared_handle){.node = in->nodeid, .uid = in->uid, .users = 1};
+    shared_handle->flags = in->opcode == FUSE_OPEN ? FOPEN_KEEP_CACHE : out->open_flags;
+    shared_handle->handle = out->fh;
+    cached->shared_handle = shared_handle;
+    cached->can_share = true;
+}
+
+/* Takes off what the home has added to its answer. */
+static const struct fuse_attr_out *strip_trailing_attributes(uint32_t opcode,
+                                                             struct fuse_out_header *response) {
+    const struct fuse_attr_out *attributes;
+    if (!has_trailing_attributes(opcode) || response->len < sizeof *response + sizeof *attributes)
+        return NULL;
+    response->len -= (uint32_t)sizeof *attributes;
+    return (const void *)((const char *)response + response->len);
+}
+
+void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t next_sequence,
+                 struct fuse_out_header *response) {
+    const void *body = response + 1;
+    const struct fuse_entry_out *entry = body;
+    const struct fuse_attr_out *attributes = body;
+    if (response->error != 0) return;
+    const struct fuse_attr_out *trailing = strip_trailing_attributes(in->opcode, response);
+    pthread_mutex_lock(&state_lock);
+    const struct cache_entry *cached = find_locked(in->nodeid);
+    uint64_t changed_sequence =
+        cached != NULL ? cached->changed_sequence : uncached_changed[in->nodeid % UNCACHED_SLOTS];
+    invalidate_for_request_locked(in, next_sequence);
+    if (trailing != NULL && changed_sequence <= sequence)
+        cache_attributes(in->nodeid, &trailing->attr, trailing->attr_valid, next_sequence);
+    if (in->opcode == FUSE_LOOKUP && in->nodeid == FUSE_ROOT_ID) persistent->home_root = entry->nodeid;
+    switch (in->opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_CREATE:
+    case FUSE_MKDIR: cache_attributes(entry->nodeid, &entry->attr, entry->attr_valid, sequence); break;
+    case FUSE_READDIRPLUS: cache_listing(response, sequence); break;
+    case FUSE_GETATTR:
+        cache_attributes(in->nodeid, &attributes->attr, attributes->attr_valid, sequence);
+        break;
+    case FUSE_SETATTR:
+        cache_attributes(in->nodeid, &attributes->attr, attributes->attr_valid, next_sequence);
+        break;
+    case FUSE_ACCESS: cache_access_grant(in, sequence); break;
+    case FUSE_OPEN:
+    case FUSE_OPENDIR: cache_handle(in, body); break;
+    default: break;
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+void invalidate_cached_node(uint64_t node, uint64_t next_sequence) {
+    pthread_mutex_lock(&state_lock);
+    /* Not remembered one by one: the home could name any number of them. */
+    if (find_locked(node) == NULL) uncached_changed[node % UNCACHED_SLOTS] = next_sequence;
+    else invalidate_locked(node, next_sequence, true);
+    pthread_mutex_unlock(&state_lock);
+}
+
+uint64_t evict_cached_node(uint64_t node) {
+    uint64_t handle = 0;
+    pthread_mutex_lock(&state_lock);
+    struct cache_entry **at = &buckets[node % BUCKETS], *cached;
+    while (*at != NULL && (*at)->node != node) at = &(*at)->next;
+    cached = *at;
+    if (cached != NULL && cached->shared_handle != NULL && cached->shared_handle->users > 0) {
+        /* It has forgotten one of several answers only. Or a worker was killed while it counted, and the
+         * number is another file's soon. */
+        invalidate_locked(node, cached->changed_sequence, true);
+        cached->shared_handle->uid = UNPRIVILEGED_UID;
+    } else if (cached != NULL) {
+        struct shared_handle *shared_handle = cached->shared_handle;
+        if (shared_handle != NULL) {
+            handle = shared_handle->handle;
+            shared_handle->handle = 0;
+            shared_handle->next = first_free;
+            first_free = (uint32_t)(shared_handle - persistent->shared_handles);
+        }
+        *at = cached->next;
+        free(cached);
+    }
+    pthread_mutex_unlock(&state_lock);
+    return handle;
+}

@@ -1,0 +1,429 @@
+/* The kernel's side of the mount: its requests are kept until they are answered, whatever breaks. */
+#include "homefs/remote/fuse-device.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/protocol.h"
+#include "homefs/remote/attr-cache.h"
+#include "homefs/remote/request-origin.h"
+#include "homefs/supervisor.h"
+#include "lib/byte-queue.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+/* What programs write waits in their own memory when so much of it is here, which cannot be swapped. */
+enum { BUCKETS = 4096, MAX_PENDING_BYTES = 32 << 20, MAX_REPEATED = 1 << 15 };
+/* Who closes a file, or was killed, is let go when the home has not answered for so long. */
+static const long long FLUSH_TIMEOUT_US = 2000000, KILLED_TIMEOUT_US = 500000;
+static const long long REPEAT_DELAY_US = 1000000;
+static const int POLL_INTERVAL_MS = 20, MOUNT_RETRY_MS = 2, STALL_CHECK_INTERVAL_S = 1;
+
+/* What the home has been asked. */
+struct pending_request {
+    struct pending_request *next;
+    uint64_t sequence;
+    uint64_t kernel_unique; /* its number as the kernel has it; 0: it is our own */
+    uint32_t thread;        /* who waits for it */
+    long long since_us;
+    bool interrupted, blocks_caller; /* by a program */
+    struct fuse_in_header in;        /* the rest follows */
+};
+
+static int device;
+static struct wait_stats *stats; /* shared */
+static struct pending_request *buckets[BUCKETS];
+static uint64_t sequence;
+static int interrupted_count, blocking_count;
+static long long blocking_since_us; /* while there are such */
+static size_t pending_bytes;
+static _Atomic bool is_reading_device; /* to the kernel; else what it interrupts is not heard */
+static struct tls_link *connection;
+/* Who sends has the first, and for a moment the second. */
+static pthread_mutex_t send_lock = PTHREAD_MUTEX_INITIALIZER, state_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t interrupted = PTHREAD_COND_INITIALIZER, answered = PTHREAD_COND_INITIALIZER;
+
+void init_fuse_device(int fuse) {
+    device = fuse;
+    stats = allocate_shared(sizeof *stats, false);
+}
+
+struct wait_stats get_wait_stats(void) {
+    pthread_mutex_lock(&state_lock);
+    struct wait_stats snapshot = *stats;
+    if (blocking_count > 0) snapshot.total_us += (uint64_t)(now_us() - blocking_since_us);
+    pthread_mutex_unlock(&state_lock);
+    return snapshot;
+}
+
+/* Who waits for a lock waits for another program. */
+static bool counts_as_wait(uint32_t opcode) {
+    return opcode != FUSE_RELEASE && opcode != FUSE_RELEASEDIR && opcode != FUSE_SETLKW;
+}
+
+static struct pending_request **find_locked(uint64_t unique) {
+    struct pending_request **at = &buckets[(unique >> 1) % BUCKETS];
+    while (*at != NULL && (*at)->in.unique != unique) at = &(*at)->next;
+    return at;
+}
+
+static struct pending_request *remove_pending(uint64_t unique) {
+    pthread_mutex_lock(&state_lock);
+    struct pending_request **at = find_locked(unique), *pending = *at;
+    if (pending != NULL) *at = pending->next;
+    if (pending != NULL && pending->interrupted) interrupted_count--;
+    if (pending != NULL) pending_bytes -= pending->in.len;
+    if (pending != NULL && pending->blocks_caller) {
+        stats->count++;
+        if (--blocking_count == 0) stats->total_us += (uint64_t)(now_us() - blocking_since_us);
+    }
+    pthread_cond_signal(&answered);
+    pthread_mutex_unlock(&state_lock);
+    return pending;
+}
+
+/* That the kernel does not want it any more is no error. */
+static void reply_to_kernel(uint64_t kernel_unique, int error, const void *body, size_t size) {
+    struct fuse_out_header head = {
+        .len = (uint32_t)(sizeof head + size), .error = error, .unique = kernel_unique};
+    const struct iovec parts[] = {{&head, sizeof head}, {(void *)(uintptr_t)body, size}};
+    if (writev(device, parts, size > 0 ? 2 : 1) < 0) return;
+}
+
+/* Under `sending`. */
+static void send_locked(const struct fuse_in_header *in) {
+    if (connection != NULL && !tls_link_send(connection, in, in->len)) {
+        tls_link_shutdown(connection);
+        connection = NULL;
+    }
+}
+
+/* Keeps the question and sends it. */
+static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique) {
+    uint32_t thread = in->pid;
+    in->pid = request_tree_pid(in);
+    pthread_mutex_lock(&send_lock);
+    if (expects_reply(in->opcode)) {
+        struct pending_request *pending = malloc(sizeof *pending - sizeof *in + in->len);
+        if (pending == NULL) kill_self();
+        pending->kernel_unique = kernel_unique;
+        pending->thread = thread;
+        pending->since_us = now_us();
+        pending->interrupted = false;
+        pending->blocks_caller = kernel_unique != 0 && counts_as_wait(in->opcode);
+        memcpy(&pending->in, in, in->len);
+        pthread_mutex_lock(&state_lock);
+        struct pending_request **at = find_locked(in->unique);
+        pending->sequence = sequence++;
+        pending->next = NULL;
+        *at = pending;
+        pending_bytes += in->len;
+        if (pending->blocks_caller && blocking_count++ == 0) blocking_since_us = pending->since_us;
+        pthread_mutex_unlock(&state_lock);
+    }
+    in->unique |= kernel_unique & RESEND_BIT;
+    send_locked(in);
+    pthread_mutex_unlock(&send_lock);
+}
+
+/* With the last of a file goes the open one that was shared. */
+static void release_shared(uint64_t node) {
+    static uint64_t count; /* the kernel's own numbers are even, and never so high */
+    uint64_t handle = evict_cached_node(node);
+    struct {
+        struct fuse_in_header in;
+        struct fuse_release_in release;
+    } message = {.in = {.len = sizeof message, .opcode = FUSE_RELEASE, .nodeid = node},
+                 .release = {.fh = handle}};
+    if (handle == 0) return;
+    message.in.unique = 1ULL << 62 | (uint64_t)getpid() << 32 | ++count << 1;
+    forward_request(&message.in, 0);
+}
+
+static void forget_files(const struct fuse_in_header *in) {
+    const struct fuse_batch_forget_in *batch = (const void *)(in + 1);
+    const struct fuse_forget_one *entries = (const void *)(batch + 1);
+    if (in->opcode == FUSE_FORGET) release_shared(in->nodeid);
+    for (uint32_t i = 0; in->opcode == FUSE_BATCH_FORGET && i < batch->count; i++)
+        release_shared(entries[i].nodeid);
+}
+
+static void record_interrupt(struct fuse_in_header *in) {
+    struct fuse_interrupt_in *interrupt = (void *)(in + 1);
+    interrupt->unique &= ~RESEND_BIT;
+    pthread_mutex_lock(&state_lock);
+    struct pending_request *pending = *find_locked(interrupt->unique);
+    if (pending != NULL && !pending->interrupted) {
+        pending->interrupted = true;
+        interrupted_count++;
+        pthread_cond_signal(&interrupted);
+    }
+    pthread_mutex_unlock(&state_lock);
+}
+
+static void handle_request(struct fuse_in_header *in) {
+    static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* one thread reads */
+    uint64_t kernel_unique = in->unique;
+    int cached_result = serve_from_cache(in, sequence, body);
+    if (cached_result != CACHE_MISS) {
+        reply_to_kernel(kernel_unique, cached_result < 0 ? cached_result : 0, body,
+                        cached_result > 0 ? (size_t)cached_result : 0);
+        return;
+    }
+    in->unique &= ~RESEND_BIT;
+    if (in->opcode == FUSE_INTERRUPT) record_interrupt(in);
+    if (in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET) forget_files(in);
+    forward_request(in, kernel_unique);
+}
+
+static void wait_for_capacity(void) {
+    pthread_mutex_lock(&state_lock);
+    while (pending_bytes > MAX_PENDING_BYTES) pthread_cond_wait(&answered, &state_lock);
+    pthread_mutex_unlock(&state_lock);
+}
+
+static void *read_requests(void *unused) {
+    struct fuse_in_header *in = malloc(MAX_MESSAGE_BYTES);
+    if (in == NULL) kill_self();
+    for (;;) {
+        wait_for_capacity();
+        is_reading_device = true;
+        ssize_t length = read(device, in, MAX_MESSAGE_BYTES);
+        is_reading_device = false;
+        if (length > 0) handle_request(in);
+        else if (errno == ENODEV) report_fatal("the room is not mounted any more");
+        else if (errno == EPERM) poll(NULL, 0, MOUNT_RETRY_MS); /* it is not mounted yet */
+        else if (errno != EINTR && errno != EAGAIN && errno != ENOENT)
+            report_fatal("cannot read from /dev/fuse");
+    }
+    return unused;
+}
+
+/* The kernel lets a program go only when it is answered, even one that was killed. */
+static bool is_killed(uint32_t pid) {
+    char path[40], text[4096];
+    snprintf(path, sizeof path, "/proc/%u/status", pid);
+    if (kill((pid_t)pid, 0) != 0 && errno == ESRCH) return true;
+    if (read_text(path, text, sizeof text) < 0) return false;
+    const char *thread_line = strstr(text, "\nSigPnd:"), *process_line = strstr(text, "\nShdPnd:");
+    uint64_t pending_signals = (thread_line != NULL ? strtoull(thread_line + 8, NULL, 16) : 0) |
+                               (process_line != NULL ? strtoull(process_line + 8, NULL, 16) : 0);
+    return (pending_signals >> (SIGKILL - 1) & 1) != 0;
+}
+
+/* By a program, which the kernel would let be interrupted: not what it reads ahead or writes behind. */
+static bool is_interruptible(const struct fuse_in_header *in) {
+    const struct fuse_write_in *write = (const void *)(in + 1);
+    if (in->opcode == FUSE_WRITE) return (write->write_flags & FUSE_WRITE_CACHE) == 0;
+    return in->opcode != FUSE_READ && in->opcode != FUSE_RELEASE && in->opcode != FUSE_RELEASEDIR;
+}
+
+/* Under `using`. Whose program need not wait any longer for the home; one at a time. */
+static struct pending_request *find_releasable(void) {
+    for (int i = 0; i < BUCKETS; i++)
+        for (struct pending_request *at = buckets[i]; at != NULL; at = at->next) {
+            long long waited_us = connection == NULL ? INT64_MAX : now_us() - at->since_us;
+            if (at->kernel_unique == 0 || waited_us < KILLED_TIMEOUT_US) continue;
+            bool stuck = at->interrupted || (!is_reading_device && is_interruptible(&at->in));
+            bool is_flush = at->in.opcode == FUSE_FLUSH && waited_us > FLUSH_TIMEOUT_US;
+            if (is_flush || (stuck && is_killed(at->thread))) return at;
+        }
+    return NULL;
+}
+
+/* False: there is none now. */
+static bool release_one(void) {
+    pthread_mutex_lock(&state_lock);
+    struct pending_request *pending = find_releasable();
+    uint64_t unique = pending != NULL ? pending->in.unique : 0;
+    uint64_t kernel_unique = pending != NULL ? pending->kernel_unique : 0;
+    bool is_flush = pending != NULL && pending->in.opcode == FUSE_FLUSH;
+    if (is_flush)
+        pending->kernel_unique = 0; /* a file is closed at once, and the home hears of it when it is back */
+    pthread_mutex_unlock(&state_lock);
+    if (kernel_unique == 0) return false;
+    struct pending_request *released =
+        is_flush ? NULL : remove_pending(unique); /* NULL: the home has just answered it */
+    if (is_flush || released != NULL) reply_to_kernel(kernel_unique, is_flush ? 0 : -EINTR, NULL, 0);
+    free(released);
+    return true;
+}
+
+static void *run_release_thread(void *unused) {
+    for (;;) {
+        struct timespec until;
+        clock_gettime(CLOCK_REALTIME, &until);
+        until.tv_sec += STALL_CHECK_INTERVAL_S;
+        pthread_mutex_lock(&state_lock);
+        if (interrupted_count == 0 && connection != NULL)
+            pthread_cond_timedwait(&interrupted, &state_lock, &until);
+        pthread_mutex_unlock(&state_lock);
+        if (!release_one()) poll(NULL, 0, POLL_INTERVAL_MS);
+    }
+    return unused;
+}
+
+void deliver_reply(struct fuse_out_header *response) {
+    struct pending_request *pending = remove_pending(response->unique);
+    if (pending == NULL) return; /* answered already */
+    cache_reply(&pending->in, pending->sequence, sequence, response);
+    if (pending->kernel_unique != 0)
+        reply_to_kernel(pending->kernel_unique, response->error, response + 1,
+                        response->len - sizeof *response);
+    free(pending);
+}
+
+struct invalidation {
+    struct invalidation *next;
+    long long repeat_at_us;      /* when it is written once more; 0: it has been, or need not */
+    struct fuse_out_header head; /* the rest follows */
+};
+struct invalidation_queue {
+    struct invalidation *first, **last;
+};
+static struct invalidation_queue fresh = {NULL, &fresh.first}, repeated = {NULL, &repeated.first};
+static int repeated_count;
+static pthread_mutex_t invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t invalidation_queued = PTHREAD_COND_INITIALIZER;
+
+static void append_locked(struct invalidation_queue *queue, struct invalidation *invalidation) {
+    invalidation->next = NULL;
+    *queue->last = invalidation;
+    queue->last = &invalidation->next;
+}
+
+static struct invalidation *remove_first_locked(struct invalidation_queue *queue) {
+    struct invalidation *invalidation = queue->first;
+    queue->first = invalidation->next;
+    if (queue->first == NULL) queue->last = &queue->first;
+    return invalidation;
+}
+
+void queue_invalidation(const struct fuse_out_header *head) {
+    struct invalidation *invalidation = malloc(sizeof *invalidation - sizeof *head + head->len);
+    if (invalidation == NULL) kill_self();
+    if (head->error == FUSE_NOTIFY_INVAL_INODE)
+        invalidate_cached_node(((const struct fuse_notify_inval_inode_out *)(const void *)(head + 1))->ino,
+                               sequence);
+    memcpy(&invalidation->head, head, head->len);
+    invalidation->repeat_at_us = head->error == FUSE_NOTIFY_INVAL_ENTRY ? now_us() + REPEAT_DELAY_US : 0;
+    pthread_mutex_lock(&invalidation_lock);
+    append_locked(&fresh, invalidation);
+    pthread_cond_signal(&invalidation_queued);
+    pthread_mutex_unlock(&invalidation_lock);
+}
+
+static struct invalidation *await_invalidation(void) {
+    struct invalidation *invalidation = NULL;
+    pthread_mutex_lock(&invalidation_lock);
+    while (invalidation == NULL) {
+        if (fresh.first != NULL) {
+            invalidation = remove_first_locked(&fresh);
+        } else if (repeated.first == NULL) {
+            pthread_cond_wait(&invalidation_queued, &invalidation_lock);
+        } else if (repeated.first->repeat_at_us <= now_us()) {
+            invalidation = remove_first_locked(&repeated);
+            invalidation->repeat_at_us = 0;
+            repeated_count--;
+        } else {
+            struct timespec until;
+            clock_gettime(CLOCK_REALTIME, &until);
+            until.tv_sec++;
+            pthread_cond_timedwait(&invalidation_queued, &invalidation_lock, &until);
+        }
+    }
+    pthread_mutex_unlock(&invalidation_lock);
+    return invalidation;
+}
+
+/* Who asked for a name that the kernel knew may not have read the answer yet, and would believe it
+ * afterwards. Who asked for a new one holds up the notice. */
+static bool repeat_later(struct invalidation *invalidation) {
+    if (invalidation->repeat_at_us == 0 || repeated_count == MAX_REPEATED) return false;
+    pthread_mutex_lock(&invalidation_lock);
+    append_locked(&repeated, invalidation);
+    repeated_count++;
+    pthread_mutex_unlock(&invalidation_lock);
+    return true;
+}
+
+static void *write_invalidations(void *unused) {
+    for (;;) {
+        struct invalidation *invalidation = await_invalidation();
+        bool passed = write(device, &invalidation->head, invalidation->head.len) > 0;
+        (void)passed; /* the kernel may have forgotten the file */
+        if (!repeat_later(invalidation)) free(invalidation);
+    }
+    return unused;
+}
+
+void start_fuse_threads(bool is_restart) {
+    static void *(*const THREADS[])(void *) = {read_requests, write_invalidations, run_release_thread};
+    const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
+    pthread_t thread;
+    if (is_restart && write(device, &resend, sizeof resend) < 0)
+        report_fatal("the room's server was killed, and this kernel does not ask again (Linux 6.9 does)");
+    for (size_t i = 0; i < sizeof THREADS / sizeof *THREADS; i++)
+        if (pthread_create(&thread, NULL, THREADS[i], NULL) != 0) die(EXIT_REFUSED, "no threads");
+}
+
+struct request_key {
+    uint64_t sequence, unique;
+};
+
+static int by_sequence(const void *left, const void *right) {
+    uint64_t first = ((const struct request_key *)left)->sequence,
+             second = ((const struct request_key *)right)->sequence;
+    return first < second ? -1 : first > second;
+}
+
+/* All questions, in the order in which they were asked, and behind them one whose number is 0. */
+static struct request_key *list_pending(void) {
+    size_t count = 0;
+    pthread_mutex_lock(&state_lock);
+    for (int i = 0; i < BUCKETS; i++)
+        for (const struct pending_request *at = buckets[i]; at != NULL; at = at->next) count++;
+    struct request_key *keys = calloc(count + 1, sizeof *keys), *next = keys;
+    if (keys == NULL) kill_self();
+    for (int i = 0; i < BUCKETS; i++)
+        for (const struct pending_request *at = buckets[i]; at != NULL; at = at->next)
+            *next++ = (struct request_key){at->sequence, at->in.unique};
+    pthread_mutex_unlock(&state_lock);
+    qsort(keys, count, sizeof *keys, by_sequence);
+    return keys;
+}
+
+/* Under `sending`, so that none is added or sent meanwhile. */
+static void resend_pending_locked(void) {
+    static _Alignas(8) char copy[MAX_MESSAGE_BYTES]; /* it may be answered while it is sent */
+    struct fuse_in_header *in = (void *)copy;
+    struct request_key *keys = list_pending();
+    for (const struct request_key *at = keys; at->unique != 0; at++) {
+        pthread_mutex_lock(&state_lock);
+        const struct pending_request *pending = *find_locked(at->unique);
+        if (pending != NULL) memcpy(in, &pending->in, pending->in.len);
+        pthread_mutex_unlock(&state_lock);
+        in->unique |= RESEND_BIT;
+        if (pending != NULL) send_locked(in);
+    }
+    free(keys);
+}
+
+void set_request_link(struct tls_link *next) {
+    pthread_mutex_lock(&send_lock);
+    connection = next;
+    pthread_mutex_lock(&state_lock);
+    pthread_cond_signal(&interrupted); /* who was killed need not wait for the next */
+    pthread_mutex_unlock(&state_lock);
+    if (next != NULL) resend_pending_locked();
+    pthread_mutex_unlock(&send_lock);
+}

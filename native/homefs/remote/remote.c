@@ -1,0 +1,149 @@
+/* The host's end of a room: mounts the files of a home for one user's programs. */
+#include "homefs/remote/remote.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/remote/attr-cache.h"
+#include "homefs/remote/fuse-device.h"
+#include "homefs/remote/home-link.h"
+#include "homefs/remote/sandbox.h"
+#include "homefs/supervisor.h"
+#include "lib/errors.h"
+#include "lib/pairs.h"
+#include "lib/text-files.h"
+#include "tls/tls.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+enum { MAX_SHARED = 256 };
+
+/* What CONNECT says. */
+static struct config {
+    bool is_set;
+    const char *host;
+    long port;
+    unsigned char token[TLS_TOKEN_BYTES];
+    bool has_token, has_user;
+    struct user user;
+    char *shared[MAX_SHARED];
+    struct sandbox_config sandbox;
+} config;
+
+static int holder, lifeline_fd, status_fd;
+static bool *is_sandbox_ready; /* shared: the room is there */
+
+static bool parse_config_pair(const char *key, char *value) {
+    if (strcmp(key, "host") == 0) config.host = value;
+    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
+        return fail("port=%.20s is no port", value);
+    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
+    if (strcmp(key, "name") == 0) config.sandbox.name = value;
+    if (strcmp(key, "network") == 0) config.sandbox.has_network = strcmp(value, "own") == 0;
+    if (strcmp(key, "share") != 0) return true;
+    if (config.sandbox.shared_count == MAX_SHARED)
+        return fail("more than %d file systems are shared", MAX_SHARED);
+    config.shared[config.sandbox.shared_count++] = value;
+    return true;
+}
+
+static void handle_config_frame(void *context, const struct frame *frame) {
+    char *key, *value;
+    (void)context;
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
+    if (frame->type != FRAME_CONNECT || config.is_set) return;
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    while (next_pair(&pairs, &key, &value))
+        if (!parse_config_pair(key, value)) report_fatal(failure());
+    if (!config.has_token || !config.has_user || config.host == NULL || config.port == 0 ||
+        config.sandbox.name == NULL)
+        report_fatal("host=, port=, token=, user= and name= must be given");
+    config.is_set = true;
+}
+
+static void handle_agent_frame(void *context, const struct frame *frame) {
+    (void)context;
+    if (frame->type == FRAME_SHUTDOWN) _exit(0);
+    if (frame->type != FRAME_STATS) return;
+    struct wait_stats stats = get_wait_stats();
+    reply_to_agent(FRAME_STATS, &stats, sizeof stats);
+}
+
+/* While memory is short the kernel writes the room's pages through this very process, which must not wait for
+ * memory then. */
+static void protect_from_reclaim(void) {
+    prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
+    write_text("/proc/self/oom_score_adj", "-1000");
+}
+
+/* None of it can be swapped, and a home that means ill decides how much there is to remember. A million files
+ * take half of that. */
+static void limit_memory(void) {
+    static const struct rlimit LIMIT = {512 << 20, 512 << 20};
+    setrlimit(RLIMIT_DATA, &LIMIT);
+}
+
+/* The keeper's part: what takes root, and then nobody is root any more. What is left is the right to keep
+ * memory from being swapped. */
+static void init_remote(void) {
+    static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    if (!init_home_link(config.host, config.port, config.token)) report_fatal(failure());
+    config.sandbox.user = &config.user;
+    config.sandbox.shared = config.shared;
+    config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    if (config.sandbox.device < 0) report_fatal("this node has no /dev/fuse");
+    init_fuse_device(config.sandbox.device);
+    init_attr_cache();
+    is_sandbox_ready = allocate_shared(sizeof *is_sandbox_ready, false);
+    holder = start_sandbox_holder(&config.sandbox, &lifeline_fd, &status_fd);
+    if (holder < 0) report_fatal("cannot fork");
+    protect_from_reclaim();
+    limit_memory();
+    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK) || !restrict_syscalls(true))
+        report_fatal("cannot lay down the rights of root");
+}
+
+/* Waits for the room to be there, or for the reason why not. */
+static void *await_holder(void *unused) {
+    char text[1024];
+    ssize_t length = 0, more;
+    while ((more = read(status_fd, text + length, sizeof text - 1 - (size_t)length)) != 0)
+        if (more > 0) length += more;
+        else if (errno != EINTR) break;
+    text[length] = '\0';
+    text[strcspn(text, "\n")] = '\0';
+    const char *message = strstr(text, ": ");
+    if (length > 0) report_fatal(message != NULL ? message + 2 : text);
+    *is_sandbox_ready = true;
+    report_status(FRAME_SANDBOX, &holder, sizeof holder);
+    return unused;
+}
+
+void run_remote(void) {
+    pthread_t thread;
+    init_agent_link();
+    serve_agent(handle_config_frame, &config.is_set);
+    init_remote();
+    bool is_restart = supervise_worker();
+    mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
+    if (is_restart) {
+        int kept[5] = {config.sandbox.device, lifeline_fd, status_fd};
+        close_all_but(kept, list_agent_link_descriptors(kept, 3));
+        recover_agent_link();
+    }
+    recover_attr_cache(is_restart);
+    start_fuse_threads(is_restart);
+    start_home_link(is_restart);
+    if (*is_sandbox_ready) report_status(FRAME_SANDBOX, &holder, sizeof holder);
+    else if (pthread_create(&thread, NULL, await_holder, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    serve_agent(handle_agent_frame, NULL);
+    exit(0);
+}

@@ -1,0 +1,82 @@
+/* Whose work a change of the home's files is. */
+#include "homefs/remote/request-origin.h"
+
+#include "homefs/protocol.h"
+#include "lib/clock.h"
+#include "lib/text-files.h"
+
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* All that a program starts is in its cgroup, bodies/PID.INCARNATION (agent/platform/linux/cgroups.ts). */
+static const char GUEST_CGROUP_PREFIX[] = "/krg/bodies/";
+/* Too short for a number to become another thread's. */
+static const long long CACHE_TTL_US = 20000;
+
+enum { MAX_DEPTH = 64 }; /* of processes below each other */
+
+static bool changes_files(const struct fuse_in_header *in) {
+    switch (in->opcode) {
+    case FUSE_OPEN:
+        return (((const struct fuse_open_in *)(const void *)(in + 1))->flags & (O_ACCMODE | O_TRUNC)) != 0;
+    case FUSE_SETATTR:
+    case FUSE_FALLOCATE:
+    case FUSE_COPY_FILE_RANGE:
+    case FUSE_TMPFILE: return true;
+    default: return has_trailing_attributes(in->opcode);
+    }
+}
+
+static uint32_t read_cgroup_tree_pid(uint32_t thread) {
+    char path[40], text[8192], *end;
+    snprintf(path, sizeof path, "/proc/%u/cgroup", thread);
+    if (read_text(path, text, sizeof text) < 0) return UNKNOWN_TREE;
+    const char *name = strstr(text, GUEST_CGROUP_PREFIX);
+    if (name == NULL) return NO_TREE;
+    name += strlen(GUEST_CGROUP_PREFIX);
+    while (name[0] == '@' && strchr(name, '/') != NULL) name = strchr(name, '/') + 1; /* for limits */
+    uint32_t pid = (uint32_t)strtoul(name, &end, 10);
+    /* What it has left behind when it ended or went on has a negative incarnation, and is in no save. */
+    return end[0] == '.' && end[1] != '-' ? pid : NO_TREE;
+}
+
+/* The process above this thread that is the program's first one, or a child of init; 0: one of them has just
+ * ended. */
+static uint32_t find_top_ancestor(uint32_t thread, uint32_t tree_pid) {
+    char path[40], text[512];
+    for (int depth = 0; depth < MAX_DEPTH; depth++) {
+        snprintf(path, sizeof path, "/proc/%u/status", thread);
+        if (read_text(path, text, sizeof text) < 0) return 0;
+        const char *tgid_line = strstr(text, "\nTgid:"), *ppid_line = strstr(text, "\nPPid:");
+        if (tgid_line == NULL || ppid_line == NULL) return 0;
+        uint32_t pid = (uint32_t)strtoul(tgid_line + 6, NULL, 10);
+        thread = (uint32_t)strtoul(ppid_line + 6, NULL, 10);
+        if (pid == tree_pid || thread <= 1) return pid;
+        if (thread == tree_pid) return tree_pid;
+    }
+    return tree_pid;
+}
+
+/* What a program has left to itself, such as a daemon, is in its cgroup and in none of its saves: nobody
+ * would do that work again. */
+static uint32_t find_tree_pid(uint32_t thread) {
+    uint32_t tree_pid = read_cgroup_tree_pid(thread);
+    if (tree_pid == NO_TREE || tree_pid == UNKNOWN_TREE || tree_pid == thread) return tree_pid;
+    uint32_t top = find_top_ancestor(thread, tree_pid) ?: find_top_ancestor(thread, tree_pid);
+    return top == tree_pid || (top != 0 && read_cgroup_tree_pid(top) != tree_pid) ? tree_pid : NO_TREE;
+}
+
+uint32_t request_tree_pid(const struct fuse_in_header *in) {
+    static uint32_t thread, tree_pid;
+    static long long read_us;
+    if (in->pid == 0 || !changes_files(in)) return NO_TREE;
+    if (in->pid != thread || now_us() - read_us > CACHE_TTL_US) {
+        thread = in->pid;
+        tree_pid = find_tree_pid(thread);
+        read_us = now_us();
+    }
+    return tree_pid;
+}

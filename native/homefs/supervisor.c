@@ -1,0 +1,94 @@
+/* A worker that may be killed, and the process that then starts the next. Both have one table of descriptors,
+ * and shared memory for what must not be forgotten. */
+#include "homefs/supervisor.h"
+
+#include "lib/errors.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* A worker that fails at once does not keep the processor busy. */
+static const int RESTART_DELAY_MS = 10;
+
+enum { EXIT_RESET = 100, MAX_REGIONS = 16 };
+
+static struct region {
+    void *memory;
+    size_t size;
+} regions[MAX_REGIONS]; /* that are forgotten then */
+static size_t region_count;
+
+static void clear_memory(void) {
+    for (const struct region *at = regions; at < regions + region_count; at++)
+        if (madvise(at->memory, at->size, MADV_REMOVE) != 0) memset(at->memory, 0, at->size);
+}
+
+void reset_worker(void) {
+    _exit(EXIT_RESET);
+}
+
+/* Killed, but with a thread in the kernel that waits for what only the next worker can answer. */
+static bool is_stuck(pid_t worker) {
+    char path[32], text[512];
+    snprintf(path, sizeof path, "/proc/%d/stat", worker);
+    return read_text(path, text, sizeof text) > 0 && strstr(text, ") Z ") != NULL;
+}
+
+/* Returns its status as waitpid(2) does. */
+static int await_worker_exit(pid_t worker, const sigset_t *child) {
+    static const struct timespec POLL_INTERVAL = {.tv_sec = 1};
+    int status = SIGKILL;
+    for (int stuck = 0; stuck < 2 && waitpid(worker, &status, WNOHANG) == 0;) {
+        if (sigtimedwait(child, NULL, &POLL_INTERVAL) < 0 && errno == EAGAIN)
+            stuck = is_stuck(worker) ? stuck + 1 : 0;
+    }
+    return status;
+}
+
+bool supervise_worker(void) {
+    sigset_t child;
+    sigemptyset(&child);
+    sigaddset(&child, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &child, NULL);
+    for (bool is_restart = false;; is_restart = true) {
+        /* As fork, but with one table of descriptors for both. */
+        pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
+        if (worker == 0) return is_restart;
+        int status = worker > 0 ? await_worker_exit(worker, &child) : SIGKILL;
+        if (WIFEXITED(status) && WEXITSTATUS(status) != EXIT_RESET) _exit(WEXITSTATUS(status));
+        if (WIFEXITED(status)) clear_memory();
+        poll(NULL, 0, RESTART_DELAY_MS);
+    }
+}
+
+void *allocate_shared(size_t size, bool survives_reset) {
+    void *memory =
+        mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (memory == MAP_FAILED || region_count == MAX_REGIONS) die(EXIT_REFUSED, "no memory");
+    if (!survives_reset) regions[region_count++] = (struct region){memory, size};
+    return memory;
+}
+
+static int by_number(const void *left, const void *right) {
+    return *(const int *)left - *(const int *)right;
+}
+
+void close_all_but(int *kept, size_t count) {
+    int next = 3;
+    qsort(kept, count, sizeof *kept, by_number);
+    for (size_t i = 0; i < count; i++) {
+        if (kept[i] > next) close_range((unsigned)next, (unsigned)kept[i] - 1, 0);
+        if (kept[i] >= next) next = kept[i] + 1;
+    }
+    close_range((unsigned)next, ~0U, 0);
+}

@@ -1,0 +1,81 @@
+/* The connection between the ends: whole messages over TLS, one thread that receives and any that send. */
+#include "homefs/tls-link.h"
+
+#include "lib/clock.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static bool wait_for(int fd, short events, int timeout_ms) {
+    int ready;
+    do ready = poll(&(struct pollfd){.fd = fd, .events = events}, 1, timeout_ms);
+    while (ready < 0 && errno == EINTR);
+    return ready > 0;
+}
+
+bool tls_link_open(struct tls_link *connection, SSL_CTX *context, int fd, bool server, int timeout_ms) {
+    long long deadline = now_ms() + timeout_ms;
+    short events = POLLIN;
+    enum tls_result result;
+    tune_socket(fd);
+    connection->fd = fd;
+    connection->session = tls_session(context, fd, server);
+    while ((result = tls_handshake(connection->session, NULL, &events)) == TLS_AGAIN) {
+        long long left = deadline - now_ms();
+        if (left <= 0 || !wait_for(fd, events, (int)left)) break;
+    }
+    if (result == TLS_DONE) return true;
+    tls_link_close(connection);
+    return false;
+}
+
+static int flush_session(struct tls_link *connection) {
+    pthread_mutex_lock(&connection->session_lock);
+    int result = tls_flush(connection->session);
+    pthread_mutex_unlock(&connection->session_lock);
+    return result;
+}
+
+bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size) {
+    while (size > 0) {
+        pthread_mutex_lock(&connection->session_lock);
+        ssize_t count = tls_write(connection->session, bytes, size);
+        pthread_mutex_unlock(&connection->session_lock);
+        if (count < 0 || (count == 0 && !wait_for(connection->fd, POLLOUT, -1))) return false;
+        bytes = (const char *)bytes + count;
+        size -= (size_t)count;
+    }
+    int flushed;
+    while ((flushed = flush_session(connection)) == 0)
+        if (!wait_for(connection->fd, POLLOUT, -1)) return false;
+    return flushed > 0;
+}
+
+bool tls_link_receive(struct tls_link *connection, void *bytes, size_t size, int timeout_ms) {
+    while (size > 0) {
+        /* What came is looked at first only if there may be some: most often there is not. */
+        if (!SSL_has_pending(connection->session) && !wait_for(connection->fd, POLLIN, timeout_ms))
+            return false;
+        pthread_mutex_lock(&connection->session_lock);
+        ssize_t count = tls_read(connection->session, bytes, size);
+        pthread_mutex_unlock(&connection->session_lock);
+        if (count < 0 || (count == 0 && !wait_for(connection->fd, POLLIN, timeout_ms))) return false;
+        bytes = (char *)bytes + count;
+        size -= (size_t)count;
+    }
+    return true;
+}
+
+void tls_link_shutdown(const struct tls_link *connection) {
+    if (connection->fd >= 0) shutdown(connection->fd, SHUT_RDWR);
+}
+
+void tls_link_close(struct tls_link *connection) {
+    if (connection->fd < 0) return;
+    SSL_free(connection->session);
+    close(connection->fd);
+    connection->session = NULL;
+    connection->fd = -1;
+}

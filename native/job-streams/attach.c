@@ -1,0 +1,128 @@
+/* Joins the streams of this process to those of a job that was begun again. */
+#include "job-streams/job.h"
+
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <termios.h>
+#include <unistd.h>
+
+static const char DETACH_KEY = ']' - '@'; /* as telnet(1) has it */
+static struct termios saved_termios;
+static bool is_raw;
+
+static void restore_terminal(void) {
+    if (is_raw) tcsetattr(0, TCSADRAIN, &saved_termios);
+}
+
+static int connect_to_job(const char *path) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+    if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", path);
+    strcpy(address.sun_path, path);
+    if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
+    if (errno == EACCES) die(EXIT_REFUSED, "this job is not yours");
+    if (errno == ENOENT || errno == ECONNREFUSED)
+        die(EXIT_REFUSED,
+            "its streams are not here: only what runs, and was begun again after a start of the machine, can be attached to");
+    die(EXIT_REFUSED, "cannot reach the job: %m");
+}
+
+static void send_packet(int job, char type, const void *bytes, size_t size) {
+    char packet[PACKET_BYTES + 1];
+    packet[0] = type;
+    memcpy(packet + 1, bytes, size);
+    send(job, packet, size + 1, MSG_NOSIGNAL);
+}
+
+static void send_window_size(int job) {
+    struct winsize size;
+    if (ioctl(0, TIOCGWINSZ, &size) == 0) send_packet(job, PACKET_WINDOW_SIZE, &size, sizeof size);
+}
+
+/* The keys go to the job's terminal, which knows what they mean. */
+static void enter_raw_mode(int job) {
+    struct termios raw;
+    if (tcgetattr(0, &saved_termios) != 0) return;
+    raw = saved_termios;
+    cfmakeraw(&raw);
+    is_raw = true;
+    atexit(restore_terminal);
+    tcsetattr(0, TCSADRAIN, &raw);
+    send_window_size(job);
+}
+
+/* Returns false when there is nothing more to pass on. */
+static bool forward_input(int job) {
+    char bytes[PACKET_BYTES];
+    ssize_t count = read(0, bytes, sizeof bytes);
+    if (count < 0 && errno == EINTR) return true;
+    if (count <= 0) {
+        send_packet(job, PACKET_EOF, "", 0);
+        return false;
+    }
+    const char *detach_at = is_raw ? memchr(bytes, DETACH_KEY, (size_t)count) : NULL;
+    if (detach_at != NULL) count = detach_at - bytes;
+    if (count > 0) send_packet(job, PACKET_INPUT, bytes, (size_t)count);
+    if (detach_at != NULL) exit(0);
+    return true;
+}
+
+static void write_all(int fd, const char *bytes, size_t size) {
+    while (size > 0) {
+        ssize_t count = write(fd, bytes, size);
+        if (count < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot write: %m");
+        if (count < 0) continue;
+        bytes += count;
+        size -= (size_t)count;
+    }
+}
+
+static void receive_packet(int job) {
+    char packet[PACKET_BYTES + 1];
+    int status;
+    ssize_t size = recv(job, packet, sizeof packet, 0);
+    if (size < 0 && errno == EINTR) return;
+    if (size <= 0) die(EXIT_REFUSED, "somebody else is attached to it now, or it is gone");
+    switch (packet[0]) {
+    case PACKET_TERMINAL:
+        enter_raw_mode(job);
+        if (is_raw) dprintf(2, "(Ctrl-] leaves it running)\r\n");
+        break;
+    case PACKET_STDOUT: write_all(1, packet + 1, (size_t)size - 1); break;
+    case PACKET_STDERR: write_all(2, packet + 1, (size_t)size - 1); break;
+    case PACKET_STATUS:
+        memcpy(&status, packet + 1, sizeof status);
+        exit(WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status));
+    default: break;
+    }
+}
+
+void attach_to_job(const char *path) {
+    int job = connect_to_job(path);
+    sigset_t resized;
+    sigemptyset(&resized);
+    sigaddset(&resized, SIGWINCH);
+    sigprocmask(SIG_BLOCK, &resized, NULL);
+    struct pollfd pollfds[] = {{.fd = job, .events = POLLIN},
+                               {.fd = 0, .events = POLLIN},
+                               {.fd = signalfd(-1, &resized, SFD_CLOEXEC), .events = POLLIN}};
+    receive_packet(job); /* what kind of streams it has */
+    for (;;) {
+        struct signalfd_siginfo info;
+        if (poll(pollfds, 3, -1) < 0) continue;
+        if (pollfds[2].revents != 0 && read(pollfds[2].fd, &info, sizeof info) > 0) send_window_size(job);
+        if (pollfds[0].revents != 0) receive_packet(job);
+        if (pollfds[1].revents != 0 && !forward_input(job)) pollfds[1].fd = -1;
+    }
+}

@@ -1,0 +1,126 @@
+/*
+ * krg-job-streams: stands for what a job had at the other ends of its standard streams, which is gone when it
+ * is begun again after a start of the machine: there is no end of its input, and nothing that it writes is
+ * lost. krg-job-streams socket=PATH uid=UID streams=KIND,KIND,KIND -- COMMAND [ARGS...]     KIND: tty, pipe,
+ * sock or none krg-job-streams attach PATH     joins the streams of this process to it, until the job ends or
+ * Ctrl-] is typed COMMAND has descriptor 3 as well.
+ */
+#include "job-streams/job.h"
+
+#include "lib/errors.h"
+#include "lib/linux-calls.h"
+#include "lib/pairs.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum { REPORT_FD = 3, KIND_BYTES = 8 };
+
+struct plan {
+    const char *socket;
+    long uid;
+    char kinds[STREAM_COUNT][KIND_BYTES];
+    char **command;
+};
+
+static void read_plan(struct plan *plan, char **next) {
+    const char *value;
+    for (; *next != NULL && strcmp(*next, "--") != 0; next++) {
+        if ((value = value_of(*next, "socket")) != NULL) plan->socket = value;
+        else if ((value = value_of(*next, "uid")) != NULL) parse_number(value, 0, UINT32_MAX, &plan->uid);
+        else if ((value = value_of(*next, "streams")) == NULL ||
+                 sscanf(value, "%7[a-z],%7[a-z],%7[a-z]", plan->kinds[0], plan->kinds[1], plan->kinds[2]) !=
+                     STREAM_COUNT)
+            die(EXIT_USAGE, "%s is not understood; the agent starts this program", *next);
+    }
+    if (*next == NULL || next[1] == NULL || plan->socket == NULL || plan->kinds[0][0] == '\0')
+        die(EXIT_USAGE, "the agent starts this program");
+    plan->command = next + 1;
+}
+
+/* The kernel lets nobody in but its user, and root. */
+static int listen_for_user(const struct plan *plan) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (strlen(plan->socket) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", plan->socket);
+    strcpy(address.sun_path, plan->socket);
+    int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    unlink(plan->socket);
+    mode_t old_umask = umask(0177);
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || listen(fd, 4) != 0 ||
+        chown(plan->socket, (uid_t)plan->uid, (gid_t)-1) != 0)
+        die(EXIT_REFUSED, "cannot listen at %s: %m", plan->socket);
+    umask(old_umask);
+    return fd;
+}
+
+/* Both ends of a new terminal. */
+static void open_terminal(uid_t uid, int *master, int *slave) {
+    const struct winsize default_size = {.ws_row = 24, .ws_col = 80};
+    int locked = 0;
+    *master = open("/dev/ptmx", O_RDWR | O_NOCTTY | O_CLOEXEC);
+    if (*master < 0 || ioctl(*master, TIOCSPTLCK, &locked) != 0 ||
+        (*slave = ioctl(*master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC)) < 0 ||
+        fchown(*slave, uid, (gid_t)-1) != 0)
+        die(EXIT_REFUSED, "cannot make a terminal: %m");
+    ioctl(*slave, TIOCSWINSZ, &default_size);
+}
+
+static void open_pair(const char *kind, int stream, int *holder_ends, int *child_ends) {
+    int pair[2];
+    if (strcmp(kind, "sock") == 0 ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0
+                                  : pipe2(pair, O_CLOEXEC) != 0)
+        die(EXIT_REFUSED, "cannot make a pipe: %m");
+    *holder_ends = pair[stream == 0];
+    *child_ends = pair[stream != 0];
+}
+
+_Noreturn static void exec_command(char **command, const int child_ends[STREAM_COUNT], int terminal) {
+    int copies[STREAM_COUNT];
+    setsid();
+    if (terminal >= 0) ioctl(terminal, TIOCSCTTY, 0);
+    for (int i = 0; i < STREAM_COUNT; i++) copies[i] = fcntl(child_ends[i], F_DUPFD_CLOEXEC, 10);
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (dup2(copies[i], i) != i) _exit(EXIT_REFUSED);
+    signal(SIGPIPE, SIG_DFL);
+    execv(*command, command);
+    dprintf(REPORT_FD, "%s: %s\n", *command, strerror(errno));
+    _exit(EXIT_REFUSED);
+}
+
+int main(int argc, char **argv) {
+    static struct plan plan;
+    int holder_ends[STREAM_COUNT], child_ends[STREAM_COUNT], master = -1, slave = -1;
+    program_name = "krgadm";
+    if (argc == 3 && strcmp(argv[1], "attach") == 0) attach_to_job(argv[2]);
+    program_name = "krg-job-streams";
+    read_plan(&plan, argv + 1);
+    error_fd = REPORT_FD;
+    int listener = listen_for_user(&plan), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    for (int i = 0; i < STREAM_COUNT; i++) {
+        bool has_terminal = strcmp(plan.kinds[i], "tty") == 0;
+        if (has_terminal && master < 0) open_terminal((uid_t)plan.uid, &master, &slave);
+        holder_ends[i] = has_terminal ? master : -1;
+        child_ends[i] = has_terminal ? slave : null_fd;
+        if (!has_terminal && strcmp(plan.kinds[i], "none") != 0)
+            open_pair(plan.kinds[i], i, &holder_ends[i], &child_ends[i]);
+    }
+    signal(SIGPIPE, SIG_IGN);
+    pid_t child = fork();
+    if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (child == 0) exec_command(plan.command, child_ends, slave);
+    for (int i = 0; i < STREAM_COUNT; i++)
+        if (child_ends[i] != slave && child_ends[i] != null_fd) close(child_ends[i]);
+    if (slave >= 0) close(slave);
+    close(REPORT_FD);
+    hold_streams(listener, plan.socket, holder_ends, child);
+}

@@ -1,0 +1,111 @@
+/* Being there for a program that runs as a child: its signals, stops and end. */
+#include "lib/child-proxy.h"
+
+#include <signal.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <termios.h>
+#include <unistd.h>
+
+static bool is_job_control_stop(int signal_number) {
+    return signal_number == SIGTSTP || signal_number == SIGTTIN || signal_number == SIGTTOU;
+}
+
+void block_forwarded_signals(void) {
+    sigset_t blocked;
+    sigfillset(&blocked);
+    for (int signal_number = 1; signal_number < NSIG; signal_number++)
+        if (is_job_control_stop(signal_number)) sigdelset(&blocked, signal_number);
+    signal(SIGCHLD, SIG_DFL); /* who ignores it is not told how a child ended */
+    sigprocmask(SIG_BLOCK, &blocked, NULL);
+}
+
+int find_terminal_fd(void) {
+    for (int fd = 0; fd <= 2; fd++)
+        if (isatty(fd)) return fd;
+    return -1;
+}
+
+/* Whoever is in the background is stopped for this, unless it blocks the signal. */
+void put_in_foreground(pid_t group) {
+    sigset_t stop, old_mask;
+    sigemptyset(&stop);
+    sigaddset(&stop, SIGTTOU);
+    sigprocmask(SIG_BLOCK, &stop, &old_mask);
+    tcsetpgrp(find_terminal_fd(), group);
+    sigprocmask(SIG_SETMASK, &old_mask, NULL);
+}
+
+static bool child_has_terminal;
+
+void give_terminal_to(pid_t pid) {
+    pid_t group = getpgid(pid);
+    int terminal = find_terminal_fd();
+    if (terminal < 0 || tcgetpgrp(terminal) != getpgrp() || group == getpgrp() || getsid(pid) != getsid(0))
+        return;
+    put_in_foreground(group);
+    child_has_terminal = true;
+}
+
+static void reclaim_terminal(void) {
+    if (child_has_terminal) put_in_foreground(getpgrp());
+    child_has_terminal = false;
+}
+
+/* A core file would be this process's own. */
+_Noreturn void exit_with_wait_status(int status) {
+    struct rlimit no_core = {0, 0};
+    sigset_t fatal;
+    reclaim_terminal();
+    if (WIFEXITED(status)) exit(WEXITSTATUS(status));
+    setrlimit(RLIMIT_CORE, &no_core);
+    signal(WTERMSIG(status), SIG_DFL);
+    sigemptyset(&fatal);
+    sigaddset(&fatal, WTERMSIG(status));
+    raise(WTERMSIG(status));
+    sigprocmask(SIG_UNBLOCK, &fatal, NULL);
+    exit(128 + WTERMSIG(status));
+}
+
+static void continue_child(pid_t pid) {
+    pid_t group = getpgid(pid);
+    give_terminal_to(pid);
+    kill(group > 0 && group != getpgrp() ? -group : pid, SIGCONT);
+}
+
+/* As a shell with its job: one that wanted the terminal gets it if it is ours; else the shell above shall
+ * see that its job stands still, and can have it go on. Who is stopped by SIGSTOP may be told to go on
+ * behind our back. */
+static void check_child(pid_t pid) {
+    int status;
+    while (waitpid(pid, &status, WNOHANG | WUNTRACED) == pid) {
+        if (!WIFSTOPPED(status)) exit_with_wait_status(status);
+        if (!is_job_control_stop(WSTOPSIG(status))) continue;
+        if (WSTOPSIG(status) != SIGTSTP && !child_has_terminal) give_terminal_to(pid);
+        else reclaim_terminal();
+        if (child_has_terminal) continue_child(pid);
+        else raise(SIGSTOP);
+    }
+}
+
+/* What a terminal sends it sends to the whole group. */
+static bool child_already_received(const siginfo_t *signal_info, pid_t pid) {
+    return signal_info->si_code == SI_KERNEL && getpgid(pid) == getpgrp();
+}
+
+void proxy_child(pid_t pid) {
+    sigset_t all;
+    sigfillset(&all);
+    for (int signal_number = 1; signal_number < NSIG; signal_number++)
+        if (is_job_control_stop(signal_number)) sigdelset(&all, signal_number);
+    check_child(pid);
+    for (;;) {
+        siginfo_t info;
+        int signal_number = sigwaitinfo(&all, &info);
+        if (signal_number == SIGCHLD) check_child(pid);
+        else if (signal_number == SIGCONT) continue_child(pid);
+        else if (signal_number > 0 && !child_already_received(&info, pid)) kill(pid, signal_number);
+    }
+}

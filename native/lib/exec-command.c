@@ -1,0 +1,62 @@
+/* Becoming a command as a shell would. */
+#include "lib/exec-command.h"
+
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { EXIT_NOT_EXECUTABLE = 126, EXIT_NOT_FOUND = 127 };
+
+/* A script without #! is the shell's, as every shell and exec family but this C library's has it. */
+static void exec_shell_script(char **command) {
+    size_t count = 0;
+    while (command[count] != NULL) count++;
+    char **shell = calloc(count + 2, sizeof *shell);
+    if (shell == NULL) return;
+    shell[0] = "sh";
+    memcpy(shell + 1, command, count * sizeof *command);
+    execv("/bin/sh", shell);
+    free(shell);
+}
+
+void exec_file_or_die(const char *file, char **command) {
+    execv(file, command);
+    if (errno == ENOENT) die(EXIT_NOT_FOUND, "%s: command not found", file);
+    die(EXIT_NOT_EXECUTABLE, "%s: %m", file);
+}
+
+void exec_or_die(char **command) {
+    execvp(command[0], command);
+    if (errno == ENOEXEC && strchr(command[0], '/') != NULL) exec_shell_script(command);
+    if (errno == ENOENT) die(EXIT_NOT_FOUND, "%s: command not found", command[0]);
+    die(EXIT_NOT_EXECUTABLE, "%s: %m", command[0]);
+}
+
+void package_file_path(char *path, size_t size, const char *name) {
+    char self[4096];
+    ssize_t length = readlink("/proc/self/exe", self, sizeof self - 1);
+    if (length <= 0) die(EXIT_REFUSED, "cannot find where krg is installed: %m");
+    self[length] = '\0';
+    snprintf(path, size, "%s/%s", dirname(dirname(dirname(self))), name);
+}
+
+/* Debian's package of krg brings the Node.js that it needs. */
+void exec_package_script(const char *name, char **arguments) {
+    static char bundled_node[4200];
+    char script[4200];
+    size_t count = 0;
+    while (arguments[count] != NULL) count++;
+    char **command = calloc(count + 3, sizeof *command);
+    if (command == NULL) die(EXIT_REFUSED, "no memory: %m");
+    package_file_path(script, sizeof script, name);
+    package_file_path(bundled_node, sizeof bundled_node, "node");
+    command[0] = access(bundled_node, X_OK) == 0 ? bundled_node : "node";
+    command[1] = script;
+    memcpy(command + 2, arguments, count * sizeof *command);
+    exec_or_die(command);
+}

@@ -1,0 +1,102 @@
+/* Opens files for users' programs that root has opened for them before. */
+#include "lib/root-opened-file.h"
+
+#include "lib/errors.h"
+#include "lib/linux-calls.h"
+#include "lib/lock-copies.h"
+#include "lib/root-socket.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/openat2.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { GROUP_OTHER_WRITE_BITS = 022 };
+/* How it was made, and found: the rest says how it may be used. */
+static const int CREATION_FLAGS = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_TMPFILE;
+
+/* In a sticky directory others make files, but exchange none of root's. */
+static bool only_root_can_replace(const struct stat *directory, const struct stat *next) {
+    if (directory->st_uid != 0) return false;
+    return (directory->st_mode & GROUP_OTHER_WRITE_BITS) == 0 ||
+           ((directory->st_mode & S_ISVTX) != 0 && next->st_uid == 0);
+}
+
+int resolve_as_root(int root, const char *path, bool *root_controlled) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_BENEATH};
+    struct stat directory, next;
+    int current_fd = openat(root, ".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    for (*root_controlled = true; current_fd >= 0 && *(path += strspn(path, "/")) != '\0';) {
+        char name[NAME_MAX + 1];
+        size_t length = strcspn(path, "/");
+        snprintf(name, sizeof name, "%.*s", (int)length, path);
+        path += length;
+        int path_fd = (int)syscall(SYS_openat2, current_fd, name, &how, sizeof how);
+        bool has_stats = path_fd >= 0 && fstat(current_fd, &directory) == 0 && fstat(path_fd, &next) == 0;
+        int saved_errno = errno;
+        *root_controlled = *root_controlled && has_stats && only_root_can_replace(&directory, &next);
+        close(current_fd);
+        errno = saved_errno;
+        current_fd = path_fd;
+    }
+    return current_fd;
+}
+
+static int reopen_path_fd(int path_fd, int flags, long long offset) {
+    char path[32];
+    snprintf(path, sizeof path, "/proc/self/fd/%d", path_fd);
+    int fd = open(path, (flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0 || offset == 0 || lseek(fd, (off_t)offset, SEEK_SET) >= 0) return fd;
+    close(fd);
+    return -1;
+}
+
+/* Without a moment in which nobody has the lock. */
+static int fetch_locked_file(const char *address, unsigned long lock_id, int flags, long long offset) {
+    struct lock_copy lock = {.id = (uint32_t)lock_id};
+    int fd = -1, homefs_fd = connect_to_root(address);
+    if (homefs_fd < 0 || request_lock_copy(homefs_fd, &lock, &fd) != 0 || fd < 0)
+        fail("its home has lost a lock on a file");
+    if (homefs_fd >= 0) close(homefs_fd);
+    if (fd < 0) return -1;
+    fcntl(fd, F_SETFL, flags);
+    lseek(fd, (off_t)offset, SEEK_SET); /* else it is a directory */
+    return fd;
+}
+
+int reopen_root_opened(const char *text, int *target_fd) {
+    unsigned flags;
+    long long offset;
+    unsigned long device, inode;
+    int used = 0;
+    struct stat file_stat;
+    bool root_controlled;
+    if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", target_fd, &flags, &offset, &device, &inode, &used) != 5 ||
+        used == 0) {
+        fail("entrusted=%s: wanted <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
+        return -1;
+    }
+    const char *path = text + used;
+    if (*path == '@') return fetch_locked_file(path + 1, inode, (int)flags, offset);
+    int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC), fd = -1;
+    int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
+    if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
+    else if (!root_controlled || file_stat.st_dev != device || file_stat.st_ino != inode)
+        fail("%s is another file than a moment ago", path);
+    else if ((fd = reopen_path_fd(path_fd, (int)flags, offset)) < 0)
+        fail("cannot open %s: %s", path, strerror(errno));
+    if (path_fd >= 0) close(path_fd);
+    if (root >= 0) close(root);
+    return fd;
+}
+
+pid_t fork_sharing_cwd(void) {
+    struct clone_args args = {.flags = CLONE_FS, .exit_signal = SIGCHLD};
+    return clone3(&args);
+}

@@ -1,0 +1,31 @@
+/* Entering the room of another home's files. */
+#include "lib/sandbox.h"
+
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]) {
+    static const char *const NAMESPACE_NAMES[SANDBOX_NS_COUNT] = {"mnt", "uts", "net"};
+    char path[64];
+    for (int i = 0; i < SANDBOX_NS_COUNT; i++) {
+        snprintf(path, sizeof path, "/proc/%.12s/ns/%s", pid, NAMESPACE_NAMES[i]);
+        namespace_fds[i] = open(path, O_RDONLY | O_CLOEXEC);
+        if (namespace_fds[i] < 0) return false;
+    }
+    return true;
+}
+
+bool enter_sandbox(const char *pid) {
+    int namespace_fds[SANDBOX_NS_COUNT];
+    /* Its files last: from then on /proc is the room's. */
+    bool ok = open_sandbox_namespaces(pid, namespace_fds);
+    for (int i = SANDBOX_NS_COUNT - 1; ok && i >= 0; i--)
+        ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;
+    return ok || fail("cannot enter the room of its home's files: %s", strerror(errno));
+}

@@ -1,0 +1,65 @@
+/* Keeps from a program what nothing can checkpoint, by a filter of system calls. */
+#include "lib/seccomp-filter.h"
+
+#include <errno.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/ptrace.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* Of each the three calls are neighbours, with the same numbers for i386 programs; those of the x32 ABI carry
+ * one more bit. */
+enum {
+    URING_FIRST = SYS_io_uring_setup,
+    URING_LAST = SYS_io_uring_register,
+    LANDLOCK_FIRST = 444, /* landlock_create_ruleset(2) */
+    LANDLOCK_LAST = 446,  /* landlock_restrict_self(2) */
+    X32_BIT = 0x40000000
+};
+
+/* Asked with nothing they make neither a ring nor a set of rules, wherever they exist. */
+static bool are_syscalls_blocked(void) {
+    return syscall(SYS_io_uring_setup, 0, NULL) < 0 && errno == ENOSYS &&
+           syscall(LANDLOCK_FIRST, NULL, 0, 0) < 0 && errno == ENOSYS;
+}
+
+static const struct sock_filter INSTRUCTIONS[] = {
+    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+    BPF_STMT(BPF_ALU | BPF_AND | BPF_K, ~(uint32_t)X32_BIT),
+    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, URING_FIRST, 0, 4),
+    BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, URING_LAST, 0, 2),
+    BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, LANDLOCK_FIRST, 0, 2),
+    BPF_JUMP(BPF_JMP | BPF_JGT | BPF_K, LANDLOCK_LAST, 1, 0),
+    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | ENOSYS),
+    BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+};
+enum { INSTRUCTION_COUNT = sizeof INSTRUCTIONS / sizeof *INSTRUCTIONS };
+
+bool install_seccomp_filter(void) {
+    struct sock_filter instructions[INSTRUCTION_COUNT];
+    const struct sock_fprog filter = {INSTRUCTION_COUNT, instructions};
+    memcpy(instructions, INSTRUCTIONS, sizeof instructions);
+    if (are_syscalls_blocked()) return false;
+    /* Before Linux 5.16 a filter would otherwise turn on the slow mitigations of speculative execution. */
+    return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
+}
+
+bool process_has_seccomp_filter(pid_t pid) {
+    struct sock_filter found[BPF_MAXINSNS];
+    int status;
+    if (ptrace(PTRACE_SEIZE, pid, 0, 0) != 0) return false;
+    return ptrace(PTRACE_INTERRUPT, pid, 0, 0) == 0 && waitpid(pid, &status, __WALL) == pid &&
+           ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 0, found) == INSTRUCTION_COUNT &&
+           memcmp(found, INSTRUCTIONS, sizeof INSTRUCTIONS) == 0 &&
+           ptrace(PTRACE_SECCOMP_GET_FILTER, pid, 1, NULL) < 0 && errno == ENOENT;
+}
+
+bool is_seccomp_filter_active(void) {
+    return prctl(PR_GET_SECCOMP) == SECCOMP_MODE_FILTER && are_syscalls_blocked();
+}

@@ -1,0 +1,182 @@
+/* Becomes the user of a program, with the few capabilities that CRIU needs to restore it. */
+#include "lib/user-credentials.h"
+
+#include "lib/sandbox.h"
+#include "lib/seccomp-filter.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <linux/capability.h>
+#include <sched.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#ifndef CAP_CHECKPOINT_RESTORE
+#define CAP_CHECKPOINT_RESTORE 40
+#endif
+#ifndef CLONE_NEWTIME
+#define CLONE_NEWTIME 0x80
+#endif
+
+/* Threads of a program lose them one after the other at the end of a restore, and its user may write into the
+ * memory of all as soon as the first has: he can come to whatever stands here. So never one that opens or
+ * changes what is not his, like SETPCAP: root does before and after what takes more. */
+static const int CRIU_CAPABILITIES[] = {
+    CAP_CHECKPOINT_RESTORE, /* PIDs, /proc/PID/exe */
+    CAP_WAKE_ALARM,         /* systemd gives it to everybody who sits at a machine */
+    CAP_SYS_ADMIN,          /* this and the next until it is in its room, before it has read anything there */
+    CAP_SYS_CHROOT,
+};
+enum {
+    CRIU_CAPABILITY_COUNT = sizeof CRIU_CAPABILITIES / sizeof CRIU_CAPABILITIES[0],
+    CRIU_CAPABILITY_COUNT_NO_SANDBOX = CRIU_CAPABILITY_COUNT - 2
+};
+
+bool parse_user_credentials(const char *text, struct user_credentials *credentials) {
+    credentials->group_count = 0;
+    if (!read_id(&text, &credentials->uid) || credentials->uid == 0 || *text++ != ':') return false;
+    if (!read_id(&text, &credentials->gid) || *text++ != ':') return false;
+    char *end;
+    credentials->bounding = strtoull(text, &end, 16);
+    if (end == text || *end != ':') return false;
+    text = end + 1;
+    while (*text != '\0') {
+        if (credentials->group_count == MAX_GROUPS) return false;
+        if (!read_id(&text, &credentials->groups[credentials->group_count++])) return false;
+        if (*text == ',') text++;
+    }
+    return true;
+}
+
+/* CRIU would have to be root to take these away from the program: its images say that it has them all
+ * (agent/platform/criu/unprivileged-images.ts). */
+static bool drop_bounding_set(uint64_t kept_mask) {
+    for (int i = 0; i < 64 && prctl(PR_CAPBSET_READ, i) >= 0; i++)
+        if ((kept_mask >> i & 1) == 0 && prctl(PR_CAPBSET_READ, i) == 1 && prctl(PR_CAPBSET_DROP, i) != 0)
+            return false;
+    return true;
+}
+
+/* A user may lower these, as CRIU does to those of the program. Root of a container cannot raise them. */
+static void raise_hard_limits(void) {
+    char max_files[32] = "";
+    struct rlimit limit;
+    read_text("/proc/sys/fs/nr_open", max_files, sizeof max_files);
+    for (int i = 0; i < RLIM_NLIMITS; i++) {
+        if (getrlimit(i, &limit) != 0) continue;
+        limit.rlim_max = i == RLIMIT_NOFILE ? strtoul(max_files, NULL, 10) : RLIM_INFINITY;
+        setrlimit(i, &limit);
+    }
+}
+
+void apply_sched_attributes(const char *text) {
+    struct sched_param schedule = {0};
+    char path[48], score[16];
+    int tid, nice, policy, oom;
+    if (sscanf(text, "%d:%d:%d:%d:%d", &tid, &nice, &policy, &schedule.sched_priority, &oom) != 5) return;
+    setpriority(PRIO_PROCESS, (id_t)tid, nice);
+    sched_setscheduler(tid, policy, &schedule);
+    snprintf(path, sizeof path, "/proc/%d/oom_score_adj", tid);
+    snprintf(score, sizeof score, "%d", oom);
+    if (oom < 0) write_text(path, score);
+}
+
+bool switch_to_user(const struct user_credentials *credentials) {
+    return setgroups(credentials->group_count, credentials->groups) == 0 &&
+           setresgid(credentials->gid, credentials->gid, credentials->gid) == 0 &&
+           setresuid(credentials->uid, credentials->uid, credentials->uid) == 0;
+}
+
+bool switch_to_criu_user(const struct user_credentials *credentials, bool enters_sandbox) {
+    int count = enters_sandbox ? CRIU_CAPABILITY_COUNT : CRIU_CAPABILITY_COUNT_NO_SANDBOX;
+    struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct current[2], desired[2] = {{0}};
+    if (syscall(SYS_capget, &head, current) != 0) return false;
+    for (int i = 0; i < count; i++) {
+        /* Root of a container has not all. */
+        int half = CRIU_CAPABILITIES[i] / 32;
+        uint32_t bit = (1U << (CRIU_CAPABILITIES[i] % 32)) & current[half].permitted;
+        desired[half] = (struct __user_cap_data_struct){
+            desired[half].effective | bit, desired[half].permitted | bit, desired[half].inheritable | bit};
+        current[half].inheritable |= bit; /* while it is in the bounding set */
+    }
+    if (syscall(SYS_capset, &head, current) != 0 || !drop_bounding_set(credentials->bounding) ||
+        setgroups(credentials->group_count, credentials->groups) != 0 ||
+        setresgid(credentials->gid, credentials->gid, credentials->gid) != 0 ||
+        prctl(PR_SET_KEEPCAPS, 1) != 0 ||
+        setresuid(credentials->uid, credentials->uid, credentials->uid) != 0 ||
+        syscall(SYS_capset, &head, desired) != 0)
+        return false;
+    for (int i = 0; i < count; i++)
+        if ((desired[CRIU_CAPABILITIES[i] / 32].permitted >> (CRIU_CAPABILITIES[i] % 32) & 1) != 0 &&
+            prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CRIU_CAPABILITIES[i], 0, 0) != 0)
+            return false;
+    return true;
+}
+
+/* CRIU sets the clocks of what it restores as root only: here it finds them set. */
+static bool set_clock_offsets(const char *offsets) {
+    enum { US_PER_S = 1000000, NS_PER_US = 1000 };
+    static const char *const CLOCKS[] = {"monotonic", "boottime"};
+    long long us[2];
+    char text[128];
+    int length = 0;
+    if (sscanf(offsets, "%lld:%lld", &us[0], &us[1]) != 2 || unshare(CLONE_NEWTIME) != 0) return false;
+    for (int i = 0; i < 2; i++) {
+        long long seconds = us[i] / US_PER_S - (us[i] % US_PER_S < 0);
+        length += snprintf(text + length, sizeof text - (size_t)length, "%s %lld %lld\n", CLOCKS[i], seconds,
+                           (us[i] - seconds * US_PER_S) * NS_PER_US);
+    }
+    return write_text("/proc/self/timens_offsets", text) == 0;
+}
+
+static void set_criu_environment(void) {
+    char pid[16];
+    snprintf(pid, sizeof pid, "%d", getpid());
+    setenv("KRG_CRIU", pid, 1);
+    setenv("XDG_RUNTIME_DIR", ".", 1); /* criu.kdat is among the images */
+}
+
+/* CRIU enters once it has loaded all it needs from this node: in a room that would be somebody else's. */
+static bool export_sandbox_fds(const char *pid) {
+    char fd_list[64];
+    int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
+    if (images_fd < 0 || !open_sandbox_namespaces(pid, namespace_fds)) return false;
+    for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
+    snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
+             namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
+    return setenv("KRG_ROOM", fd_list, 1) == 0;
+}
+
+/* What root does before it takes the rights of a user. */
+static const char *prepare_user(const struct criu_context *criu) {
+    if (criu->clock_offsets != NULL && !set_clock_offsets(criu->clock_offsets))
+        return "cannot set its clocks";
+    set_criu_environment();
+    write_text("/proc/self/loginuid", "4294967295"); /* a user can set it once; there may be none */
+    raise_hard_limits();
+    setpriority(PRIO_PROCESS, 0, 0); /* nor can he go below what it is now */
+    if (criu->seccomp_filter) install_seccomp_filter();
+    return NULL;
+}
+
+const char *enter_criu_context(const struct criu_context *criu) {
+    static struct user_credentials credentials;
+    if (criu->user != NULL && !parse_user_credentials(criu->user, &credentials))
+        return "there is no such user";
+    if (criu->images_dir == NULL || chdir(criu->images_dir) != 0) return "cannot go to the images";
+    if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find its room";
+    if (criu->user == NULL) return NULL;
+    const char *problem = prepare_user(criu);
+    if (problem != NULL) return problem;
+    return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)
+               ? NULL
+               : "cannot take the rights of its user";
+}

@@ -1,0 +1,128 @@
+/* All the work of an end, in one thread. */
+#include "netproxy/event-loop.h"
+
+#include "homefs/agent-link.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+enum { MAX_EVENTS = 256 };
+/* As long as a kernel tries to deliver what is left of a closed connection. */
+static const int LINGER_MS = 60000;
+
+static int epoll_fd;
+static long long next_tick_ms;
+static message_handler *handle_message;
+static frame_handler *handle_frame;
+static int (*tick)(void);
+static long long exit_deadline_ms; /* when it exits at the latest; 0: it does not */
+static struct event_handler link_handler, agent_handler;
+static short watched_events;
+static bool is_link_ready;
+static unsigned iterations;
+
+/* The other end decides how much there is to keep: a thousand full flows take half of that. */
+static void limit_memory(void) {
+    static const struct rlimit LIMIT = {1 << 30, 1 << 30};
+    setrlimit(RLIMIT_DATA, &LIMIT);
+}
+
+static void mark_link_ready(struct event_handler *self, uint32_t events) {
+    (void)self;
+    (void)events;
+    is_link_ready = true;
+}
+
+/* An agent comes and goes: each connection is another one. */
+static void handle_agent_event(struct event_handler *self, uint32_t events) {
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = self};
+    int descriptors[AGENT_LINK_DESCRIPTORS];
+    (void)events;
+    poll_agent(handle_frame);
+    for (size_t left = list_agent_link_descriptors(descriptors, 0); left > 0; left--)
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, descriptors[left - 1], &event); /* unless it is there */
+}
+
+void drain_agent_frames(void) {
+    handle_agent_event(&agent_handler, 0);
+}
+
+int create_loop(message_handler *message, frame_handler *frame) {
+    limit_memory();
+    handle_message = message;
+    handle_frame = frame;
+    agent_handler.handle = handle_agent_event;
+    epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    if (epoll_fd < 0) die(EXIT_REFUSED, "no epoll: %m");
+    return epoll_fd;
+}
+
+static void service_link(void) {
+    int fd = peer.fd;
+    bool is_ready = is_link_ready;
+    if (fd < 0 || !peer.is_established) return;
+    is_link_ready = false;
+    if (!link_transfer(&peer, is_ready, handle_message)) {
+        epoll_ctl(epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* it may be open still */
+        report_status_text(FRAME_DISCONNECTED, "the connection broke");
+    }
+    if (peer.fd < 0 || peer.events == watched_events) return;
+    struct epoll_event event = {.events = (uint32_t)peer.events, .data.ptr = &link_handler};
+    epoll_ctl(epoll_fd, EPOLL_CTL_MOD, peer.fd, &event);
+    watched_events = peer.events;
+}
+
+void exit_when_drained(void) {
+    exit_deadline_ms = now_ms() + LINGER_MS;
+}
+
+void watch_link(void) {
+    struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.ptr = &link_handler};
+    link_handler.handle = mark_link_ready;
+    is_link_ready = true; /* more than the handshake may have been read */
+    watched_events = POLLIN | POLLOUT;
+    if (epoll_ctl(epoll_fd, EPOLL_CTL_MOD, peer.fd, &event) != 0)
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, peer.fd, &event);
+}
+
+void schedule_tick_now(void) {
+    next_tick_ms = 0;
+}
+
+unsigned loop_iterations(void) {
+    return iterations;
+}
+
+/* For epoll_wait(2). */
+static int next_timeout_ms(void) {
+    int left_ms = tick != NULL ? (int)(next_tick_ms - now_ms()) : exit_deadline_ms == 0 ? -1 : LINGER_MS;
+    int ack_ms = send_delayed_acks();
+    if (tick != NULL && left_ms < 0) left_ms = 0;
+    return ack_ms >= 0 && (left_ms < 0 || ack_ms < left_ms) ? ack_ms : left_ms;
+}
+
+void run_loop(int (*on_tick)(void)) {
+    static struct epoll_event events[MAX_EVENTS];
+    tick = on_tick;
+    drain_agent_frames();
+    for (;; iterations++) {
+        int count = epoll_wait(epoll_fd, events, MAX_EVENTS, next_timeout_ms());
+        for (int i = 0; i < count; i++) {
+            struct event_handler *handler = events[i].data.ptr;
+            handler->handle(handler, events[i].events);
+        }
+        if (tick != NULL && now_ms() >= next_tick_ms) {
+            int next_ms = tick();
+            next_tick_ms = now_ms() + next_ms;
+        }
+        service_link();
+        send_scheduled_flows();
+        service_link();
+        if (exit_deadline_ms != 0 && (newest_flow() == NULL || now_ms() > exit_deadline_ms)) exit(0);
+    }
+}

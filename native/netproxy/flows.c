@@ -1,0 +1,440 @@
+/* The flows of one end: what its sockets give and take, and what the other end must hear of them. */
+#include "netproxy/flows.h"
+
+#include "lib/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/sockios.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/* The lower half of an id is its place, the upper tells those apart that had the same. */
+enum { MAX_FLOWS = 1 << 16, MAX_DATA_BYTES = 1 << 16 };
+
+struct link peer = {.fd = -1};
+
+static struct flow *flow_table[MAX_FLOWS], *newest_entry;
+static struct flow *send_queue_head, **send_queue_tail = &send_queue_head;
+static uint32_t parity, last_id;
+static int loop_epoll_fd, reset_count;
+/* A program that does not read hears of it nevertheless. */
+static const int RESET_GRACE_MS = 1000;
+/* How long an acknowledgement waits at most, and since when the first one does; 0: none. */
+static const int ACK_DELAY_MS = 5;
+static long long ack_delayed_since_ms;
+
+void init_flows(int epoll_fd, uint32_t first_id) {
+    loop_epoll_fd = epoll_fd;
+    parity = last_id = first_id;
+}
+
+struct flow *find_flow(uint32_t id) {
+    struct flow *flow = flow_table[id % MAX_FLOWS];
+    return flow != NULL && flow->id == id ? flow : NULL;
+}
+
+struct flow *newest_flow(void) {
+    return newest_entry;
+}
+
+struct flow *find_flow_by_endpoints(const struct endpoints *endpoints) {
+    struct flow *flow = newest_entry;
+    while (flow != NULL && !are_same_endpoints(&flow->endpoints, endpoints)) flow = flow->older;
+    return flow;
+}
+
+/* Descriptors cannot go along: who sends one by a Unix socket is told, or has no connection any more. */
+static ssize_t read_without_fds(struct channel *channel, void *buffer, size_t size) {
+    struct iovec part = {buffer, size};
+    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
+    ssize_t count = recvmsg(channel->io.fd, &message, MSG_DONTWAIT);
+    if (count < 0 || (message.msg_flags & MSG_CTRUNC) == 0) return count;
+    errno = EPERM;
+    return -1;
+}
+
+static ssize_t write_without_fds(struct channel *channel, const void *buffer, size_t size) {
+    return fdio_write(&channel->io, buffer, size);
+}
+
+static const struct channel_operations unix_operations = {.read = read_without_fds,
+                                                          .write = write_without_fds};
+
+static void handle_flow_event(struct event_handler *self, uint32_t events);
+
+static struct flow *make_flow(uint32_t id, const struct endpoints *endpoints) {
+    struct flow *flow = calloc(1, sizeof *flow);
+    if (flow == NULL) kill_self();
+    flow->handler.handle = handle_flow_event;
+    flow->id = id;
+    flow->endpoints = *endpoints;
+    flow->socket = flow->watched_fd = -1;
+    flow->channel = (struct channel){
+        .kind = KIND_SOCK,
+        .directions = DIRECTION_IN | DIRECTION_OUT,
+        .operations = endpoints->remote.family == FAMILY_UNIX ? &unix_operations : &plain_operations,
+        .io = {.fd = -1, .private_fd = -1},
+        .sender = {.exists = true, .linked = true},
+        .receiver = {.exists = true}};
+    flow->older = newest_entry;
+    if (newest_entry != NULL) newest_entry->newer = flow;
+    return flow_table[id % MAX_FLOWS] = newest_entry = flow;
+}
+
+struct flow *initiate_flow(const struct endpoints *endpoints) {
+    for (int tries = 0; tries < MAX_FLOWS / 2; tries++) {
+        last_id += 2;
+        if (last_id == 0) last_id = 2; /* no flow */
+        if (flow_table[last_id % MAX_FLOWS] != NULL) continue;
+        struct flow *flow = make_flow(last_id, endpoints);
+        flow->is_initiator = true;
+        schedule_flow(flow);
+        return flow;
+    }
+    return NULL;
+}
+
+struct flow *accept_flow(uint32_t id, const struct endpoints *endpoints) {
+    if (id == 0 || id % 2 == parity % 2 || flow_table[id % MAX_FLOWS] != NULL) return NULL;
+    return make_flow(id, endpoints);
+}
+
+void schedule_flow(struct flow *flow) {
+    if (flow->is_queued) return;
+    flow->is_queued = true;
+    flow->next_queued = NULL;
+    *send_queue_tail = flow;
+    send_queue_tail = &flow->next_queued;
+}
+
+/* epoll(7) forgets a socket that is closed only when nobody else has it. */
+static void unwatch_flow(struct flow *flow) {
+    int fd = flow->watched_fd >= 0 ? flow->watched_fd : flow->channel.io.fd;
+    if (flow->is_watched && fd >= 0) epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+    flow->is_watched = false;
+    if (flow->watched_fd >= 0) close(flow->watched_fd);
+    flow->watched_fd = -1;
+}
+
+static void update_flow_watch(struct flow *flow) {
+    struct pollfd wanted = channel_poll(&flow->channel);
+    struct epoll_event event = {.events = (uint32_t)wanted.events, .data.ptr = flow};
+    if ((wanted.events & POLLIN) != 0) event.events |= EPOLLRDHUP;
+    int fd = flow->watched_fd >= 0 ? flow->watched_fd : flow->channel.io.fd;
+    if (flow->channel.io.fd < 0 || flow->is_paused) {
+        unwatch_flow(flow);
+        return;
+    }
+    /* Without an event it is told of errors all the same, for ever: then it is not watched. */
+    int action = wanted.fd < 0 ? EPOLL_CTL_DEL : flow->is_watched ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
+    bool needs_update = flow->is_watched ? wanted.fd < 0 || event.events != flow->events : wanted.fd >= 0;
+    if (needs_update) epoll_ctl(loop_epoll_fd, action, fd, &event);
+    flow->is_watched = wanted.fd >= 0;
+    flow->events = event.events;
+}
+
+static void open_flow(struct flow *flow, int fd) {
+    flow->socket = -1;
+    fdio_adopt(&flow->channel.io, fd);
+    flow->channel.io.socket = true;
+    if (flow->endpoints.remote.family == FAMILY_UNIX) disable_fd_passing(fd);
+    if (flow->is_shared) flow->watched_fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    update_flow_watch(flow);
+}
+
+void answer_flow(struct flow *flow, int fd, int error) {
+    flow->is_answered = true;
+    flow->error = error;
+    if (fd >= 0) open_flow(flow, fd);
+    schedule_flow(flow);
+}
+
+void start_flow(struct flow *flow, int fd) {
+    flow->is_answered = true;
+    open_flow(flow, fd);
+    schedule_flow(flow);
+}
+
+void attach_flow_socket(struct flow *flow, int fd) {
+    flow->is_shared = true;
+    open_flow(flow, fd);
+    channel_work(&flow->channel, POLLOUT); /* what has come meanwhile */
+    close_finished(&flow->channel);
+    update_flow_watch(flow);
+    schedule_flow(flow);
+}
+
+void detach_flow(struct flow *flow) {
+    unwatch_flow(flow);
+    fdio_close(&flow->channel.io);
+    flow->is_aborted = true;
+    schedule_flow(flow);
+}
+
+void set_flow_paused(struct flow *flow, bool paused) {
+    flow->is_paused = flow->channel.read_paused = flow->channel.write_paused = paused;
+    if (!paused && flow->is_peer_read_closed) stop_sender(&flow->channel);
+    if (!paused) channel_work(&flow->channel, POLLIN | POLLOUT);
+    if (!paused) close_finished(&flow->channel);
+    update_flow_watch(flow);
+    schedule_flow(flow);
+}
+
+/* Whoever is connected to it hears that it was reset. */
+static void reset_socket_now(struct flow *flow) {
+    static const struct linger ABORTIVE_CLOSE = {.l_onoff = 1};
+    int fd = flow->socket >= 0 ? flow->socket : flow->channel.io.fd;
+    if (fd < 0) return;
+    setsockopt(fd, SOL_SOCKET, SO_LINGER, &ABORTIVE_CLOSE, sizeof ABORTIVE_CLOSE);
+    if (flow->socket >= 0) {
+        epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* others may still have it */
+        close(fd);
+    } else {
+        fdio_close(&flow->channel.io);
+    }
+    flow->socket = -1;
+}
+
+void abort_flow(struct flow *flow) {
+    flow->is_aborted = true;
+    reset_socket_now(flow);
+    schedule_flow(flow);
+}
+
+void abort_all_flows(void) {
+    for (struct flow *flow = newest_entry; flow != NULL; flow = flow->older) abort_flow(flow);
+}
+
+static void free_ring(struct ring *ring) {
+    free(ring->data);
+    *ring = (struct ring){0};
+}
+
+static void free_flow(struct flow *flow) {
+    if (flow->reset_deadline_ms != 0) reset_count--;
+    reset_socket_now(flow);
+    unwatch_flow(flow);
+    free_ring(&flow->channel.sender.ring);
+    free_ring(&flow->channel.receiver.ring);
+    free_ring(&flow->unread);
+    if (flow->older != NULL) flow->older->newer = flow->newer;
+    if (flow->newer != NULL) flow->newer->older = flow->older;
+    else newest_entry = flow->older;
+    flow_table[flow->id % MAX_FLOWS] = NULL;
+    free(flow);
+}
+
+/* Its socket has said that the connection is broken, not just closed. */
+static bool has_error(const struct flow *flow) {
+    int error = 0;
+    socklen_t size = sizeof error;
+    return flow->channel.io.fd >= 0 &&
+           getsockopt(flow->channel.io.fd, SOL_SOCKET, SO_ERROR, &error, &size) == 0 && error != 0;
+}
+
+static void handle_flow_event(struct event_handler *self, uint32_t events) {
+    struct flow *flow = (struct flow *)self;
+    if ((events & EPOLLERR) != 0 && has_error(flow)) flow->channel.failed = true;
+    flow->channel.read_drains = (events & (EPOLLRDHUP | EPOLLHUP)) == 0; /* else its end comes behind it */
+    channel_work(&flow->channel, (short)events);
+    update_flow_watch(flow);
+    schedule_flow(flow);
+}
+
+/* Both ways have come to their end, and both ends know it. */
+static bool is_finished(const struct flow *flow) {
+    const struct sender *sender = &flow->channel.sender;
+    const struct receiver *receiver = &flow->channel.receiver;
+    return (sender->reader_closed || flow->is_eof_acked) &&
+           (receiver->reader_closed ? receiver->hup_sent : flow->is_eof_ack_sent);
+}
+
+void handle_flow_message(enum message type, uint32_t id, struct reader *reader) {
+    struct flow *flow = find_flow(id);
+    uint64_t offset = type == MESSAGE_READ_CLOSED || type == MESSAGE_RESET ? 0 : read_u64(reader);
+    if (flow == NULL || !reader->ok) {
+        /* A flow that is over here may be spoken of until the other end has heard so. */
+        if (type == MESSAGE_RESYNC) link_send(&peer, MESSAGE_RESET, id, NULL, 0, NULL, 0);
+        return;
+    }
+    struct receiver *receiver = &flow->channel.receiver;
+    if (type == MESSAGE_DATA) {
+        /* Without bytes it would be a terminal's end of input. */
+        if (bytes_left(reader) > 0) receiver_accept(receiver, offset, reader->pos, bytes_left(reader));
+        channel_work(&flow->channel, POLLOUT);
+        /* Whoever sends more than it may means ill. What the program had elsewhere is not counted. */
+        size_t queued_bytes = receiver->ring.length;
+        if (queued_bytes > receiver->received) queued_bytes = (size_t)receiver->received;
+        if (queued_bytes > MAX_QUEUED_BYTES + WINDOW_BYTES) return abort_flow(flow);
+    } else if (type == MESSAGE_ACK) {
+        flow->is_eof_acked = offset == sender_end(&flow->channel.sender) + 1;
+        sender_acknowledged(&flow->channel.sender, offset - flow->is_eof_acked);
+    } else if (type == MESSAGE_RESYNC) {
+        sender_rewind(&flow->channel.sender, offset);
+        flow->channel.sender.linked = true;
+    } else if (type == MESSAGE_EOF && receiver->received == offset) {
+        receiver->eof = true;
+        if (!flow->is_paused) close_finished(&flow->channel);
+    } else if (type == MESSAGE_READ_CLOSED) {
+        flow->is_peer_read_closed = true;
+        if (!flow->is_paused) stop_sender(&flow->channel);
+    } else if (type == MESSAGE_RESET && (!flow->is_paused || parity == 2)) {
+        /* At home one is held for the program's next socket. */
+        if (flow->reset_deadline_ms == 0) reset_count++;
+        flow->reset_deadline_ms = now_ms() + (parity == 2 ? RESET_GRACE_MS : 0);
+    }
+    update_flow_watch(flow);
+    schedule_flow(flow);
+}
+
+void resync_flows(void) {
+    for (struct flow *flow = newest_entry; flow != NULL; flow = flow->older) {
+        bool is_open = flow->is_answered && flow->error == 0;
+        unsigned char received[8];
+        write_u64(received, flow->channel.receiver.received);
+        if (is_open) link_send(&peer, MESSAGE_RESYNC, flow->id, received, sizeof received, NULL, 0);
+        flow->channel.sender.linked = !is_open;
+        flow->channel.sender.eof_sent = false;
+        flow->channel.receiver.hup_sent = false;
+        flow->channel.receiver.ack_due = true; /* the last one may be lost, and the sender wait for it */
+        flow->is_eof_ack_sent = false;
+        flow->is_open_sent = false;
+        schedule_flow(flow);
+    }
+}
+
+static void send_offset(const struct flow *flow, enum message type, uint64_t offset) {
+    unsigned char bytes[8];
+    write_u64(bytes, offset);
+    link_send(&peer, type, flow->id, bytes, sizeof bytes, NULL, 0);
+}
+
+/* The question, or the answer to it. At home programs are accepted, at the host they want to be connected. */
+static void send_open_message(struct flow *flow) {
+    unsigned char error[4];
+    enum message request_type = parity == 1 ? MESSAGE_ACCEPTED : MESSAGE_CONNECT;
+    size_t name_size = flow->endpoints.remote.family == FAMILY_UNIX ? flow->packet_size : 0;
+    if (flow->is_open_sent || (!flow->is_initiator && !flow->is_answered)) return;
+    write_u32(error, (uint32_t)flow->error);
+    if (!flow->is_initiator) link_send(&peer, MESSAGE_OPENED, flow->id, error, sizeof error, NULL, 0);
+    else if (!flow->is_answered)
+        link_send(&peer, request_type, flow->id, &flow->endpoints, sizeof flow->endpoints, flow->packet,
+                  name_size);
+    flow->is_open_sent = true;
+}
+
+/* How much can be said now. What came along with a program may be more than the other end takes at once; one
+ * that leaves says all. */
+static size_t sendable_bytes(const struct flow *flow) {
+    const struct sender *sender = &flow->channel.sender;
+    uint64_t end = sender_end(sender), window_end = sender->base + WINDOW_BYTES;
+    if (flow->tree_pid == 0 && end > window_end) end = window_end;
+    return end > sender->sent ? (size_t)(end - sender->sent) : 0;
+}
+
+/* Returns whether there is more. */
+static bool send_flow_data(struct flow *flow) {
+    struct sender *sender = &flow->channel.sender;
+    if (!sender->linked || sender->reader_closed) return false;
+    size_t left = sendable_bytes(flow);
+    if (left > 0) {
+        unsigned char offset[8];
+        size_t size;
+        const unsigned char *data = ring_span(&sender->ring, (size_t)(sender->sent - sender->base), &size);
+        if (size > left) size = left;
+        if (size > MAX_DATA_BYTES) size = MAX_DATA_BYTES;
+        write_u64(offset, sender->sent);
+        link_send(&peer, MESSAGE_DATA, flow->id, offset, sizeof offset, data, size);
+        sender->sent += size;
+    }
+    if (sender->sent < sender_end(sender)) return sendable_bytes(flow) > 0;
+    /* Its connection was reset: it is lost when all that came before has been delivered. */
+    if (flow->channel.failed && sender->eof) {
+        flow->is_aborted = sender->ring.length == 0;
+        return false;
+    }
+    if (sender->eof && !sender->eof_sent) send_offset(flow, MESSAGE_EOF, sender_end(sender));
+    sender->eof_sent = sender->eof;
+    return false;
+}
+
+/* Each message wakes the other end: who answers what it has been sent says so with the answer. */
+static bool can_delay_ack(const struct flow *flow) {
+    const struct sender *sender = &flow->channel.sender;
+    const struct receiver *receiver = &flow->channel.receiver;
+    bool has_data = sender->linked && !sender->reader_closed && sendable_bytes(flow) > 0;
+    return !has_data && !receiver->ack_due && receiver->unacknowledged < ACK_BYTES;
+}
+
+int send_delayed_acks(void) {
+    if (ack_delayed_since_ms == 0) return -1;
+    long long left_ms = ack_delayed_since_ms + ACK_DELAY_MS - now_ms();
+    if (left_ms > 0) return (int)left_ms;
+    ack_delayed_since_ms = 0;
+    for (struct flow *flow = newest_entry; flow != NULL; flow = flow->older) {
+        if (!flow->has_delayed_ack) continue;
+        flow->channel.receiver.ack_due = true;
+        schedule_flow(flow);
+    }
+    return 0;
+}
+
+/* Returns whether there is more. */
+static bool send_flow(struct flow *flow) {
+    struct receiver *receiver = &flow->channel.receiver;
+    send_open_message(flow);
+    if (!flow->is_answered || flow->error != 0) return false;
+    /* The end counts as one byte more. What the program wrote on an earlier host is none of this one's. */
+    bool is_end = receiver->eof && receiver->ring.length == 0 && !flow->is_eof_ack_sent;
+    bool is_from_this_node = receiver->ring.length <= receiver->received;
+    bool needs_ack = is_from_this_node && is_ack_due(receiver);
+    flow->has_delayed_ack = !is_end && needs_ack && can_delay_ack(flow);
+    if (flow->has_delayed_ack) {
+        if (ack_delayed_since_ms == 0) ack_delayed_since_ms = now_ms();
+    } else {
+        if (is_end || needs_ack) send_offset(flow, MESSAGE_ACK, written_bytes(receiver) + is_end);
+        receiver->ack_due = false;
+        receiver->unacknowledged = 0;
+    }
+    flow->is_eof_ack_sent = flow->is_eof_ack_sent || is_end;
+    if (receiver->reader_closed && !receiver->hup_sent)
+        link_send(&peer, MESSAGE_READ_CLOSED, flow->id, NULL, 0, NULL, 0);
+    receiver->hup_sent = receiver->reader_closed;
+    return send_flow_data(flow);
+}
+
+void flush_flow(struct flow *flow) {
+    flow->channel.receiver.ack_due = true;
+    while (send_flow(flow)) continue;
+}
+
+/* A reset would take away what the program's socket has not got yet. */
+static void finish_resets(void) {
+    for (struct flow *flow = reset_count > 0 ? newest_entry : NULL; flow != NULL; flow = flow->older) {
+        int unsent = 0;
+        if (flow->reset_deadline_ms == 0 || flow->is_aborted) continue;
+        if (flow->channel.io.fd >= 0) ioctl(flow->channel.io.fd, SIOCOUTQ, &unsent);
+        if (unsent == 0 || now_ms() >= flow->reset_deadline_ms) abort_flow(flow);
+    }
+}
+
+void send_scheduled_flows(void) {
+    finish_resets();
+    while (send_queue_head != NULL && link_has_capacity(&peer)) {
+        struct flow *flow = send_queue_head;
+        send_queue_head = flow->next_queued;
+        if (send_queue_head == NULL) send_queue_tail = &send_queue_head;
+        flow->is_queued = false;
+        bool more = !flow->is_aborted && send_flow(flow);
+        if (flow->is_aborted) link_send(&peer, MESSAGE_RESET, flow->id, NULL, 0, NULL, 0);
+        bool refused = !flow->is_initiator && flow->is_answered && flow->error != 0;
+        if (flow->is_aborted || refused || (flow->is_answered && is_finished(flow))) free_flow(flow);
+        else if (more) schedule_flow(flow);
+        else update_flow_watch(flow);
+    }
+}

@@ -1,0 +1,73 @@
+/* Connections that programs away want: made here, with the rights of their user. */
+#include "netproxy/home/connect.h"
+
+#include "netproxy/sockets.h"
+
+#include <errno.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+static int loop_epoll_fd;
+
+static void finish_connect(struct flow *flow, int error) {
+    int fd = flow->socket;
+    if (fd >= 0) epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+    flow->socket = -1;
+    if (error == 0) {
+        answer_flow(flow, fd, 0);
+        return;
+    }
+    if (fd >= 0) close(fd);
+    answer_flow(flow, -1, error);
+}
+
+static void handle_connect_event(struct event_handler *self, uint32_t events) {
+    struct flow *flow = (struct flow *)((char *)self - offsetof(struct flow, connect_handler));
+    int error = 0;
+    socklen_t size = sizeof error;
+    (void)events;
+    if (flow->socket < 0 || getsockopt(flow->socket, SOL_SOCKET, SO_ERROR, &error, &size) != 0) return;
+    finish_connect(flow, error);
+}
+
+/* From the port that the program has there, if it is free: some tell it to others. */
+static int open_socket(const struct flow *flow, bool keeps_port) {
+    static const int ENABLED = 1;
+    union socket_address local;
+    int fd = socket(family_of(&flow->endpoints.remote), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    bool is_ipv6_loopback = flow->endpoints.remote.family == 6 &&
+                            IN6_IS_ADDR_LOOPBACK((const void *)flow->endpoints.remote.bytes);
+    socklen_t size = to_sockaddr(&flow->endpoints.local, &local);
+    if (is_ipv6_loopback)
+        local.ipv6.sin6_addr = (struct in6_addr)IN6ADDR_LOOPBACK_INIT; /* there it cannot be the program's */
+    if (fd < 0 || !keeps_port) return fd;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
+    if (bind(fd, &local.any, size) == 0) return fd;
+    close(fd);
+    return open_socket(flow, false);
+}
+
+void await_connection(struct flow *flow, int epoll_fd) {
+    struct epoll_event event = {.events = EPOLLOUT | EPOLLONESHOT, .data.ptr = &flow->connect_handler};
+    loop_epoll_fd = epoll_fd;
+    flow->connect_handler.handle = handle_connect_event;
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, flow->socket, &event);
+}
+
+void connect_flow(struct flow *flow, int epoll_fd) {
+    union socket_address remote;
+    socklen_t size = to_sockaddr(&flow->endpoints.remote, &remote);
+    int result = -1;
+    for (int keeps_port = 1; keeps_port >= 0 && result != 0; keeps_port--) {
+        if (flow->socket >= 0) close(flow->socket);
+        flow->socket = open_socket(flow, keeps_port);
+        if (flow->socket < 0) break;
+        result = connect(flow->socket, &remote.any, size);
+        if (result != 0 && errno != EADDRNOTAVAIL) break;
+    }
+    if (result != 0 && errno != EINPROGRESS) {
+        finish_connect(flow, errno);
+        return;
+    }
+    await_connection(flow, epoll_fd);
+}

@@ -1,0 +1,253 @@
+/* The home's end: sockets for one user's programs on one host. All that it does any program of that user may
+ * do. */
+#include "netproxy/home/home.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/privileges.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/pairs.h"
+#include "lib/text-files.h"
+#include "netproxy/event-loop.h"
+#include "netproxy/home/address-filter.h"
+#include "netproxy/home/connect.h"
+#include "netproxy/home/ping.h"
+#include "netproxy/home/ports.h"
+#include "netproxy/home/services.h"
+#include "netproxy/home/socket-migration.h"
+#include "netproxy/listening-ports.h"
+#include "netproxy/sockets.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <linux/capability.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <unistd.h>
+
+enum { MAX_HANDSHAKES = 16, POLL_INTERVAL_MS = 200 };
+
+/* What LISTEN says. */
+static struct config {
+    bool is_set, has_token, has_user;
+    const char *address, *sockets; /* where krg-user-files says what moves; NULL: nowhere */
+    long port;
+    unsigned char token[TLS_TOKEN_BYTES];
+    struct user user;
+} config;
+
+static struct event_handler listener_handler;
+static int listener, epoll_fd;
+static SSL_CTX *context;
+static uint64_t session; /* of the host's end; 0: none has come yet */
+
+static bool parse_config_pair(const char *key, char *value) {
+    if (strcmp(key, "address") == 0) config.address = value;
+    if (strcmp(key, "sockets") == 0) config.sockets = value;
+    if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
+        return fail("port=%.20s is no port", value);
+    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
+    if (strcmp(key, "limited") == 0) enable_address_filter();
+    return true;
+}
+
+static void handle_config_frame(void *unused, const struct frame *frame) {
+    char *key, *value;
+    (void)unused;
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
+    if (frame->type != FRAME_LISTEN || config.is_set) return;
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    while (next_pair(&pairs, &key, &value))
+        if (!parse_config_pair(key, value)) report_fatal(failure());
+    if (!config.has_token || !config.has_user) report_fatal("token= and user= must be given");
+    config.is_set = true;
+}
+
+static void handle_agent_frame(void *unused, const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    (void)unused;
+    if (frame->type == FRAME_SHUTDOWN && frame->size > 0) { /* nobody is there any more */
+        abort_all_flows();
+        exit(0);
+    }
+    if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
+    if (frame->type != FRAME_MIGRATION_END) return;
+    bool is_on_remote = read_u8(&reader) != 0;
+    while (bytes_left(&reader) >= sizeof(uint32_t)) finish_tree_migration(read_u32(&reader), is_on_remote);
+}
+
+/* Returns the port. */
+static uint16_t open_listener(void) {
+    static const int ENABLED = 1;
+    union socket_address bind_address = {
+        .ipv4 = {.sin_family = AF_INET, .sin_port = htons((uint16_t)config.port)}};
+    socklen_t size = sizeof bind_address.ipv4;
+    bool is_ipv4 =
+        config.address == NULL || inet_pton(AF_INET, config.address, &bind_address.ipv4.sin_addr) == 1;
+    if (!is_ipv4) {
+        bind_address.ipv6 =
+            (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)config.port)};
+        size = sizeof bind_address.ipv6;
+        if (inet_pton(AF_INET6, config.address, &bind_address.ipv6.sin6_addr) != 1)
+            report_fatal("address= is not numeric");
+    }
+    listener = socket(bind_address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
+    if (listener < 0 || bind(listener, &bind_address.any, size) != 0 ||
+        listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, &bind_address.any, &size) != 0)
+        report_fatal("cannot listen");
+    return ntohs(bind_address.ipv6.sin6_port); /* at the same place in both families */
+}
+
+static void handle_hello(struct reader *reader) {
+    uint64_t remote_session = read_u64(reader);
+    unsigned char bytes[8];
+    if (remote_session != session && session != 0)
+        abort_all_flows(); /* it has begun afresh, and knows none of them */
+    session = remote_session;
+    write_u64(bytes, session);
+    link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
+    resync_flows();
+    report_status(FRAME_CONNECTED, NULL, 0);
+}
+
+/* What takes the kernel a while to tell. A host may ask for it as often as it likes, and is answered so
+ * often. */
+static struct throttled_query {
+    void (*send_reply)(void);
+    bool is_pending;
+    long long replied_ms;
+} services = {.send_reply = send_service_list}, used_ports = {.send_reply = send_used_ports};
+
+static void reply_if_due(struct throttled_query *query) {
+    if (!query->is_pending || now_ms() - query->replied_ms < POLL_INTERVAL_MS) return;
+    query->send_reply();
+    query->is_pending = false;
+    query->replied_ms = now_ms();
+}
+
+static void request_reply(struct throttled_query *query) {
+    query->is_pending = true;
+    reply_if_due(query);
+}
+
+/* What is said twice was said over two links. */
+static void handle_connect(uint32_t id, struct reader *reader) {
+    struct endpoints endpoints;
+    read_field(reader, &endpoints, sizeof endpoints);
+    struct flow *flow = reader->ok ? accept_flow(id, &endpoints) : NULL;
+    if (flow == NULL) return;
+    bool is_service = endpoints.remote.family == FAMILY_UNIX;
+    if (is_service && bytes_left(reader) > 0 && !is_address_filter_enabled()) connect_service(flow, reader);
+    else if (claim_socket(flow)) return;
+    else if (is_service || is_address_blocked(&endpoints.remote)) answer_flow(flow, -1, ECONNREFUSED);
+    else connect_flow(flow, epoll_fd);
+}
+
+/* The program has accepted the connection, or would not. */
+static void handle_opened(uint32_t id, struct reader *reader) {
+    struct flow *flow = find_flow(id);
+    int error = (int)read_u32(reader);
+    if (flow == NULL || !flow->is_initiator || flow->is_answered || !reader->ok) return;
+    if (error == 0) start_flow(flow, flow->socket);
+    else abort_flow(flow);
+}
+
+static void handle_message(enum message type, uint32_t id, struct reader *reader) {
+    struct flow *flow = find_flow(id);
+    switch (type) {
+    case MESSAGE_HELLO: handle_hello(reader); break;
+    case MESSAGE_CONNECT: handle_connect(id, reader); break;
+    case MESSAGE_OPENED: handle_opened(id, reader); break;
+    case MESSAGE_PORTS: handle_port_list(reader); break;
+    case MESSAGE_DATAGRAM: send_datagram(reader); break;
+    case MESSAGE_SERVICES: request_reply(&services); break;
+    case MESSAGE_ECHO: send_echo(reader, epoll_fd); break;
+    case MESSAGE_USED_PORTS: request_reply(&used_ports); break;
+    case MESSAGE_LOG: forward_log_message(reader); break;
+    case MESSAGE_PORT_DEPARTURE: handle_port_departure(reader); break;
+    case MESSAGE_UNREAD:
+        if (flow != NULL) handle_unread(flow, reader);
+        break;
+    case MESSAGE_DEPARTURE:
+        if (flow != NULL) handle_departure(flow, reader);
+        break;
+    case MESSAGE_DEPARTURE_CANCELED:
+        if (flow != NULL) handle_departure_canceled(flow);
+        break;
+    default: handle_flow_message(type, id, reader); break;
+    }
+}
+
+/* Who has connected and not yet shown that it knows the token. */
+struct handshake {
+    struct event_handler handler;
+    struct link link;
+};
+static struct handshake handshakes[MAX_HANDSHAKES];
+
+/* One host's end at a time: the next takes its place. */
+static void handle_handshake_event(struct event_handler *self, uint32_t events) {
+    struct handshake *handshake = (struct handshake *)self;
+    (void)events;
+    if (handshake->link.fd < 0 || link_handshake(&handshake->link) != TLS_DONE) return;
+    link_close(&peer);
+    struct link old = peer;
+    peer = handshake->link;
+    peer.input = old.input; /* the memory of both queues is used again */
+    peer.output = old.output;
+    handshake->link = (struct link){.fd = -1};
+    watch_link();
+}
+
+/* The oldest makes room for the next. */
+static void handle_listener_event(struct event_handler *self, uint32_t events) {
+    static unsigned next;
+    struct handshake *handshake = &handshakes[next++ % MAX_HANDSHAKES];
+    (void)self;
+    (void)events;
+    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    if (fd < 0) return;
+    tune_socket(fd);
+    handshake->handler.handle = handle_handshake_event;
+    link_open(&handshake->link, context, fd, true);
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = handshake};
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event);
+}
+
+static int tick(void) {
+    int next_ms = retry_service_connections();
+    reply_if_due(&services);
+    reply_if_due(&used_ports);
+    poll_used_ports();
+    return next_ms < POLL_INTERVAL_MS ? next_ms : POLL_INTERVAL_MS;
+}
+
+static void init_home(void) {
+    context = tls_token_context(config.token, true);
+    uint16_t port = open_listener();
+    if (config.sockets != NULL && !open_migration_listener(config.sockets)) report_fatal("sockets= is taken");
+    if (!init_listening_ports()) report_fatal("this kernel does not tell of sockets (sock_diag)");
+    /* Root's programs may listen on any port here. */
+    if (!switch_credentials(&config.user, config.user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
+        !restrict_syscalls(true))
+        report_fatal("cannot take the rights of the user");
+    epoll_fd = create_loop(handle_message, handle_agent_frame);
+    for (int i = 0; i < MAX_HANDSHAKES; i++) handshakes[i].link.fd = -1;
+    init_flows(epoll_fd, 1);
+    init_ports(epoll_fd);
+    init_log_forwarding(epoll_fd);
+    if (config.sockets != NULL) watch_migration_listener(epoll_fd);
+    listener_handler.handle = handle_listener_event;
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener_handler};
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, listener, &event);
+    report_status(FRAME_LISTENING, &port, sizeof port);
+}
+
+void run_home(void) {
+    init_agent_link();
+    serve_agent(handle_config_frame, &config.is_set);
+    init_home();
+    run_loop(tick);
+}

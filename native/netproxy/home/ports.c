@@ -1,0 +1,339 @@
+/* Ports on which programs away hear: held here for them, with the rights of their user. */
+#include "netproxy/home/ports.h"
+
+#include "lib/clock.h"
+#include "lib/migrated-socket.h"
+#include "lib/sock-diag.h"
+#include "netproxy/event-loop.h"
+#include "netproxy/home/address-filter.h"
+#include "netproxy/listening-ports.h"
+#include "netproxy/sockets.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { MAX_PORTS = 4096, BACKLOG = 1024, MAX_DATAGRAM_BYTES = 65536, DATAGRAM_BATCH_SIZE = 64 };
+/* A socket that was opened for a datagram may not be among those that the host has told of yet. */
+static const int NEW_PORT_GRACE_MS = 500;
+
+struct bound_port {
+    struct event_handler handler;
+    struct port port;
+    int fd;
+    ino_t inode;
+    uint32_t tree_pid; /* of a program that is on its way, and nobody is passed on to it; else 0 */
+    bool is_wanted;
+    struct endpoints last_datagram; /* of a datagram that left by it */
+    long long last_used_ms;
+};
+
+static struct bound_port *ports[MAX_PORTS];
+static int count, loop_epoll_fd, spare_fd;
+
+void init_ports(int epoll_fd) {
+    loop_epoll_fd = epoll_fd;
+    spare_fd = dup(epoll_fd);
+}
+
+/* Without a descriptor left whoever calls could not even be turned away, and would be heard for ever. */
+static void shed_connection(int listener) {
+    if (errno != EMFILE && errno != ENFILE) return;
+    close(spare_fd);
+    int fd = accept(listener, NULL, NULL);
+    if (fd >= 0) close(fd);
+    spare_fd = dup(loop_epoll_fd);
+}
+
+/* Whoever connects is passed on to the program. */
+static void accept_connections(struct event_handler *self, uint32_t events) {
+    const struct bound_port *bound = (struct bound_port *)self;
+    (void)events;
+    for (;;) {
+        union socket_address peer_address, local_address;
+        socklen_t peer_size = sizeof peer_address, local_size = sizeof local_address;
+        int fd = accept4(bound->fd, &peer_address.any, &peer_size, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        if (fd < 0) return shed_connection(bound->fd);
+        if (getsockname(fd, &local_address.any, &local_size) != 0) {
+            close(fd);
+            continue;
+        }
+        struct endpoints endpoints = {from_sockaddr(&local_address), from_sockaddr(&peer_address)};
+        struct flow *flow = initiate_flow(&endpoints);
+        if (flow == NULL) close(fd);
+        else flow->socket = fd;
+    }
+}
+
+/* The datagram that could not be delivered had this destination. */
+static void send_unreachable(const struct bound_port *bound, const union socket_address *remote, int error) {
+    unsigned char code[4];
+    struct endpoints endpoints = {bound->port.address, from_sockaddr(remote)};
+    if (is_same_address(&bound->last_datagram.remote, &endpoints.remote))
+        endpoints.local = bound->last_datagram.local;
+    write_u32(code, (uint32_t)error);
+    link_send(&peer, MESSAGE_UNREACHABLE, 0, code, sizeof code, &endpoints, sizeof endpoints);
+}
+
+static void forward_errors(const struct bound_port *bound) {
+    union socket_address remote;
+    char byte;
+    int error;
+    while (read_error_queue(bound->fd, &byte, 1, &remote, &error) >= 0)
+        if (error != 0) send_unreachable(bound, &remote, error);
+}
+
+/* To which of its addresses a datagram was sent. */
+static struct address destination_of(struct msghdr *message, const struct bound_port *bound) {
+    struct address address = bound->port.address;
+    for (struct cmsghdr *at = CMSG_FIRSTHDR(message); at != NULL; at = CMSG_NXTHDR(message, at)) {
+        union socket_address socket_address = {0};
+        if (at->cmsg_level == IPPROTO_IP && at->cmsg_type == IP_PKTINFO) {
+            socket_address.ipv4.sin_family = AF_INET;
+            socket_address.ipv4.sin_addr = ((const struct in_pktinfo *)(const void *)CMSG_DATA(at))->ipi_addr;
+        } else if (at->cmsg_level == IPPROTO_IPV6 && at->cmsg_type == IPV6_PKTINFO) {
+            socket_address.ipv6.sin6_family = AF_INET6;
+            socket_address.ipv6.sin6_addr =
+                ((const struct in6_pktinfo *)(const void *)CMSG_DATA(at))->ipi6_addr;
+        } else {
+            continue;
+        }
+        address = from_sockaddr(&socket_address);
+        address.port = bound->port.address.port;
+    }
+    return address;
+}
+
+static void forward_datagrams(struct event_handler *self, uint32_t events) {
+    static unsigned char bytes[MAX_DATAGRAM_BYTES];
+    const struct bound_port *bound = (struct bound_port *)self;
+    if ((events & EPOLLERR) != 0) forward_errors(bound);
+    for (int left = DATAGRAM_BATCH_SIZE; left > 0; left--) {
+        union socket_address remote;
+        char control[128];
+        struct iovec part = {bytes, sizeof bytes};
+        struct msghdr message = {.msg_name = &remote,
+                                 .msg_namelen = sizeof remote,
+                                 .msg_iov = &part,
+                                 .msg_iovlen = 1,
+                                 .msg_control = control,
+                                 .msg_controllen = sizeof control};
+        ssize_t size = recvmsg(bound->fd, &message, MSG_DONTWAIT);
+        if (size < 0) return;
+        struct endpoints endpoints = {destination_of(&message, bound), from_sockaddr(&remote)};
+        if (link_has_capacity(&peer)) /* else it is lost, as datagrams may be */
+            link_send(&peer, MESSAGE_DATAGRAM, 0, &endpoints, sizeof endpoints, bytes, (size_t)size);
+    }
+}
+
+/* To be told where a datagram was sent to, and what became of one. */
+static void tune_port(int fd, bool is_ipv6) {
+    static const int ENABLED = 1;
+    if (is_ipv6) setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &ENABLED, sizeof ENABLED);
+    setsockopt(fd, SOL_SOCKET, SO_BROADCAST, &ENABLED, sizeof ENABLED);
+    setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &ENABLED, sizeof ENABLED);
+    enable_error_queue(fd, is_ipv6);
+}
+
+/* Returns the socket, or -1: it cannot be had. */
+static int open_port(const struct port *port) {
+    static const int ENABLED = 1;
+    union socket_address socket_address;
+    socklen_t size = to_sockaddr(&port->address, &socket_address);
+    bool is_stream = port->protocol == IPPROTO_TCP;
+    int ipv6_only = port->ipv6_only, type = is_stream ? SOCK_STREAM : SOCK_DGRAM;
+    int fd = socket(family_of(&port->address), type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) return -1;
+    if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, sizeof ipv6_only);
+    if (is_stream) setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
+    else tune_port(fd, port->address.family == 6);
+    if (bind(fd, &socket_address.any, size) == 0 && (!is_stream || listen(fd, BACKLOG) == 0)) return fd;
+    close(fd);
+    return -1;
+}
+
+/* A program may hear there by several sockets (SO_REUSEPORT). False: it does by none that are held. */
+static bool mark_port_wanted(const struct port *port) {
+    bool is_bound = false;
+    for (int i = 0; i < count; i++)
+        if (is_same_port(&ports[i]->port, port)) ports[i]->is_wanted = is_bound = true;
+    return is_bound;
+}
+
+/* Others may still have the socket: epoll(7) would not notice that it is closed here. */
+static void watch_port(struct bound_port *bound, bool is_watched) {
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = bound};
+    epoll_ctl(loop_epoll_fd, is_watched ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, bound->fd, &event);
+}
+
+/* Takes over the socket. */
+static struct bound_port *add_bound_port(const struct port *port, int fd, uint32_t tree_pid) {
+    struct bound_port *bound = calloc(1, sizeof *bound);
+    struct stat file_stat = {0};
+    if (bound == NULL) kill_self();
+    fstat(fd, &file_stat);
+    *bound = (struct bound_port){
+        .port = *port, .fd = fd, .inode = file_stat.st_ino, .tree_pid = tree_pid, .last_used_ms = now_ms()};
+    bound->handler.handle = port->protocol == IPPROTO_TCP ? accept_connections : forward_datagrams;
+    if (tree_pid == 0) watch_port(bound, true);
+    return ports[count++] = bound;
+}
+
+/* NULL: it belongs to somebody else here. */
+static struct bound_port *bind_port(const struct port *port) {
+    int fd = count == MAX_PORTS ? -1 : open_port(port);
+    return fd < 0 ? NULL : add_bound_port(port, fd, 0);
+}
+
+static void release_port(int at) {
+    if (ports[at]->tree_pid == 0) watch_port(ports[at], false);
+    close(ports[at]->fd);
+    free(ports[at]);
+    ports[at] = ports[--count];
+}
+
+void handle_port_list(struct reader *reader) {
+    static struct port reply_ports[MAX_PORTS];
+    for (int i = 0; i < count; i++) ports[i]->is_wanted = false;
+    while (bytes_left(reader) >= sizeof(struct port)) {
+        struct port port;
+        read_field(reader, &port, sizeof port);
+        if (!mark_port_wanted(&port) && bind_port(&port) != NULL) mark_port_wanted(&port);
+    }
+    for (int i = count - 1; i >= 0; i--) {
+        bool is_new = now_ms() - ports[i]->last_used_ms < NEW_PORT_GRACE_MS;
+        if (!ports[i]->is_wanted && !is_new && ports[i]->tree_pid == 0) release_port(i);
+    }
+    for (int i = 0; i < count; i++) reply_ports[i] = ports[i]->port;
+    link_send(&peer, MESSAGE_PORTS, 0, reply_ports, (size_t)count * sizeof *reply_ports, NULL, 0);
+}
+
+/* Held for the host's own programs; or of somebody who asks others by UDP, as for names, and is gone soon. */
+static bool is_ignored_socket(const struct inet_diag_msg *socket) {
+    int at = 0;
+    while (at < count && ports[at]->inode != socket->idiag_inode) at++;
+    return at < count || socket->idiag_state == TCP_ESTABLISHED;
+}
+
+static void send_used_port_list(bool only_if_changed) {
+    static struct port used[MAX_USED_PORTS], last_sent[MAX_USED_PORTS];
+    static size_t last_sent_count;
+    static int diag_fd = -1;
+    if (diag_fd < 0) diag_fd = open_sock_diag();
+    if (diag_fd < 0) return;
+    size_t found = list_ports(diag_fd, IPPROTO_TCP, is_ignored_socket, used, MAX_USED_PORTS), at = 0;
+    found += list_ports(diag_fd, IPPROTO_UDP, is_ignored_socket, used + found, MAX_USED_PORTS - found);
+    if (only_if_changed && found == last_sent_count && memcmp(used, last_sent, found * sizeof *used) == 0)
+        return;
+    memcpy(last_sent, used, found * sizeof *used);
+    last_sent_count = found;
+    do {
+        size_t batch_size = found - at < PORTS_PER_MESSAGE ? found - at : PORTS_PER_MESSAGE;
+        const uint32_t head[] = {getuid(), (uint32_t)at, (uint32_t)found};
+        link_send(&peer, MESSAGE_USED_PORTS, 0, head, sizeof head, used + at, batch_size * sizeof *used);
+        at += batch_size;
+    } while (at < found);
+}
+
+void send_used_ports(void) {
+    send_used_port_list(false);
+}
+
+void poll_used_ports(void) {
+    if (peer.is_established && have_ports_changed()) send_used_port_list(true);
+}
+
+int adopt_port(uint32_t tree_pid, int fd) {
+    struct port port;
+    if (count < MAX_PORTS && read_socket_port(fd, &port)) {
+        add_bound_port(&port, fd, tree_pid);
+        return 0;
+    }
+    close(fd);
+    return EMFILE;
+}
+
+void handle_port_departure(struct reader *reader) {
+    struct departure departure;
+    struct port port;
+    read_field(reader, &departure, sizeof departure);
+    read_field(reader, &port, sizeof port);
+    drain_agent_frames();
+    if (!reader->ok) return;
+    for (int i = 0; i < count; i++) {
+        bool changes = (ports[i]->tree_pid == 0) != (departure.tree_pid == 0);
+        if (!changes || !is_same_port(&ports[i]->port, &port)) continue;
+        watch_port(ports[i], departure.tree_pid == 0);
+        ports[i]->tree_pid = departure.tree_pid;
+    }
+    link_send(&peer, MESSAGE_PORT_DEPARTURE, 0, &departure, sizeof departure, &port, sizeof port);
+}
+
+bool send_tree_ports(int to, uint32_t tree_pid) {
+    const struct migrated_socket header = {.root_pid = tree_pid};
+    for (int i = 0; i < count; i++)
+        if (ports[i]->tree_pid == tree_pid && send_migrated_socket(to, &header, ports[i]->fd, NULL) != 0)
+            return false;
+    return true;
+}
+
+void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
+    for (int i = count - 1; i >= 0; i--) {
+        struct bound_port *bound = ports[i];
+        if (bound->tree_pid == 0 || (tree_pid != 0 && bound->tree_pid != tree_pid)) continue;
+        if (!is_on_remote) {
+            release_port(i);
+            continue;
+        }
+        if (bound->port.protocol == IPPROTO_UDP) tune_port(bound->fd, bound->port.address.family == 6);
+        fcntl(bound->fd, F_SETFL, O_NONBLOCK);
+        bound->last_used_ms = now_ms(); /* the host may not have told of it yet */
+        bound->tree_pid = 0;
+        watch_port(bound, true);
+    }
+}
+
+/* By which socket a datagram leaves: that of its port, whatever address it hears on; or a new one. */
+static struct bound_port *find_source_port(const struct address *local, const struct address *remote) {
+    struct port port = {.address = *local, .protocol = IPPROTO_UDP};
+    for (int i = 0; i < count; i++) {
+        const struct port *other = &ports[i]->port;
+        bool fits =
+            other->address.family == remote->family || (other->address.family == 6 && !other->ipv6_only);
+        if (other->protocol == IPPROTO_UDP && other->address.port == local->port && fits) return ports[i];
+    }
+    memset(port.address.bytes, 0, sizeof port.address.bytes); /* any */
+    struct bound_port *bound = bind_port(&port);
+    if (bound != NULL || count == MAX_PORTS) return bound;
+    /* Another host's program has it: this one's leaves by another port, and is answered there. */
+    struct port other = port;
+    other.address.port = 0;
+    int fd = open_port(&other);
+    return fd < 0 ? NULL : add_bound_port(&port, fd, 0);
+}
+
+void send_datagram(struct reader *reader) {
+    struct endpoints endpoints;
+    union socket_address remote;
+    read_field(reader, &endpoints, sizeof endpoints);
+    bool is_sent = reader->ok && !is_address_blocked(&endpoints.remote);
+    struct bound_port *bound = is_sent ? find_source_port(&endpoints.local, &endpoints.remote) : NULL;
+    if (bound == NULL) return;
+    bound->last_used_ms = now_ms();
+    bound->last_datagram = endpoints;
+    socklen_t size = to_sockaddr(&endpoints.remote, &remote);
+    if (bound->port.address.family == 6 && endpoints.remote.family == 4) {
+        struct address mapped = {
+            .family = 6, .port = endpoints.remote.port, .bytes = {[10] = 0xff, [11] = 0xff}};
+        memcpy(mapped.bytes + 12, endpoints.remote.bytes, 4);
+        size = to_sockaddr(&mapped, &remote);
+    }
+    if (sendto(bound->fd, reader->pos, bytes_left(reader), MSG_DONTWAIT | MSG_NOSIGNAL, &remote.any, size) <
+            0 &&
+        errno != EAGAIN)
+        send_unreachable(bound, &remote, errno);
+}

@@ -1,0 +1,118 @@
+/* The link between both ends: messages over TLS, without waiting. */
+#include "netproxy/link.h"
+
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { QUEUE_BYTES = 1 << 18, INPUT_BYTES = 1 << 20 };
+/* Who does not hear what it is told is not heard either: a question of nine bytes has an answer of 90 KB. */
+enum { BACKPRESSURE_BYTES = 1 << 23 };
+
+static bool is_backpressured(const struct link *link) {
+    return link->output.length > BACKPRESSURE_BYTES;
+}
+
+void link_open(struct link *link, SSL_CTX *context, int fd, bool server) {
+    link_close(link);
+    link->fd = fd;
+    link->session = tls_session(context, fd, server);
+    link->events = POLLIN | POLLOUT;
+    link->has_hello = false;
+}
+
+void link_close(struct link *link) {
+    if (link->fd < 0) return;
+    SSL_free(link->session);
+    if (!link->keeps_descriptor) close(link->fd);
+    link->session = NULL;
+    link->fd = -1;
+    link->is_established = false;
+    link->input_length = 0;
+    ring_drop(&link->output, link->output.length);
+}
+
+void link_send(struct link *link, enum message type, uint32_t flow, const void *head, size_t head_size,
+               const void *data, size_t size) {
+    unsigned char header[MESSAGE_HEADER_BYTES];
+    if (!link->is_established) return;
+    write_u32(write_u8(write_u32(header, (uint32_t)(5 + head_size + size)), (uint8_t)type), flow);
+    ring_append(&link->output, header, sizeof header);
+    if (head_size > 0) ring_append(&link->output, head, head_size);
+    if (size > 0) ring_append(&link->output, data, size);
+}
+
+bool link_has_capacity(const struct link *link) {
+    return link->is_established && link->output.length < QUEUE_BYTES;
+}
+
+/* False: what came makes no sense. */
+static bool dispatch_messages(struct link *link, message_handler *handle) {
+    size_t at = 0;
+    while (link->input_length - at >= MESSAGE_HEADER_BYTES && !is_backpressured(link)) {
+        struct reader reader = make_reader(link->input + at, link->input_length - at);
+        uint32_t length = read_u32(&reader);
+        if (length < 5 || length > MAX_MESSAGE_BYTES) return false;
+        if (bytes_left(&reader) < length) break;
+        struct reader message = read_block(&reader, length);
+        enum message type = read_u8(&message);
+        uint32_t flow = read_u32(&message);
+        if (type == MESSAGE_HELLO && link->has_hello) return false; /* the agent hears of each */
+        link->has_hello = link->has_hello || type == MESSAGE_HELLO;
+        handle(type, flow, &message);
+        if (link->fd < 0) return true; /* whoever handled it has closed the link */
+        at += sizeof length + length;
+    }
+    link->input_length -= at;
+    memmove(link->input, link->input + at, link->input_length);
+    return true;
+}
+
+/* What comes while it is at it poll(2) tells of. */
+static bool receive(struct link *link, message_handler *handle) {
+    for (bool is_first = true;; is_first = false) {
+        if (!dispatch_messages(link, handle)) return false;
+        if (link->fd < 0 || is_backpressured(link)) return true;
+        if (!is_first && SSL_has_pending(link->session) == 0) return true;
+        ssize_t count =
+            tls_read(link->session, link->input + link->input_length, INPUT_BYTES - link->input_length);
+        if (count <= 0) return count == 0;
+        link->input_length += (size_t)count;
+    }
+}
+
+static bool send_queue(struct link *link) {
+    while (link->output.length > 0) {
+        size_t size;
+        const unsigned char *data = ring_span(&link->output, 0, &size);
+        ssize_t count = tls_write(link->session, data, size);
+        if (count < 0) return false;
+        if (count == 0) break;
+        ring_drop(&link->output, (size_t)count);
+    }
+    int flushed = tls_flush(link->session);
+    link->events = (short)((is_backpressured(link) ? 0 : POLLIN) |
+                           (flushed == 0 || link->output.length > 0 ? POLLOUT : 0));
+    return flushed >= 0;
+}
+
+enum tls_result link_handshake(struct link *link) {
+    enum tls_result result = tls_handshake(link->session, NULL, &link->events);
+    link->is_established = result == TLS_DONE;
+    if (result == TLS_BROKEN) link_close(link);
+    return result;
+}
+
+bool link_transfer(struct link *link, bool is_ready, message_handler *handle) {
+    if (link->fd < 0) return false;
+    if (link->input == NULL) link->input = malloc(INPUT_BYTES); /* strangers get none */
+    if (link->input == NULL) kill_self();
+    bool ok = !is_ready || receive(link, handle);
+    if (is_ready) link->has_unhandled = is_backpressured(link);
+    if (ok && (link->fd < 0 || send_queue(link))) {
+        if (link->has_unhandled && !is_backpressured(link)) link->events |= POLLOUT; /* at once */
+        return link->fd >= 0;
+    }
+    link_close(link);
+    return false;
+}

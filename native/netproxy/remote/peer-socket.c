@@ -1,0 +1,109 @@
+/* The far ends of connections: sockets that stand for who a program talks to. All addresses are this
+ * namespace's own, so each can have the one that the program believes in. */
+#include "netproxy/remote/peer-socket.h"
+
+#include "netproxy/sockets.h"
+
+#include <errno.h>
+#include <linux/sockios.h>
+#include <linux/tcp.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+enum { OPTION_MSS = 2, OPTION_WSCALE = 3, OPTION_SACK_OK = 4 }; /* RFC 9293, 7323, 2018 */
+
+static bool set_option(int fd, int level, int name, const void *value, socklen_t size) {
+    return setsockopt(fd, level, name, value, size) == 0;
+}
+
+static bool set_tcp_option(int fd, int name, int value) {
+    return set_option(fd, IPPROTO_TCP, name, &value, sizeof value);
+}
+
+/* One that `repairs` need not be compared with all the others at that address. */
+static int open_bound_socket(const struct address *address, bool repair_mode) {
+    static const int ENABLED = 1;
+    union socket_address socket_address;
+    socklen_t size = to_sockaddr(address, &socket_address);
+    int fd = socket(family_of(address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    /* All addresses are local here; for those of IPv6 bind(2) wants to be told. */
+    if (fd >= 0 &&
+        (repair_mode ? set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_ON)
+                     : set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED)) &&
+        set_option(fd, IPPROTO_IP, IP_FREEBIND, &ENABLED, sizeof ENABLED) &&
+        bind(fd, &socket_address.any, size) == 0)
+        return fd;
+    if (fd >= 0) close(fd);
+    return -1;
+}
+
+/* What both have agreed on in the handshake (TCP_REPAIR_OPTIONS), and how much the program may be sent. */
+static bool set_negotiated_options(int fd, const struct packet *packet) {
+    struct tcp_repair_opt options[3] = {{OPTION_MSS, packet->mss != 0 ? packet->mss : 536}};
+    socklen_t count = 1;
+    if (packet->window_scale >= 0)
+        options[count++] =
+            (struct tcp_repair_opt){OPTION_WSCALE, (uint32_t)packet->window_scale | WINDOW_SCALE << 16};
+    if (packet->has_sack) options[count++] = (struct tcp_repair_opt){OPTION_SACK_OK, 0};
+    const struct tcp_repair_window window = {.snd_wl1 = packet->sequence,
+                                             .snd_wnd = 65535,
+                                             .max_window = 65535,
+                                             .rcv_wnd = 65535,
+                                             .rcv_wup = packet->sequence + 1};
+    return set_option(fd, IPPROTO_TCP, TCP_REPAIR_OPTIONS, options, count * sizeof *options) &&
+           set_option(fd, IPPROTO_TCP, TCP_REPAIR_WINDOW, &window, sizeof window);
+}
+
+bool enable_delayed_acks(int fd) {
+    return set_tcp_option(fd, TCP_QUICKACK, 0);
+}
+
+int create_peer_socket(const struct packet *packet, uint32_t sequence) {
+    static const int ENABLED = 1; /* the repair has taken it away, and others shall have the same address */
+    union socket_address guest_address;
+    socklen_t size = to_sockaddr(&packet->endpoints.local, &guest_address);
+    int fd = open_bound_socket(&packet->endpoints.remote, true);
+    if (fd < 0) return -1;
+    bool ok = set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE) &&
+              set_tcp_option(fd, TCP_QUEUE_SEQ, (int)(sequence + 1)) &&
+              set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_RECV_QUEUE) &&
+              set_tcp_option(fd, TCP_QUEUE_SEQ, (int)(packet->sequence + 1)) &&
+              connect(fd, &guest_address.any, size) == 0 && set_negotiated_options(fd, packet) &&
+              set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE) &&
+              set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP) &&
+              set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED) &&
+              set_tcp_option(fd, TCP_NODELAY, 1) && enable_delayed_acks(fd);
+    if (ok) return fd;
+    int error = errno;
+    close(fd);
+    errno = error;
+    return -1;
+}
+
+int connect_peer_socket(const struct endpoints *endpoints) {
+    union socket_address guest_address;
+    socklen_t size = to_sockaddr(&endpoints->local, &guest_address);
+    int fd = open_bound_socket(&endpoints->remote, false);
+    if (fd < 0 || connect(fd, &guest_address.any, size) == 0 || errno == EINPROGRESS) return fd;
+    int error = errno;
+    close(fd);
+    errno = error;
+    return -1;
+}
+
+void append_unacknowledged(int fd, size_t size, struct ring *to) {
+    static const int ENABLED = 1;
+    int queued_bytes = 0;
+    ioctl(fd, SIOCOUTQ, &queued_bytes);
+    unsigned char *bytes = malloc((size_t)queued_bytes + 1);
+    if (bytes == NULL) kill_self();
+    set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_ON);
+    set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_SEND_QUEUE);
+    ssize_t count = recv(fd, bytes, (size_t)queued_bytes, MSG_PEEK | MSG_DONTWAIT);
+    set_tcp_option(fd, TCP_REPAIR_QUEUE, TCP_NO_QUEUE);
+    set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_OFF_NO_WP);
+    set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
+    if (count >= (ssize_t)size) ring_append(to, bytes + count - size, size);
+    free(bytes);
+}

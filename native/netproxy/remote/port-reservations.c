@@ -1,0 +1,130 @@
+/* Ports of the home that are its own. A process in the room's network, with the rights of the room's user,
+ * binds a socket to each, and nobody hears on it. */
+#include "netproxy/remote/port-reservations.h"
+
+#include "homefs/privileges.h"
+#include "lib/clock.h"
+#include "netproxy/flows.h"
+#include "netproxy/sockets.h"
+
+#include <linux/capability.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+static const int REFRESH_INTERVAL_MS = 2000, BUFFER_BYTES = 1 << 20;
+
+/* MESSAGE_TAKEN. */
+struct port_list_chunk {
+    uint32_t user, offset, total;
+    struct port ports[PORTS_PER_MESSAGE];
+};
+
+/* In the order of their ports. */
+struct reservation {
+    struct port port;
+    int fd;
+};
+
+static int holder_socket;
+
+static int compare_ports(const void *left, const void *right) {
+    return memcmp(left, right, sizeof(struct port));
+}
+
+static bool set_socket_option(int fd, int name, const void *value, socklen_t size) {
+    return setsockopt(fd, SOL_SOCKET, name, value, size) == 0;
+}
+
+/* CRIU can bind a program's beside it, for both have SO_REUSEPORT and one user: the home's list may be late.
+ * By UDP whoever shares ports (SO_REUSEADDR) may do so at home, too; and what is bound to the loopback device
+ * gets nothing, since all comes by the TUN. */
+static int bind_port(const struct port *port) {
+    static const int ENABLED = 1;
+    const int ipv6_only = port->ipv6_only;
+    union socket_address socket_address;
+    socklen_t size = to_sockaddr(&port->address, &socket_address);
+    bool is_stream = port->protocol == IPPROTO_TCP;
+    int fd = socket(family_of(&port->address), (is_stream ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC, 0);
+    if (port->address.family == 6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &ipv6_only, sizeof ipv6_only);
+    if (fd < 0 || (set_socket_option(fd, SO_REUSEPORT, &ENABLED, sizeof ENABLED) &&
+                   (is_stream || (set_socket_option(fd, SO_REUSEADDR, &ENABLED, sizeof ENABLED) &&
+                                  set_socket_option(fd, SO_BINDTODEVICE, "lo", sizeof "lo"))) &&
+                   bind(fd, &socket_address.any, size) == 0))
+        return fd;
+    close(fd);
+    return -1;
+}
+
+/* One that a program of the room has is tried again with the next list. Returns how many are held now. */
+static size_t update_reservations(struct reservation *reserved, size_t count, struct port *wanted,
+                                  size_t wanted_count) {
+    size_t kept = 0;
+    qsort(wanted, wanted_count, sizeof *wanted, compare_ports);
+    for (size_t i = 0; i < count; i++) {
+        if (bsearch(&reserved[i], wanted, wanted_count, sizeof *wanted, compare_ports) != NULL)
+            reserved[kept++] = reserved[i];
+        else close(reserved[i].fd);
+    }
+    count = kept;
+    for (size_t i = 0; i < wanted_count; i++) {
+        bool is_duplicate = i > 0 && compare_ports(&wanted[i - 1], &wanted[i]) == 0;
+        if (is_duplicate || bsearch(&wanted[i], reserved, kept, sizeof *reserved, compare_ports) != NULL)
+            continue;
+        int fd = bind_port(&wanted[i]);
+        if (fd >= 0) reserved[count++] = (struct reservation){wanted[i], fd};
+    }
+    if (count > kept) qsort(reserved, count, sizeof *reserved, compare_ports);
+    return count;
+}
+
+_Noreturn static void run_port_holder(int list_socket) {
+    static struct port_list_chunk chunk;
+    static struct port wanted[MAX_USED_PORTS];
+    static struct reservation reserved[MAX_USED_PORTS];
+    size_t count = 0, received = 0;
+    bool has_switched_user = false;
+    for (ssize_t size; (size = recv(list_socket, &chunk, sizeof chunk, 0)) > 0;) {
+        const struct user user = {.uid = chunk.user, .gid = UNPRIVILEGED_UID};
+        size_t chunk_count = ((size_t)size - offsetof(struct port_list_chunk, ports)) / sizeof *wanted;
+        if (!has_switched_user &&
+            (!switch_credentials(&user, 1ULL << CAP_NET_BIND_SERVICE) || !restrict_syscalls(true)))
+            break;
+        has_switched_user = true;
+        if (chunk.offset == 0) received = 0;
+        if (chunk.offset != received || received + chunk_count > MAX_USED_PORTS) continue; /* one was lost */
+        memcpy(wanted + received, chunk.ports, chunk_count * sizeof *wanted);
+        received += chunk_count;
+        if (received == chunk.total) count = update_reservations(reserved, count, wanted, received);
+    }
+    _exit(0);
+}
+
+bool start_port_holder(void) {
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
+    pid_t child = fork();
+    if (child == 0) {
+        dup2(pair[0], 0);
+        close_range(1, ~0U, 0);
+        run_port_holder(0);
+    }
+    close(pair[0]);
+    holder_socket = pair[1];
+    set_socket_option(holder_socket, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES);
+    return child > 0;
+}
+
+void request_used_ports(void) {
+    static long long requested_ms;
+    if (!peer.is_established || (requested_ms != 0 && now_ms() - requested_ms < REFRESH_INTERVAL_MS)) return;
+    requested_ms = now_ms();
+    link_send(&peer, MESSAGE_USED_PORTS, 0, NULL, 0, NULL, 0);
+}
+
+void handle_used_ports(const struct reader *reader) {
+    size_t size = bytes_left(reader);
+    if (size >= offsetof(struct port_list_chunk, ports) && size <= sizeof(struct port_list_chunk))
+        send(holder_socket, reader->pos, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+}

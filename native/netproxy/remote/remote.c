@@ -1,0 +1,435 @@
+/* The host's end: the network of the programs in a room. What they send comes by a TUN. A connection is
+ * answered when the home has made it: its far end is a socket here, and its bytes go home. */
+#include "netproxy/remote/remote.h"
+
+#include "homefs/agent-link.h"
+#include "homefs/privileges.h"
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/pairs.h"
+#include "lib/text-files.h"
+#include "netproxy/event-loop.h"
+#include "netproxy/listening-ports.h"
+#include "netproxy/remote/namespace.h"
+#include "netproxy/remote/peer-socket.h"
+#include "netproxy/remote/port-reservations.h"
+#include "netproxy/remote/services.h"
+#include "netproxy/remote/socket-migration.h"
+#include "netproxy/sockets.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <poll.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+enum {
+    MAX_ADDRESSES = 64,
+    MAX_PORTS = 4096,
+    PACKET_BATCH_SIZE = 64,
+    MAX_DRAINED_PACKETS = 1000,
+    TICK_MS = 20,
+    CONNECT_TIMEOUT_MS = 5000
+};
+/* Ports that the home did not give are asked for again. */
+static const int BIND_RETRY_MS = 1000, PORT_SCAN_INTERVAL_MS = 200;
+
+/* What CONNECT says. */
+static struct config {
+    bool is_set, has_token;
+    const char *host, *sockets; /* `sockets`: where krg-user-files says who leaves; NULL: nowhere */
+    long port, sandbox_pid;
+    unsigned char token[TLS_TOKEN_BYTES];
+    char *addresses[MAX_ADDRESSES];
+    size_t address_count;
+} config;
+
+static union socket_address home;
+static socklen_t home_size;
+static SSL_CTX *context;
+static int home_socket, epoll_fd;
+static uint64_t session;
+static struct network guest_network, peer_network;
+
+static struct port listening[MAX_PORTS], bound_at_home[MAX_PORTS];
+static size_t listening_count, bound_count;
+static long long ports_sent_ms;
+static bool is_link_unreported; /* by the home, and the agent has not been told */
+
+static bool parse_config_pair(const char *key, char *value) {
+    if (strcmp(key, "host") == 0) config.host = value;
+    if (strcmp(key, "sockets") == 0) config.sockets = value;
+    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
+        return fail("port=%.20s is no port", value);
+    if (strcmp(key, "room") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
+        return fail("room=%.20s is no process", value);
+    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    if (strcmp(key, "own") == 0 && config.address_count < MAX_ADDRESSES)
+        config.addresses[config.address_count++] = value;
+    return true;
+}
+
+static void handle_config_frame(void *unused, const struct frame *frame) {
+    char *key, *value;
+    (void)unused;
+    if (frame->type == FRAME_SHUTDOWN) exit(0);
+    if (frame->type != FRAME_CONNECT || config.is_set) return;
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    while (next_pair(&pairs, &key, &value))
+        if (!parse_config_pair(key, value)) report_fatal(failure());
+    if (!config.has_token || config.host == NULL || config.port == 0)
+        report_fatal("host=, port= and token= must be given");
+    config.is_set = true;
+}
+
+static void handle_agent_frame(void *unused, const struct frame *frame) {
+    (void)unused;
+    if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
+}
+
+/* ---- what programs send ---- */
+
+static bool is_wildcard(const struct address *address) {
+    static const uint8_t NONE[16];
+    return memcmp(address->bytes, NONE, sizeof NONE) == 0;
+}
+
+static bool is_home_address(const struct address *address) {
+    char text[INET6_ADDRSTRLEN];
+    if (address->family == 4 && address->bytes[0] == 127) return true;
+    inet_ntop(family_of(address), address->bytes, text, sizeof text);
+    for (size_t i = 0; i < config.address_count; i++)
+        if (strcmp(config.addresses[i], text) == 0) return true;
+    return false;
+}
+
+/* A program of this room hears there, and the home has given it the port: the datagram need not go home. */
+static bool is_for_sandbox(const struct packet *packet) {
+    const struct address *remote = &packet->endpoints.remote;
+    if (!is_home_address(remote)) return false;
+    for (size_t i = 0; i < bound_count; i++) {
+        const struct address *bound = &bound_at_home[i].address;
+        bool family_matches = bound->family == remote->family ||
+                              (bound->family == 6 && is_wildcard(bound) && !bound_at_home[i].ipv6_only);
+        if (bound_at_home[i].protocol == packet->protocol && bound->port == remote->port && family_matches &&
+            (is_wildcard(bound) || memcmp(bound->bytes, remote->bytes, remote->family == 4 ? 4 : 16) == 0))
+            return true;
+    }
+    return false;
+}
+
+/* The first packet of a connection waits in its flow until the home has made that. */
+static void handle_syn(const struct packet *packet) {
+    if (find_flow_by_endpoints(&packet->endpoints) != NULL) return; /* said again */
+    struct flow *flow = initiate_flow(&packet->endpoints);
+    if (flow == NULL) return;
+    flow->packet_size = packet->raw_size < sizeof flow->packet ? packet->raw_size : sizeof flow->packet;
+    memcpy(flow->packet, packet->raw, flow->packet_size);
+}
+
+static void forward_datagram(enum message type, const struct packet *packet) {
+    if (link_has_capacity(&peer)) /* else it is lost, as datagrams may be */
+        link_send(&peer, type, 0, &packet->endpoints, sizeof packet->endpoints, packet->data, packet->size);
+}
+
+static void handle_guest_packet(unsigned char *bytes, size_t size) {
+    struct packet packet;
+    if (parse_echo(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
+        return forward_datagram(MESSAGE_ECHO, &packet);
+    if (!parse_packet(bytes + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet)) return;
+    if (packet.protocol == IPPROTO_TCP) {
+        if ((packet.flags & (FLAG_SYN | FLAG_ACK)) == FLAG_SYN) handle_syn(&packet);
+        else inject_packet(&peer_network, bytes, size);
+    } else if (is_for_sandbox(&packet)) {
+        inject_packet(&guest_network, bytes, size);
+    } else {
+        forward_datagram(MESSAGE_DATAGRAM, &packet);
+    }
+}
+
+/* False: there is none. */
+static bool read_packet(const struct network *network) {
+    static unsigned char packet[MAX_PACKET_BYTES];
+    ssize_t size = read(network->tun, packet, sizeof packet);
+    if (size <= TUN_HEADER_BYTES) return false;
+    if (network == &guest_network) handle_guest_packet(packet, (size_t)size);
+    else inject_packet(&guest_network, packet, (size_t)size);
+    return true;
+}
+
+/* One that comes alone, as a question does, is not followed by a look for the next. */
+static void handle_tun_event(struct event_handler *self, uint32_t events) {
+    struct network *network = (struct network *)self;
+    bool is_busy = loop_iterations() - network->last_iteration <= 1;
+    (void)events;
+    network->last_iteration = loop_iterations();
+    for (int left = is_busy ? PACKET_BATCH_SIZE : 1; left > 0; left--)
+        if (!read_packet(network)) return;
+}
+
+static void watch_network(struct network *network) {
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = network};
+    network->handler.handle = handle_tun_event;
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, network->tun, &event);
+}
+
+/* ---- what the home says ---- */
+
+/* The home has made a connection, or could not: now the program hears it. */
+static void handle_opened(uint32_t id, struct reader *reader) {
+    static unsigned char response[512];
+    struct flow *flow = find_flow(id);
+    int error = (int)read_u32(reader);
+    struct packet packet;
+    uint32_t sequence;
+    if (flow == NULL || !flow->is_initiator || flow->is_answered || !reader->ok) return;
+    if (flow->endpoints.remote.family == FAMILY_UNIX) {
+        if (error != 0) record_reconnect_error(flow->tree_pid, error);
+        return handle_service_opened(flow, error);
+    }
+    if (!parse_packet(flow->packet, flow->packet_size, &packet)) return abort_flow(flow);
+    if (error == 0) {
+        if (getrandom(&sequence, sizeof sequence, 0) < 0) sequence = (uint32_t)now_us();
+        int fd = create_peer_socket(&packet, sequence);
+        if (fd < 0) return abort_flow(flow);
+        start_flow(flow, fd);
+        inject_packet(&guest_network, response, make_syn_ack(response, &packet, sequence));
+        return;
+    }
+    if (error == ECONNREFUSED) inject_packet(&guest_network, response, make_reset(response, &packet));
+    else if (error != ETIMEDOUT)
+        inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
+    abort_flow(flow);
+}
+
+static void handle_connect_event(struct event_handler *self, uint32_t events) {
+    struct flow *flow = (struct flow *)((char *)self - offsetof(struct flow, connect_handler));
+    int error = 0, fd = flow->socket;
+    socklen_t size = sizeof error;
+    (void)events;
+    if (fd < 0 || getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0) return;
+    epoll_ctl(epoll_fd, EPOLL_CTL_DEL, fd, NULL);
+    flow->socket = -1;
+    if (error != 0) close(fd);
+    else enable_delayed_acks(fd);
+    answer_flow(flow, error == 0 ? fd : -1, error);
+}
+
+/* Somebody wants to be connected with a program of the room. */
+static void handle_accepted(uint32_t id, struct reader *reader) {
+    struct endpoints endpoints;
+    read_field(reader, &endpoints, sizeof endpoints);
+    struct flow *flow = reader->ok ? accept_flow(id, &endpoints) : NULL;
+    if (flow == NULL) return;
+    flow->socket = connect_peer_socket(&endpoints);
+    if (flow->socket < 0) return answer_flow(flow, -1, errno);
+    flow->connect_handler.handle = handle_connect_event;
+    struct epoll_event event = {.events = EPOLLOUT | EPOLLONESHOT, .data.ptr = &flow->connect_handler};
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, flow->socket, &event);
+}
+
+static void handle_bound_ports(struct reader *reader) {
+    for (bound_count = 0; bytes_left(reader) >= sizeof *bound_at_home && bound_count < MAX_PORTS;
+         bound_count++)
+        read_field(reader, &bound_at_home[bound_count], sizeof *bound_at_home);
+}
+
+static void handle_datagram(enum message type, struct reader *reader) {
+    static unsigned char packet[MAX_PACKET_BYTES + 64];
+    struct endpoints endpoints;
+    read_field(reader, &endpoints, sizeof endpoints);
+    if (!reader->ok || bytes_left(reader) > 65507) return;
+    size_t size = bytes_left(reader);
+    size = (type == MESSAGE_ECHO ? make_echo : make_datagram)(packet, &endpoints, reader->pos, size);
+    inject_packet(&guest_network, packet, size);
+}
+
+/* The kernel finds out whose it was by how it began. */
+static void handle_unreachable(struct reader *reader) {
+    static unsigned char sent[128], response[512];
+    struct packet packet;
+    struct endpoints endpoints;
+    int error = (int)read_u32(reader);
+    read_field(reader, &endpoints, sizeof endpoints);
+    if (!reader->ok || endpoints.local.family != endpoints.remote.family) return;
+    const struct endpoints reversed = {endpoints.remote, endpoints.local};
+    size_t size = make_datagram(sent, &reversed, NULL, 0);
+    if (parse_packet(sent + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
+        inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
+}
+
+/* As if a router on the way had said so. */
+static void handle_echo_error(struct reader *reader) {
+    static unsigned char sent[MAX_PACKET_BYTES + 64], response[512];
+    struct packet packet;
+    struct endpoints endpoints;
+    int error = (int)read_u32(reader);
+    read_field(reader, &endpoints, sizeof endpoints);
+    if (!reader->ok || endpoints.local.family != endpoints.remote.family || bytes_left(reader) > 65507)
+        return;
+    struct endpoints reversed = {endpoints.remote, endpoints.local};
+    reversed.local.port = endpoints.local.port; /* the number of who asks */
+    size_t size = make_echo(sent, &reversed, reader->pos, bytes_left(reader));
+    if (parse_echo(sent + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
+        inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
+}
+
+static void handle_hello(struct reader *reader) {
+    if (read_u64(reader) != session) abort_all_flows(); /* another home's end, which knows none of them */
+    resync_flows();
+    resend_departures();
+    acknowledge_log_messages(true);
+    ports_sent_ms = 0;
+    is_link_unreported = true;
+}
+
+static void handle_message(enum message type, uint32_t id, struct reader *reader) {
+    struct flow *flow = find_flow(id);
+    switch (type) {
+    case MESSAGE_HELLO: handle_hello(reader); break;
+    case MESSAGE_OPENED: handle_opened(id, reader); break;
+    case MESSAGE_ACCEPTED: handle_accepted(id, reader); break;
+    case MESSAGE_PORTS: handle_bound_ports(reader); break;
+    case MESSAGE_DATAGRAM:
+    case MESSAGE_ECHO: handle_datagram(type, reader); break;
+    case MESSAGE_SERVICES: handle_service_list(reader); break;
+    case MESSAGE_USED_PORTS: handle_used_ports(reader); break;
+    case MESSAGE_LOG: acknowledge_log_messages(false); break;
+    case MESSAGE_UNREACHABLE: handle_unreachable(reader); break;
+    case MESSAGE_ECHO_ERROR: handle_echo_error(reader); break;
+    case MESSAGE_PORT_DEPARTURE: handle_port_departure_ack(reader); break;
+    case MESSAGE_DEPARTURE:
+        if (flow != NULL) handle_departure_ack(flow);
+        break;
+    case MESSAGE_DEPARTURE_CANCELED:
+        if (flow != NULL) resume_flow(flow);
+        else link_send(&peer, MESSAGE_RESET, id, NULL, 0, NULL, 0);
+        break;
+    default: handle_flow_message(type, id, reader); break;
+    }
+}
+
+/* ---- the way home ---- */
+
+/* Hands are shaken: the home is told who this is. */
+static void send_hello(void) {
+    unsigned char bytes[8];
+    write_u64(bytes, session);
+    watch_link();
+    link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
+}
+
+/* The socket is of the node's network, not the room's, and so it is used again and again. */
+static void dial(void) {
+    static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
+    static long long dial_started_ms;
+    static bool is_dialing;
+    struct pollfd state = {.fd = home_socket, .events = POLLOUT};
+    bool has_timed_out = now_ms() - dial_started_ms > CONNECT_TIMEOUT_MS;
+    if (peer.fd >= 0) {
+        if (!peer.is_established && link_handshake(&peer) == TLS_DONE) send_hello();
+        if (peer.fd >= 0 && !peer.is_established && has_timed_out) link_close(&peer);
+        return;
+    }
+    if (is_dialing && poll(&state, 1, 0) == 0 && !has_timed_out) return;
+    if (is_dialing && state.revents == POLLOUT) {
+        is_dialing = false;
+        link_open(&peer, context, home_socket, false);
+        return;
+    }
+    dial_started_ms = now_ms();
+    connect(home_socket, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS);
+    is_dialing = connect(home_socket, &home.any, home_size) == 0 || errno == EINPROGRESS;
+}
+
+/* A program that begins to hear somewhere tells nobody. */
+static void poll_listening_ports(void) {
+    static struct port found[MAX_PORTS];
+    static long long listed_ms;
+    bool is_recent =
+        ports_sent_ms != 0 && bound_count == listening_count && now_ms() - listed_ms < PORT_SCAN_INTERVAL_MS;
+    if (ports_sent_ms != 0 && now_ms() - listed_ms < TICK_MS / 2)
+        return; /* whoever waits for a program has it look each ms */
+    if (!have_ports_changed() && is_recent) return;
+    listed_ms = now_ms();
+    size_t count = list_listening_ports(found, MAX_PORTS);
+    bool is_unchanged = count == listening_count && memcmp(found, listening, count * sizeof *found) == 0;
+    if (is_unchanged && (bound_count == listening_count || now_ms() - ports_sent_ms < BIND_RETRY_MS) &&
+        ports_sent_ms != 0)
+        return;
+    memcpy(listening, found, count * sizeof *found);
+    listening_count = count;
+    if (!peer.is_established) return;
+    ports_sent_ms = now_ms();
+    link_send(&peer, MESSAGE_PORTS, 0, listening, count * sizeof *listening, NULL, 0);
+}
+
+static int tick(void) {
+    dial();
+    poll_listening_ports();
+    request_used_ports();
+    /* Whoever begins now finds all that is at home. */
+    if (poll_services(epoll_fd) && is_link_unreported) report_status(FRAME_CONNECTED, NULL, 0);
+    else if (is_link_unreported) return 1;
+    is_link_unreported = false;
+    /* Whose far end is connected has his program's end only with the last packet of the handshake: a program
+     * that leaves must have got it. */
+    for (int left = MAX_DRAINED_PACKETS; left > 0 && read_packet(&peer_network); left--) continue;
+    return advance_departures() ? 1 : TICK_MS;
+}
+
+/* The room's, or one of its own: then whoever is to have it follows this process into it. */
+static void enter_network(void) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/ns/net", config.sandbox_pid);
+    int netns_fd = config.sandbox_pid == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    if ((config.sandbox_pid == 0 ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
+        report_fatal("cannot enter the room's network");
+    if (netns_fd >= 0) close(netns_fd);
+}
+
+/* Root's part. All that is opened here is of the node's network or the room's, as the order says. */
+static void init_remote(void) {
+    static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
+    struct address address = {.family = strchr(config.host, ':') == NULL ? 4 : 6,
+                              .port = htons((uint16_t)config.port)};
+    if (inet_pton(family_of(&address), config.host, address.bytes) != 1) report_fatal("host= is not numeric");
+    home_size = to_sockaddr(&address, &home);
+    home_socket = socket(family_of(&address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    tune_socket(home_socket);
+    if (config.sockets != NULL && !open_departure_listener(config.sockets)) report_fatal("sockets= is taken");
+    if (config.sandbox_pid != 0) init_services(config.sandbox_pid);
+    enter_network();
+    if (!open_reconnect_listener()) report_fatal("the name krg-netproxy is taken in the room's network");
+    if (!init_listening_ports()) report_fatal("this kernel does not tell of sockets (sock_diag)");
+    if (!start_port_holder()) report_fatal("cannot start another process");
+    int holder = config.sandbox_pid == 0 ? start_namespace_holder() : (int)config.sandbox_pid;
+    if (holder < 0 || !open_network(&guest_network, config.addresses, config.address_count) ||
+        unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
+        report_fatal(failure());
+    context = tls_token_context(config.token, false);
+    while (session == 0)
+        if (getrandom(&session, sizeof session, 0) < 0) report_fatal("no random numbers");
+    if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN) || !restrict_syscalls(true))
+        report_fatal("cannot lay down the rights of root");
+    peer.keeps_descriptor = true;
+    epoll_fd = create_loop(handle_message, handle_agent_frame);
+    init_flows(epoll_fd, 2);
+    if (config.sockets != NULL) watch_departure_listener(epoll_fd);
+    watch_network(&guest_network);
+    watch_network(&peer_network);
+    report_status(FRAME_SANDBOX, &holder, sizeof holder);
+}
+
+void run_remote(void) {
+    init_agent_link();
+    serve_agent(handle_config_frame, &config.is_set);
+    init_remote();
+    run_loop(tick);
+}

@@ -1,0 +1,218 @@
+/* Sockets in the room's /run that stand for those of the home's services: who connects there is connected at
+ * home. */
+#include "netproxy/remote/services.h"
+
+#include "homefs/remote/sandbox.h"
+#include "lib/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+enum { MAX_SERVICES = 256 };
+static const int REFRESH_INTERVAL_MS = 2000;
+/* In the room's network, where only krg-netproxy connects to it. */
+static const struct sockaddr_un RECONNECT_ADDRESS = {.sun_family = AF_UNIX, .sun_path = "\0krg-network"};
+static const socklen_t RECONNECT_ADDRESS_BYTES =
+    offsetof(struct sockaddr_un, sun_path) + sizeof "\0krg-network" - 1;
+
+struct service {
+    struct event_handler handler;
+    char name[MAX_SERVICE_NAME_BYTES];
+    int fd;
+    bool is_listed; /* by the home, still */
+};
+
+static struct service *services[MAX_SERVICES];
+static size_t count;
+static bool has_run_directory, has_service_list;
+static long long requested_ms;
+static int loop_epoll_fd,
+    unacked_log_messages;      /* `unwritten`: messages that the home's log has not taken yet */
+static int reconnect_listener; /* hears at BROUGHT */
+
+void init_services(long sandbox_pid) {
+    char run_path[64];
+    snprintf(run_path, sizeof run_path, "/proc/%ld/fd/%d", sandbox_pid, HOLDER_RUN_FD);
+    has_run_directory = chdir(run_path) == 0;
+    umask(0); /* everybody may connect */
+}
+
+bool poll_services(int epoll_fd) {
+    loop_epoll_fd = epoll_fd;
+    if (!peer.is_established && unacked_log_messages > 0)
+        acknowledge_log_messages(true); /* lost: nobody may wait for a home for ever */
+    if (!has_run_directory || !peer.is_established) return !has_run_directory;
+    if (requested_ms == 0 || now_ms() - requested_ms >= REFRESH_INTERVAL_MS) {
+        requested_ms = now_ms();
+        link_send(&peer, MESSAGE_SERVICES, 0, NULL, 0, NULL, 0);
+    }
+    return has_service_list;
+}
+
+/* Takes over this end of a connection. NULL: there are too many. */
+static struct flow *initiate_service_flow(int fd, struct address remote) {
+    struct stat file_stat = {0};
+    fstat(fd, &file_stat);
+    const struct endpoints endpoints = {service_address(0, (uint32_t)file_stat.st_ino), remote};
+    struct flow *flow = initiate_flow(&endpoints);
+    if (flow == NULL) close(fd);
+    else flow->socket = fd;
+    return flow;
+}
+
+static void accept_service_connections(struct event_handler *self, uint32_t events) {
+    const struct service *service = (struct service *)self;
+    (void)events;
+    for (int fd; (fd = accept4(service->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0;) {
+        struct flow *flow = initiate_service_flow(fd, service_address(0, 0));
+        if (flow == NULL) return;
+        flow->packet_size = strlen(service->name);
+        memcpy(flow->packet, service->name, flow->packet_size);
+    }
+}
+
+/* ---- connections that programs bring along ---- */
+
+bool open_reconnect_listener(void) {
+    reconnect_listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    return reconnect_listener >= 0 &&
+           bind(reconnect_listener, (const void *)&RECONNECT_ADDRESS, RECONNECT_ADDRESS_BYTES) == 0;
+}
+
+/* Programs of the room could connect there as well. */
+static int accept_from_self(void) {
+    for (int fd; (fd = accept4(reconnect_listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0;
+         close(fd)) {
+        struct ucred credentials = {0};
+        socklen_t size = sizeof credentials;
+        if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0 && credentials.pid == getpid())
+            return fd;
+    }
+    return -1;
+}
+
+/* Returns the other end, or -1 with errno. */
+static int connect_guest_socket(int fd) {
+    int flags = fcntl(fd, F_GETFL);
+    accept_from_self();
+    /* Listening tells the program whose the other end is: by now not root's. */
+    bool is_connected = listen(reconnect_listener, SOMAXCONN) == 0 &&
+                        fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0 &&
+                        connect(fd, (const void *)&RECONNECT_ADDRESS, RECONNECT_ADDRESS_BYTES) == 0;
+    int error = errno;
+    fcntl(fd, F_SETFL, flags);
+    errno = error;
+    if (!is_connected) return -1;
+    /* It had closed its half, which the other end hears only now. */
+    if (send(fd, "", 0, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 && errno == EPIPE) shutdown(fd, SHUT_WR);
+    return accept_from_self();
+}
+
+int reconnect_service(uint32_t tree_pid, uint32_t number, int fd) {
+    int proxy_fd = connect_guest_socket(fd), error = errno;
+    close(fd);
+    if (proxy_fd < 0) return error;
+    struct flow *flow = initiate_service_flow(proxy_fd, service_address(tree_pid, number));
+    if (flow == NULL) return EMFILE;
+    flow->tree_pid = tree_pid;
+    return 0;
+}
+
+static void watch_log(struct service *service, bool enabled) {
+    struct epoll_event event = {.events = enabled ? EPOLLIN : 0, .data.ptr = service};
+    epoll_ctl(loop_epoll_fd, EPOLL_CTL_MOD, service->fd, &event);
+}
+
+/* Who writes more than the home's log takes has to wait, as at home. */
+static void forward_log_messages(struct event_handler *self, uint32_t events) {
+    static unsigned char text[MAX_LOG_BYTES];
+    struct service *service = (struct service *)self;
+    (void)events;
+    for (; unacked_log_messages < MAX_LOG_MESSAGES; unacked_log_messages++) {
+        ssize_t size = recv(service->fd, text, sizeof text, 0);
+        if (size < 0) return;
+        link_send(&peer, MESSAGE_LOG, 0, text, (size_t)size, NULL, 0);
+    }
+    watch_log(service, false);
+}
+
+void acknowledge_log_messages(bool all) {
+    unacked_log_messages = all || unacked_log_messages == 0 ? 0 : unacked_log_messages - 1;
+    for (size_t i = 0; i < count; i++)
+        if (services[i]->handler.handle == forward_log_messages) watch_log(services[i], true);
+}
+
+static void make_directories(const char *name) {
+    char path[MAX_SERVICE_NAME_BYTES];
+    for (const char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        snprintf(path, sizeof path, "%.*s", (int)(slash - name), name);
+        mkdir(path, 0755);
+    }
+}
+
+static int listen_on_service(const char *name, int type) {
+    struct sockaddr_un socket_address = {.sun_family = AF_UNIX};
+    snprintf(socket_address.sun_path, sizeof socket_address.sun_path, "%s", name);
+    make_directories(name);
+    unlink(name);
+    int fd = socket(AF_UNIX, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    disable_fd_passing(fd);
+    if (fd >= 0 && bind(fd, (const void *)&socket_address, sizeof socket_address) == 0 &&
+        (type == SOCK_DGRAM || listen(fd, SOMAXCONN) == 0))
+        return fd;
+    if (fd >= 0) close(fd);
+    return -1;
+}
+
+static void open_service(const char *name) {
+    bool is_log = strcmp(name, LOG_SERVICE) == 0;
+    int fd = count == MAX_SERVICES ? -1 : listen_on_service(name, is_log ? SOCK_DGRAM : SOCK_STREAM);
+    struct service *service = fd < 0 ? NULL : calloc(1, sizeof *service);
+    if (service == NULL) return;
+    *service = (struct service){.handler.handle = is_log ? forward_log_messages : accept_service_connections,
+                                .fd = fd,
+                                .is_listed = true};
+    snprintf(service->name, sizeof service->name, "%s", name);
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = service};
+    epoll_ctl(loop_epoll_fd, EPOLL_CTL_ADD, fd, &event);
+    services[count++] = service;
+}
+
+static void close_service(size_t at) {
+    unlink(services[at]->name);
+    close(services[at]->fd);
+    free(services[at]);
+    services[at] = services[--count];
+}
+
+static bool mark_service_listed(const char *name) {
+    size_t at = 0;
+    while (at < count && strcmp(services[at]->name, name) != 0) at++;
+    if (at < count) services[at]->is_listed = true;
+    return at < count;
+}
+
+void handle_service_list(struct reader *reader) {
+    const char *at = (const char *)reader->pos, *end = at + bytes_left(reader);
+    if (!has_run_directory || (at < end && end[-1] != '\0')) return;
+    for (size_t i = 0; i < count; i++) services[i]->is_listed = false;
+    for (; at < end; at += strlen(at) + 1)
+        if (is_service_name(at) && !mark_service_listed(at)) open_service(at);
+    for (size_t i = count; i > 0; i--)
+        if (!services[i - 1]->is_listed) close_service(i - 1);
+    has_service_list = true;
+}
+
+void handle_service_opened(struct flow *flow, int error) {
+    flow->tree_pid = 0;
+    if (error == 0) start_flow(flow, flow->socket);
+    else abort_flow(flow);
+}

@@ -1,0 +1,357 @@
+/* Programs that leave this host with their connections, and those that come with one to a service. They are
+ * frozen. All packets between them and their far ends pass through this thread, so that nothing changes while
+ * it looks at both. */
+#include "netproxy/remote/socket-migration.h"
+
+#include "lib/migrated-socket.h"
+#include "lib/root-socket.h"
+#include "netproxy/event-loop.h"
+#include "netproxy/remote/peer-socket.h"
+#include "netproxy/remote/services.h"
+#include "netproxy/sockets.h"
+
+#include <errno.h>
+#include <linux/sockios.h>
+#include <linux/tcp.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+enum { CHUNK_BYTES = 1 << 16 };
+
+/* A program's own socket, beside the flow of that. */
+struct outgoing_socket {
+    struct departure departure;
+    int socket;
+    uint32_t flow;    /* 0: a port */
+    struct port port; /* on which it hears */
+    bool is_sent, is_confirmed;
+    bool is_canceled; /* after all: a connection that was not accepted yet is offered to the program again */
+    struct outgoing_socket *next;
+};
+
+/* Who waits until a unit has left, or its home has joined what it has brought. */
+struct caller {
+    struct event_handler handler;
+    int fd, error;
+    uint32_t tree_pid;
+    struct caller *next;
+};
+
+static struct outgoing_socket *outgoing_sockets;
+static struct caller *callers;
+static struct event_handler listener_handler;
+static int epoll_fd, listener;
+
+static struct outgoing_socket *add_outgoing(uint32_t tree_pid, int socket) {
+    struct outgoing_socket *outgoing = calloc(1, sizeof *outgoing);
+    if (outgoing == NULL) kill_self();
+    *outgoing = (struct outgoing_socket){
+        .departure = {.tree_pid = tree_pid}, .socket = socket, .next = outgoing_sockets};
+    return outgoing_sockets = outgoing;
+}
+
+static void remove_outgoing(struct outgoing_socket *outgoing) {
+    struct outgoing_socket **at = &outgoing_sockets;
+    while (*at != outgoing) at = &(*at)->next;
+    *at = outgoing->next;
+    close(outgoing->socket);
+    free(outgoing);
+}
+
+static struct flow *find_service(uint32_t number) {
+    struct flow *flow = newest_flow();
+    while (flow != NULL && service_inode(&flow->endpoints) != number) flow = flow->older;
+    return flow == NULL || !flow->is_answered ? NULL : flow;
+}
+
+/* Takes over the socket; `service`: the number of who it leads to, if that is one. Returns 0, or an errno. */
+static int add_outgoing_connection(uint32_t tree_pid, int socket, uint32_t service, bool is_unaccepted) {
+    struct endpoints endpoints;
+    struct flow *flow = service != 0                                ? find_service(service)
+                        : read_socket_endpoints(socket, &endpoints) ? find_flow_by_endpoints(&endpoints)
+                                                                    : NULL;
+    if (flow == NULL || flow->is_aborted) {
+        close(socket);
+        return ENOTCONN;
+    }
+    struct outgoing_socket *outgoing = add_outgoing(tree_pid, socket);
+    outgoing->flow = flow->id;
+    outgoing->departure.is_unaccepted = is_unaccepted;
+    flow->tree_pid = tree_pid;
+    flow->channel.write_paused = true;
+    return 0;
+}
+
+static int add_outgoing_port(uint32_t tree_pid, int socket) {
+    struct port port;
+    if (!read_socket_port(socket, &port)) {
+        close(socket);
+        return errno;
+    }
+    add_outgoing(tree_pid, socket)->port = port;
+    return 0;
+}
+
+/* ---- what a connection has besides its flow ---- */
+
+static uint64_t received_bytes(int socket) {
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_bytes_received : 0;
+}
+
+static void send_unread(struct flow *flow, struct ring *unread) {
+    unsigned char offset[8];
+    for (size_t at = 0; at < unread->length || at == 0;) {
+        size_t size = 0;
+        const unsigned char *bytes = unread->length == 0 ? NULL : ring_span(unread, at, &size);
+        if (size > CHUNK_BYTES) size = CHUNK_BYTES;
+        write_u64(offset, at);
+        link_send(&peer, MESSAGE_UNREAD, flow->id, offset, sizeof offset, bytes, size);
+        at += size;
+        if (unread->length == 0) break;
+    }
+}
+
+/* What the program has not read, and behind it what the far end has sent and the program's socket has no room
+ * for. */
+static struct ring gather_unread(const struct flow *flow, int socket) {
+    struct ring unread = {0};
+    int size = 0;
+    bool is_service = flow->endpoints.local.family == FAMILY_UNIX; /* what is written there has arrived */
+    uint64_t written = written_bytes(&flow->channel.receiver);
+    uint64_t received = is_service ? written : received_bytes(socket);
+    if (ioctl(socket, SIOCINQ, &size) == 0 && size > 0) {
+        size_t capacity;
+        ring_reserve(&unread, (size_t)size);
+        ssize_t count =
+            recv(socket, ring_free_span(&unread, &capacity), (size_t)size, MSG_PEEK | MSG_DONTWAIT);
+        if (count > 0) ring_commit(&unread, (size_t)count);
+    }
+    if (received < written) append_unacknowledged(flow->channel.io.fd, (size_t)(written - received), &unread);
+    return unread;
+}
+
+/* All that the program has written has come here, and nothing of it waits for room at home. */
+static bool is_drained(struct flow *flow, int socket) {
+    int unsent = 0;
+    if (flow->channel.io.fd < 0) return received_bytes(socket) >= written_bytes(&flow->channel.receiver);
+    flow->channel.read_drains = false; /* up to its end, if that has come */
+    channel_read(&flow->channel, MAX_QUEUED_BYTES);
+    return flow->channel.sender.ring.length < MAX_QUEUED_BYTES &&
+           (ioctl(socket, SIOCOUTQ, &unsent) != 0 || unsent == 0);
+}
+
+/* Returns whether it was all said. */
+static bool send_flow_departure(struct outgoing_socket *outgoing, struct flow *flow) {
+    if (!flow->channel.sender.linked || !is_drained(flow, outgoing->socket)) return false;
+    struct ring unread = gather_unread(flow, outgoing->socket);
+    flush_flow(flow);
+    send_unread(flow, &unread);
+    free(unread.data);
+    outgoing->departure.sent = sender_end(&flow->channel.sender);
+    link_send(&peer, MESSAGE_DEPARTURE, flow->id, &outgoing->departure, sizeof outgoing->departure, NULL, 0);
+    return true;
+}
+
+static bool send_departure(struct outgoing_socket *outgoing) {
+    struct flow *flow = find_flow(outgoing->flow);
+    if (!peer.is_established) return false;
+    if (outgoing->flow != 0 && flow != NULL) return send_flow_departure(outgoing, flow);
+    if (outgoing->flow != 0) return true; /* it has ended */
+    link_send(&peer, MESSAGE_PORT_DEPARTURE, 0, &outgoing->departure, sizeof outgoing->departure,
+              &outgoing->port, sizeof outgoing->port);
+    return true;
+}
+
+/* ---- what the home says ---- */
+
+void handle_departure_ack(struct flow *flow) {
+    for (struct outgoing_socket *at = outgoing_sockets; at != NULL; at = at->next) {
+        if (at->flow != flow->id) continue;
+        if (at->is_canceled) link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
+        if (at->departure.is_unaccepted != 0) abort_flow(flow); /* nobody has it but this end */
+        else set_flow_paused(flow, true); /* the home is not told how the program's old socket ends */
+        return remove_outgoing(at);
+    }
+}
+
+/* Whether somebody is just being connected with who hears there. */
+static bool has_pending_connect(const struct port *port) {
+    const struct flow *flow = newest_flow();
+    while (flow != NULL && (flow->socket < 0 || flow->endpoints.local.port != port->address.port))
+        flow = flow->older;
+    return flow != NULL;
+}
+
+/* Whoever has connected and was not accepted is so now, to be offered to the program where it goes on. */
+static void accept_backlog(const struct outgoing_socket *outgoing) {
+    struct pollfd ready = {.fd = outgoing->socket, .events = POLLIN};
+    while (outgoing->port.protocol == IPPROTO_TCP && poll(&ready, 1, 0) == 1) {
+        int fd = accept4(outgoing->socket, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        if (fd < 0) return;
+        add_outgoing_connection(outgoing->departure.tree_pid, fd, 0, true);
+    }
+}
+
+void handle_port_departure_ack(struct reader *reader) {
+    struct departure departure;
+    struct port port;
+    read_field(reader, &departure, sizeof departure);
+    read_field(reader, &port, sizeof port);
+    for (struct outgoing_socket *at = outgoing_sockets; reader->ok && at != NULL; at = at->next)
+        if (at->flow == 0 && is_same_port(&at->port, &port)) at->is_confirmed = true;
+}
+
+/* Returns whether there was one that nobody is on the way to any more. */
+static bool finish_outgoing_port(void) {
+    struct outgoing_socket *at = outgoing_sockets;
+    while (at != NULL && (!at->is_confirmed || has_pending_connect(&at->port))) at = at->next;
+    if (at == NULL) return false;
+    accept_backlog(at);
+    remove_outgoing(at);
+    return true;
+}
+
+void resume_flow(struct flow *flow) {
+    flow->tree_pid = 0;
+    set_flow_paused(flow, false);
+}
+
+void resend_departures(void) {
+    for (struct outgoing_socket *at = outgoing_sockets; at != NULL; at = at->next) at->is_sent = false;
+}
+
+/* ---- who asks ---- */
+
+static bool has_outgoing_sockets(uint32_t tree_pid) {
+    const struct outgoing_socket *at = outgoing_sockets;
+    while (at != NULL && at->departure.tree_pid != tree_pid) at = at->next;
+    return at != NULL;
+}
+
+/* The home has not answered yet for all that this unit has brought. */
+static bool has_incoming_services(uint32_t tree_pid) {
+    const struct flow *flow = newest_flow();
+    while (flow != NULL && (flow->tree_pid != tree_pid || flow->is_answered || flow->is_aborted))
+        flow = flow->older;
+    return flow != NULL;
+}
+
+void record_reconnect_error(uint32_t tree_pid, int error) {
+    for (struct caller *at = callers; at != NULL; at = at->next)
+        if (at->tree_pid == tree_pid) at->error = error;
+}
+
+static void reply_to_caller(struct caller *caller, int error) {
+    struct caller **at = &callers;
+    while (*at != caller) at = &(*at)->next;
+    *at = caller->next;
+    send_socket_result(caller->fd, error);
+    epoll_ctl(epoll_fd, EPOLL_CTL_DEL, caller->fd, NULL);
+    close(caller->fd);
+    free(caller);
+}
+
+/* What the home has heard of it is taken back. */
+static void cancel_outgoing(struct outgoing_socket *outgoing) {
+    struct flow *flow = find_flow(outgoing->flow);
+    struct departure no_departure = {0};
+    if (outgoing->departure.is_unaccepted != 0 && flow != NULL) {
+        outgoing->is_canceled = true;
+        return;
+    }
+    if (flow != NULL) {
+        resume_flow(flow);
+        link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
+    } else if (outgoing->flow == 0) {
+        link_send(&peer, MESSAGE_PORT_DEPARTURE, 0, &no_departure, sizeof no_departure, &outgoing->port,
+                  sizeof outgoing->port);
+    }
+    remove_outgoing(outgoing);
+}
+
+/* Whoever has told of it has given up. */
+static void cancel_tree_departure(uint32_t tree_pid) {
+    for (struct outgoing_socket *at = outgoing_sockets, *next; at != NULL; at = next) {
+        next = at->next;
+        if (at->departure.tree_pid == tree_pid) cancel_outgoing(at);
+    }
+}
+
+static void handle_caller_event(struct event_handler *self, uint32_t events) {
+    struct caller *caller = (struct caller *)self;
+    if ((events & EPOLLHUP) == 0) return;
+    cancel_tree_departure(caller->tree_pid);
+    reply_to_caller(caller, ECANCELED);
+}
+
+bool advance_departures(void) {
+    for (struct outgoing_socket *at = outgoing_sockets; at != NULL; at = at->next)
+        if (!at->is_sent) at->is_sent = send_departure(at);
+    while (finish_outgoing_port()) continue;
+    for (struct caller *at = callers, *next; at != NULL; at = next) {
+        next = at->next;
+        if (!has_outgoing_sockets(at->tree_pid) && !has_incoming_services(at->tree_pid))
+            reply_to_caller(at, at->error);
+    }
+    return callers != NULL;
+}
+
+/* Takes over the connection. */
+static void add_caller(int from, uint32_t tree_pid) {
+    struct caller *caller = calloc(1, sizeof *caller);
+    if (caller == NULL) kill_self();
+    *caller = (struct caller){
+        .handler.handle = handle_caller_event, .fd = from, .tree_pid = tree_pid, .next = callers};
+    callers = caller;
+    struct epoll_event event = {.events = EPOLLHUP, .data.ptr = caller};
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, from, &event);
+    schedule_tick_now();
+}
+
+static bool has_peer(int fd) {
+    struct sockaddr_storage other;
+    socklen_t size = sizeof other;
+    return getpeername(fd, (void *)&other, &size) == 0;
+}
+
+/* Takes over the socket. Returns 0, or an errno. */
+static int handle_migrating_socket(const struct migrated_socket *header, int fd) {
+    if (header->peer != 0 && !has_peer(fd)) return reconnect_service(header->root_pid, header->peer, fd);
+    return is_listening_socket(fd) ? add_outgoing_port(header->root_pid, fd)
+                                   : add_outgoing_connection(header->root_pid, fd, header->peer, false);
+}
+
+static void handle_listener_event(struct event_handler *self, uint32_t events) {
+    struct migrated_socket header;
+    unsigned char *bytes;
+    uint32_t tree_pid = 0;
+    int fd, from = accept_root(listener);
+    (void)self;
+    (void)events;
+    while (from >= 0 && receive_migrated_socket(from, &header, &fd, &bytes) == 0) {
+        free(bytes);
+        tree_pid = header.root_pid;
+        if (fd < 0) return add_caller(from, tree_pid);
+        if (send_socket_result(from, handle_migrating_socket(&header, fd)) != 0) break;
+    }
+    if (from < 0) return;
+    close(from);
+    cancel_tree_departure(tree_pid);
+}
+
+bool open_departure_listener(const char *address) {
+    listener = listen_abstract(address);
+    return listener >= 0;
+}
+
+void watch_departure_listener(int loop_epoll_fd) {
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener_handler};
+    epoll_fd = loop_epoll_fd;
+    listener_handler.handle = handle_listener_event;
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, listener, &event);
+}

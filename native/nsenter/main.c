@@ -1,0 +1,44 @@
+/* krg-nsenter: runs a command in the PID and mount namespace of a process, and ends as it does. nsenter(1)
+ * does the same, ten times as slow: it loads libraries and locales first, and each birth and move waits for
+ * that. krg-nsenter PID COMMAND [ARGS...] */
+#include "lib/errors.h"
+#include "lib/exec-command.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static int open_namespace(long pid, const char *name) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/ns/%s", pid, name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", path);
+    return fd;
+}
+
+int main(int argc, char **argv) {
+    long pid;
+    int status;
+    program_name = "krg-nsenter";
+    if (argc < 3 || !parse_number(argv[1], 1, 4194304, &pid))
+        die(EXIT_USAGE, "wanted: a process number and a command");
+    int pid_namespace = open_namespace(pid, "pid"),
+        mount_namespace = open_namespace(pid, "mnt"); /* before /proc is another */
+    if (setns(pid_namespace, CLONE_NEWPID) != 0 || setns(mount_namespace, CLONE_NEWNS) != 0)
+        die(EXIT_REFUSED, "cannot join process %ld: %m", pid);
+    pid_t child = fork(); /* only children are in the PID namespace */
+    if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
+    if (child == 0) exec_or_die(argv + 2);
+    while (waitpid(child, &status, 0) < 0)
+        if (errno != EINTR) return EXIT_REFUSED;
+    if (WIFSIGNALED(status)) {
+        signal(WTERMSIG(status), SIG_DFL);
+        raise(WTERMSIG(status));
+    }
+    return WEXITSTATUS(status);
+}

@@ -1,0 +1,163 @@
+/* krgps, krgtop, krgpstree, krgpgrep: the distribution's ps, top, pstree and pgrep with the cluster's
+ * /proc in place of the node's. In C, because starting Node.js takes as long as two whole ps of 300
+ * processes (bench/measures/proc.ts). */
+#include "cluster-proc/agent.h"
+#include "cluster-proc/tree.h"
+#include "lib/agent-command.h"
+#include "lib/errors.h"
+#include "lib/exec-command.h"
+#include "lib/text-files.h"
+#include "proc-view/view.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static const int SEE_LOCAL_PROC_STAT = 9; /* proto/capabilities.ts */
+
+/* A command of krg's and the program it stands for. */
+struct tool {
+    const char *name, *program;
+};
+static const struct tool TOOLS[] = {
+    {"krgps", "ps"}, {"krgtop", "top"}, {"krgpstree", "pstree"}, {"krgpgrep", "pgrep"}, {NULL, NULL}};
+
+static const struct tool *find_tool(const char *name) {
+    for (const struct tool *tool = TOOLS; tool->name != NULL; tool++)
+        if (strcmp(tool->name, name) == 0) return tool;
+    die(EXIT_USAGE, "this program is called as krgps, krgtop, krgpstree or krgpgrep, not as %s", name);
+}
+
+/* Whether this process has the capability, as the name of its cgroup says (proto/capability-cgroup.ts). */
+static bool sees_local_metrics(void) {
+    char text[4096];
+    unsigned effective, permitted, inherited, owner = 0;
+    if (read_text("/proc/self/cgroup", text, sizeof text) <= 0) return false;
+    const char *found = strrchr(text, '/'); /* this hierarchy is the last */
+    if (found == NULL || sscanf(found, "/e%o.p%o.d%o", &effective, &permitted, &inherited) != 3) return false;
+    const char *at = strchr(found, '@');
+    if (at != NULL) sscanf(at, "@%u", &owner);
+    return ((owner == (unsigned)getpid() ? effective : inherited) >> SEE_LOCAL_PROC_STAT & 1) != 0;
+}
+
+static void fetch_view(struct view *view, const char *request) {
+    size_t size;
+    int agent = view_connect();
+    if (agent < 0 && (errno == ENOENT || errno == ECONNREFUSED))
+        die(EXIT_REFUSED, "no krg agent runs on this node");
+    if (agent < 0) die(EXIT_REFUSED, "cannot reach this node's agent: %m");
+    char *response = view_request(agent, request, &size);
+    if (response == NULL) die(EXIT_REFUSED, "this node's agent did not answer: %m");
+    close(agent);
+    if (!view_parse(view, response, size))
+        die(EXIT_REFUSED, "this node's agent is of another version; restart it");
+}
+
+/* An agent without root has no view, but a list of tasks. Where it is cli/standalone/connection.ts looks as
+ * well. */
+static bool uses_rootless_agent(void) {
+    char path[4096];
+    const char *socket_override = getenv("KRG_SOCKET"), *runtime = getenv("XDG_RUNTIME_DIR"),
+               *home = getenv("HOME");
+    if (access("/run/krg/view.sock", F_OK) == 0) return false;
+    if (socket_override != NULL && *socket_override != '\0') return true;
+    if (runtime != NULL && *runtime != '\0') snprintf(path, sizeof path, "%s/krg/krgd.sock", runtime);
+    else snprintf(path, sizeof path, "%s/.krg/run/krgd.sock", home == NULL ? "" : home);
+    return access(path, F_OK) == 0;
+}
+
+static void warn_unresponsive(const struct view *view) {
+    for (size_t i = 0; i < view->node_count; i++)
+        if (view->nodes[i].unresponsive)
+            warn("node %s did not answer; what it said last is marked", view->nodes[i].name);
+}
+
+/* What the agent is asked for. */
+static void format_request(char *request, size_t size, const struct needs *needs) {
+    size_t length = (size_t)snprintf(request, size, "view kinds=%s%s%s", needs->threads ? "threads," : "",
+                                     needs->machine ? "machine," : "", needs->wchan ? "wchan," : "");
+    if (needs->everything && geteuid() == 0)
+        length += (size_t)snprintf(request + length, size - length, "restricted,");
+    for (unsigned i = 0; needs->everything && i < PART_COUNT - PART_FILES && length < size; i++)
+        length += (size_t)snprintf(request + length, size - length, "%s,", view_files[i].name);
+}
+
+_Noreturn static void run_with_snapshot(char **command, struct needs needs) {
+    static struct view view;
+    char request[400];
+    const struct view_self self = {(uint32_t)getpid(), command[0], command};
+    bool local = sees_local_metrics();
+    format_request(request, sizeof request, &needs);
+    fetch_view(&view, request);
+    int directory = enter_empty_view();
+    if (write_tree(directory, &view, &self,
+                   (struct tree_options){.local = local, .memory = needs.memory, .threads = needs.threads}) !=
+        0)
+        die(EXIT_REFUSED, "cannot write the view down: %m");
+    warn_unresponsive(&view);
+    exec_or_die(command);
+}
+
+/* What the tool does to a process shall be done to the cluster's (steer.c). */
+static void preload_steering(void) {
+    char script[4200], library[8400];
+    const char *previous_preload = getenv("LD_PRELOAD");
+    package_file_path(script, sizeof script, "dist/cli/standalone/processes/steer-main.js");
+    package_file_path(library, sizeof library, "native/build/krg-steer.so");
+    if (previous_preload != NULL) {
+        size_t length = strlen(library);
+        snprintf(library + length, sizeof library - length, ":%s", previous_preload);
+        setenv("KRG_STEER_PRELOAD", previous_preload, 1);
+    }
+    setenv("KRG_STEER", script, 1);
+    setenv("LD_PRELOAD", library, 1);
+}
+
+_Noreturn static void run_with_live_view(char **command) {
+    static struct view view;
+    bool local = sees_local_metrics();
+    fetch_view(&view, "view kinds=");
+    warn_unresponsive(&view);
+    view_free(&view);
+    preload_steering(); /* while /proc/self is this process's own */
+    enter_live_view(local);
+    if (!local && strcmp(command[0], "htop") == 0) mount_cpu_directories();
+    exec_or_die(command);
+}
+
+/* krgtop --htop OPTION...: htop instead. */
+static char **choose_top(char **command) {
+    if (command[1] == NULL || strcmp(command[1], "--htop") != 0) return command;
+    command[1] = "htop";
+    return command + 1;
+}
+
+/* The parents of nodes' first processes are in no /proc: without this pstree would look for the one init
+ * of one machine. */
+static char **add_root_argument(char **command) {
+    static char *extended[1024];
+    size_t count = 0;
+    for (; command[count] != NULL && count < 1000; count++) extended[count] = command[count];
+    if (names_process(command + 1)) return command;
+    extended[count] = "0";
+    return extended;
+}
+
+int main(int argc, char **argv) {
+    if (argc < 1) die(EXIT_USAGE, "this program has to be called by its name");
+    const struct tool *tool = find_tool(basename(argv[0]));
+    program_name = tool->name;
+    char **command = argv;
+    command[0] = (char *)tool->program;
+    if (strcmp(tool->name, "krgps") == 0 && (uses_builtin_format(argv + 1) || uses_rootless_agent()))
+        run_command_in_agent("krgps", argv + 1);
+    if (strcmp(tool->name, "krgps") == 0) run_with_snapshot(command, ps_needs(argv + 1));
+    if (strcmp(tool->name, "krgpgrep") == 0) run_with_snapshot(command, pgrep_needs(argv + 1));
+    if (strcmp(tool->name, "krgpstree") == 0)
+        run_with_snapshot(add_root_argument(command), (struct needs){.threads = true});
+    /* top compares two looks, also where it prints but one. */
+    run_with_live_view(choose_top(command));
+}

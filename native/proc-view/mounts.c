@@ -1,0 +1,125 @@
+/* /proc of this process alone becomes the cluster's; the node's own stays at /proc/.krg/real.
+ * Who is not root does it in a user namespace of his own, where the agent gives all users their numbers
+ * (agent/api/procfs/user-namespace.ts). */
+#include "proc-view/view.h"
+
+#include "cluster-proc/agent.h"
+#include "cluster-proc/fuse-mount.h"
+#include "lib/errors.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <linux/mount.h>
+#include <sched.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+const char LIVE_VIEW[] = "/run/krg/proc";
+static const char REAL_PROC[] = "/proc/.krg/real";
+static const char PROCESSORS[] = "/sys/devices/system/cpu";
+static const char *const LOCAL_FILES[] = {"stat", "meminfo", "loadavg", "cpuinfo", "vmstat"};
+
+static int clone_mount(const char *path, unsigned flags) {
+    int fd = (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | O_CLOEXEC | flags);
+    if (fd < 0) die(EXIT_REFUSED, "cannot take %s along: %m", path);
+    return fd;
+}
+
+static void attach_mount(int tree, const char *path) {
+    if (syscall(SYS_move_mount, tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+        die(EXIT_REFUSED, "cannot mount at %s: %m", path);
+    close(tree);
+}
+
+static bool is_root(void) {
+    return geteuid() == 0;
+}
+
+/* All numbers of users mean somebody here from then on; only this process's own is who it was. */
+static void request_id_mapping(void) {
+    size_t size;
+    uint32_t error;
+    int agent = view_connect();
+    char *response = agent < 0 ? NULL : view_request(agent, "map", &size);
+    if (response == NULL || size < sizeof error) die(EXIT_REFUSED, "this node's agent did not answer: %m");
+    memcpy(&error, response, sizeof error);
+    close(agent);
+    if (error != 0)
+        die(EXIT_REFUSED, "this node's agent cannot map the users of a namespace: %s", strerror((int)error));
+}
+
+static void unshare_mounts(void) {
+    bool root = is_root();
+    if (!root && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
+        die(EXIT_REFUSED,
+            "only root can see the cluster's /proc on this node, which gives users no namespaces (user.max_user_namespaces, kernel.unprivileged_userns_clone, AppArmor): %m");
+    if (!root) request_id_mapping();
+    if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot take a mount namespace: %m");
+    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
+        die(EXIT_REFUSED, "cannot shield the mounts outside: %m");
+}
+
+/* What is mounted below it a user must not take away. */
+static int clone_real_proc(void) {
+    return clone_mount("/proc", is_root() ? 0 : AT_RECURSIVE);
+}
+
+int enter_empty_view(void) {
+    unshare_mounts();
+    int real = clone_real_proc();
+    if (mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
+        die(EXIT_REFUSED, "cannot mount over /proc: %m");
+    if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL_PROC, 0555) != 0)
+        die(EXIT_REFUSED, "cannot make %s: %m", REAL_PROC);
+    attach_mount(real, REAL_PROC);
+    int directory = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) die(EXIT_REFUSED, "cannot open the view: %m");
+    return directory;
+}
+
+void enter_live_view(int local) {
+    struct statfs file_system;
+    if (is_root() && (statfs(LIVE_VIEW, &file_system) != 0 || file_system.f_type != FUSE_SUPER_MAGIC))
+        die(EXIT_REFUSED, "the cluster's /proc is not mounted at %s; krgadm log may say why", LIVE_VIEW);
+    unshare_mounts();
+    int real = clone_real_proc();
+    if (is_root()) attach_mount(clone_mount(LIVE_VIEW, 0), "/proc");
+    else mount_private_view("/proc");
+    attach_mount(real, REAL_PROC);
+    for (size_t i = 0; local && i < sizeof LOCAL_FILES / sizeof *LOCAL_FILES; i++) {
+        char from[64], to[64];
+        snprintf(from, sizeof from, "/proc/.krg/local/%s", LOCAL_FILES[i]);
+        snprintf(to, sizeof to, "/proc/%s", LOCAL_FILES[i]);
+        attach_mount(clone_mount(from, 0), to);
+    }
+}
+
+static unsigned count_processors(void) {
+    char line[4096];
+    unsigned count = 0;
+    FILE *stat = fopen("/proc/stat", "re");
+    if (stat == NULL) return 0;
+    while (fgets(line, sizeof line, stat) != NULL) count += strncmp(line, "cpu", 3) == 0 && line[3] != ' ';
+    fclose(stat);
+    return count;
+}
+
+void mount_cpu_directories(void) {
+    unsigned count = count_processors();
+    if (count == 0 ||
+        mount("krg", PROCESSORS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
+        return;
+    for (unsigned i = 0; i < count; i++) {
+        char path[64];
+        snprintf(path, sizeof path, "%s/cpu%u", PROCESSORS, i);
+        if (mkdir(path, 0555) != 0) return;
+    }
+}

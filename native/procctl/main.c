@@ -1,0 +1,169 @@
+/* krg-procctl: what kill(1), renice(1) and wait(1) do, for the agent and in the name of a user: the kernel
+ * judges what that user may. Processes are named by their numbers here. */
+#include "lib/errors.h"
+#include "lib/linux-calls.h"
+#include "lib/proc.h"
+#include "lib/seccomp-filter.h"
+#include "lib/text-files.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/resource.h>
+#include <sys/types.h>
+#include <unistd.h>
+
+/* Waiting for the end of a process that is nobody's child here. Ends when nobody listens any more. */
+
+/* linux/pidfd.h, Linux 6.15. */
+struct exit_info {
+    uint64_t mask, cgroup;
+    uint32_t ids[11];
+    int32_t exit_code;
+};
+enum { PIDFD_WANT_EXIT = 1 << 3 };
+#define GET_EXIT_INFO ((int)_IOWR(0xFF, 11, struct exit_info))
+
+/* Known once its parent has taken note of the end. */
+static bool exit_status_from_pidfd(int pidfd, int *status) {
+    struct exit_info info = {.mask = PIDFD_WANT_EXIT};
+    if (ioctl(pidfd, GET_EXIT_INFO, &info) != 0 || (info.mask & PIDFD_WANT_EXIT) == 0) return false;
+    *status = info.exit_code;
+    return true;
+}
+
+/* Until then it is a zombie: the last field of its stat says it. */
+static bool exit_status_from_zombie(pid_t pid, int *status) {
+    char text[1024];
+    const char *fields = read_stat(pid, text, sizeof text);
+    if (fields == NULL || (*fields != 'Z' && *fields != 'X')) return false;
+    *status = atoi(strrchr(fields, ' ') + 1);
+    return true;
+}
+
+/* Whether this user may signal it; root again afterwards, for the status is told to nobody else. -1: it
+ * has ended. */
+static int may_signal(uid_t user, int pidfd) {
+    if (user == 0) return 1;
+    if (setresuid(user, user, 0) != 0) return 0;
+    bool allowed = syscall(SYS_pidfd_send_signal, pidfd, 0, NULL, 0) == 0;
+    int saved_errno = errno;
+    if (setresuid(0, 0, 0) != 0) return 0;
+    return allowed ? 1 : saved_errno == ESRCH ? -1 : 0;
+}
+
+/* Prints "waiting" as soon as the process cannot be mistaken for a later one of its number any more, then
+ * "ended STATUS" with what wait(2) would have said, or "ended" where that is not known; "forbidden" at
+ * once if this user may not signal the process. Returns the exit status: 1 if there is no such process, or
+ * it is forbidden. */
+static int wait_for_exit(uid_t user, pid_t pid) {
+    struct pollfd pollfds[] = {{.fd = pidfd_open(pid), .events = POLLIN}, {.fd = STDOUT_FILENO}};
+    int status = 0;
+    if (pollfds[0].fd < 0) return 1;
+    int allowed = may_signal(user, pollfds[0].fd);
+    if (allowed <= 0) return allowed < 0 ? 1 : (puts("forbidden"), 1);
+    printf("waiting\n");
+    fflush(stdout);
+    do poll(pollfds, 2, -1);
+    while ((pollfds[0].revents & POLLIN) == 0 && pollfds[1].revents == 0);
+    if (pollfds[1].revents != 0) return 0;
+    if (exit_status_from_zombie(pid, &status) || exit_status_from_pidfd(pollfds[0].fd, &status))
+        printf("ended %d\n", status);
+    else printf("ended\n");
+    return 0;
+}
+
+static const char USAGE[] =
+    "krg-procctl kill UID GID SENDER SIGNAL PID|-PGID... | renice UID GID process|group|user PRIORITY NUMBER... | wait UID GID PID | filtered PID";
+
+static long parse_argument(const char *text, long low, long high) {
+    long value;
+    if (!parse_number(text, low, high, &value))
+        die(EXIT_USAGE, "%s: wanted a number of %ld..%ld: %s", text, low, high, USAGE);
+    return value;
+}
+
+/* For good: what comes after is done with this user's rights. The real user too: kill(2) looks at both. */
+static void become_user(const char *user, const char *group) {
+    uid_t uid = (uid_t)parse_argument(user, 0, UINT_MAX - 1);
+    gid_t gid = (gid_t)parse_argument(group, 0, UINT_MAX - 1);
+    if (uid == 0) return;
+    if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
+        die(EXIT_REFUSED, "cannot act as user %s: %m", user);
+}
+
+/* To one process, which is told who sent it: the kernel lets that be said as sigqueue(3) says it, and of a
+ * group not at all. */
+static int signal_process(pid_t pid, int signal_number, pid_t sender) {
+    siginfo_t info;
+    memset(&info, 0, sizeof info);
+    info.si_signo = signal_number;
+    info.si_code = SI_QUEUE;
+    info.si_pid = sender;
+    info.si_uid = getuid();
+    if (sender <= 0 || sender == getpid() || signal_number == 0) return kill(pid, signal_number);
+    return syscall(SYS_rt_sigqueueinfo, pid, signal_number, &info) == 0 ? 0 : -1;
+}
+
+/* The group of the first process cannot be signalled: kill(2) takes -1 for everybody. */
+static int signal_group(pid_t group, int signal_number) {
+    if (group > 1) return kill(-group, signal_number);
+    errno = EPERM;
+    return -1;
+}
+
+static void signal_targets(char **targets, int signal_number, pid_t sender) {
+    for (; *targets != NULL; targets++) {
+        bool is_group = **targets == '-';
+        pid_t pid = (pid_t)parse_argument(*targets + (is_group ? 1 : 0), 1, INT_MAX);
+        int result = is_group ? signal_group(pid, signal_number) : signal_process(pid, signal_number, sender);
+        printf("%d 0\n", result == 0 ? 0 : errno);
+    }
+}
+
+static void run_kill(char **args) {
+    pid_t sender = (pid_t)parse_argument(args[2], 0, INT_MAX);
+    int signal_number = (int)parse_argument(args[3], 0, 64);
+    become_user(args[0], args[1]);
+    signal_targets(args + 4, signal_number, sender);
+}
+
+static void run_renice(char **args) {
+    int which = strcmp(args[2], "process") == 0 ? PRIO_PROCESS
+                : strcmp(args[2], "group") == 0 ? PRIO_PGRP
+                                                : PRIO_USER;
+    bool is_negative = *args[3] == '-';
+    int priority = (int)parse_argument(args[3] + (is_negative ? 1 : 0), 0, 1000) * (is_negative ? -1 : 1);
+    become_user(args[0], args[1]);
+    for (char **target = args + 4; *target != NULL; target++) {
+        id_t id = (id_t)parse_argument(*target, 0, INT_MAX);
+        errno = 0;
+        int old_priority = getpriority(which, id);
+        int error = errno;
+        if (error == 0 && setpriority(which, id, priority) != 0) error = errno;
+        printf("%d %d\n", error, old_priority);
+    }
+}
+
+int main(int argc, char **argv) {
+    program_name = "krg-procctl";
+    /* What a user says of his krgrun, and what he is asked to believe of it, only the kernel knows. */
+    if (argc == 3 && strcmp(argv[1], "filtered") == 0)
+        return process_has_seccomp_filter((pid_t)parse_argument(argv[2], 1, INT_MAX)) ? 0 : 1;
+    if (argc == 5 && strcmp(argv[1], "wait") == 0)
+        return wait_for_exit((uid_t)parse_argument(argv[2], 0, UINT_MAX - 1),
+                             (pid_t)parse_argument(argv[4], 1, INT_MAX));
+    if (argc < 7) die(EXIT_USAGE, "%s", USAGE);
+    if (strcmp(argv[1], "kill") == 0) run_kill(argv + 2);
+    else if (strcmp(argv[1], "renice") == 0) run_renice(argv + 2);
+    else die(EXIT_USAGE, "%s", USAGE);
+    return 0;
+}

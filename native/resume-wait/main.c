@@ -1,0 +1,68 @@
+/*
+ * krg-resume-wait: has threads of a frozen process go on with the call they wait in: CRIU, which was in the
+ * process, has left them with EINTR. It leaves other calls alone and thaws nothing.
+ *   krg-resume-wait PID < LINES     each line "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", decimal
+ */
+#include "lib/errors.h"
+#include "lib/text-files.h"
+#include "lib/traced-process.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* The kernel's own, in what a thread that was interrupted is about to return: again, unless a handler is
+ * run. */
+static const long long ERESTARTNOHAND_ = 514;
+static const unsigned TIMEOUT_S = 2;
+
+struct wait_request {
+    int tid;
+    unsigned long long interrupted_syscall, restart_syscall, args[4];
+};
+
+static void on_alarm(int number) {
+    (void)number; /* waitpid(2) is to return */
+}
+
+static void apply_request(const struct wait_request *request, struct tracee *tracee) {
+    for (int i = 0; i < tracee->count; i++) {
+        struct user_regs_struct *registers = &tracee->threads[i].registers;
+        if (tracee->threads[i].tid != request->tid || registers->orig_rax != request->interrupted_syscall ||
+            (long long)registers->rax != -EINTR)
+            continue;
+        registers->rax = (unsigned long long)-ERESTARTNOHAND_;
+        registers->orig_rax = request->restart_syscall;
+        registers->rdi = request->args[0];
+        registers->rsi = request->args[1];
+        registers->rdx = request->args[2];
+        registers->r10 = request->args[3];
+    }
+}
+
+static void read_requests(struct tracee *tracee) {
+    struct wait_request request;
+    while (scanf("%d %llu %llu %llu %llu %llu %llu", &request.tid, &request.interrupted_syscall,
+                 &request.restart_syscall, &request.args[0], &request.args[1], &request.args[2],
+                 &request.args[3]) == 7)
+        apply_request(&request, tracee);
+}
+
+int main(int argc, char **argv) {
+    struct sigaction alarm_action = {.sa_handler = on_alarm};
+    struct tracee tracee;
+    long pid;
+    program_name = "krg-resume-wait";
+    if (argc != 2 || !parse_number(argv[1], 2, 4194304, &pid))
+        die(EXIT_USAGE, "wanted: krg-resume-wait PID < LINES");
+    sigaction(SIGALRM, &alarm_action, NULL);
+    alarm(TIMEOUT_S);
+    bool ok = seize_all(&tracee, (pid_t)pid);
+    if (ok) read_requests(&tracee);
+    ok = restore_threads(&tracee) && ok;
+    detach_all(&tracee);
+    if (!ok) die(EXIT_REFUSED, "%s", failure());
+    return 0;
+}

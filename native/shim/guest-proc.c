@@ -1,0 +1,161 @@
+/* What /proc says about the body, and copies of its descriptors. */
+#include "shim/guest-proc.h"
+
+#include "lib/linux-calls.h"
+#include "lib/proc.h"
+#include "lib/text-files.h"
+
+#include <dirent.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+static const int MAX_ANCESTOR_DEPTH = 4096;
+
+bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group) {
+    char text[4096];
+    if (read_proc((pid_t)pid, "status", text, sizeof text) <= 0) return false;
+    const char *users = strstr(text, "\nUid:"), *groups = strstr(text, "\nGid:");
+    return users != NULL && groups != NULL && sscanf(users, "\nUid: %*u %u", user) == 1 &&
+           sscanf(groups, "\nGid: %*u %u", group) == 1;
+}
+
+bool may_user_signal(uid_t user, pid_t pid) {
+    char text[4096];
+    uid_t real, saved;
+    if (user == 0) return true;
+    if (read_proc(pid, "status", text, sizeof text) <= 0) return false;
+    const char *users = strstr(text, "\nUid:");
+    return users != NULL && sscanf(users, "\nUid: %u %*u %u", &real, &saved) == 2 &&
+           (user == real || user == saved);
+}
+
+bool is_descendant(uint32_t pid, uint32_t ancestor) {
+    char text[4096];
+    for (int i = 0; i < MAX_ANCESTOR_DEPTH && pid > 1; i++) {
+        if (pid == ancestor) return true;
+        if (read_proc((pid_t)pid, "status", text, sizeof text) <= 0) return false;
+        const char *parent = strstr(text, "\nPPid:");
+        if (parent == NULL || sscanf(parent, "\nPPid: %u", &pid) != 1) return false;
+    }
+    return false;
+}
+
+/* The number of a descriptor of `pid` that is the socket; -1 if none is. */
+static int find_socket(uint32_t pid, ino_t inode) {
+    char path[64], name[336];
+    int found = -1;
+    snprintf(path, sizeof path, "/proc/%u/fd", pid);
+    DIR *directory = opendir(path);
+    if (directory == NULL) return -1;
+    for (struct dirent *entry; found < 0 && (entry = readdir(directory)) != NULL;) {
+        struct stat status;
+        snprintf(name, sizeof name, "%s/%s", path, entry->d_name);
+        if (entry->d_name[0] == '.' || stat(name, &status) != 0) continue;
+        if (S_ISSOCK(status.st_mode) && status.st_ino == inode) found = atoi(entry->d_name);
+    }
+    closedir(directory);
+    return found;
+}
+
+int copy_descriptor(uint32_t pid, int number) {
+    if (number < 0) return -1;
+    int pidfd = pidfd_open((pid_t)pid);
+    if (pidfd < 0) return -1;
+    int fd = pidfd_getfd(pidfd, number);
+    close(pidfd);
+    return fd;
+}
+
+int copy_guest_socket(const struct plan *plan, ino_t inode) {
+    int fd = copy_descriptor(plan->root, find_socket(plan->root, inode));
+    for (int i = 0; fd < 0 && i < plan->pid_count; i++)
+        fd = copy_descriptor(plan->pids[i], find_socket(plan->pids[i], inode));
+    return fd;
+}
+
+/* The processes of the body as they are now, those born here too. */
+
+typedef bool thread_visitor(void *context, const struct thread *thread);
+
+static bool visit_process(pid_t process, thread_visitor *visit, void *context) {
+    char path[64];
+    bool found = false;
+    snprintf(path, sizeof path, "/proc/%d/task", process);
+    DIR *directory = opendir(path);
+    if (directory == NULL) return false;
+    for (struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
+        struct thread thread = {.process = process, .id = atoi(entry->d_name)};
+        if (thread.id > 0) found = visit(context, &thread);
+    }
+    closedir(directory);
+    return found;
+}
+
+static bool visit_cgroup(const char *path, thread_visitor *visit, void *context) {
+    FILE *list = fopen(path, "re");
+    bool found = false;
+    if (list == NULL) return false;
+    for (int process; !found && fscanf(list, "%d", &process) == 1;)
+        if (process > 0) found = visit_process(process, visit, context);
+    fclose(list);
+    return found;
+}
+
+/* The body's cgroups, one for each set of capabilities, are those beside the one CRIU was put into. */
+struct cgroups {
+    char guest_path[PATH_MAX];
+    DIR *directory; /* NULL: there are none */
+};
+
+static struct cgroups open_cgroups(const struct plan *plan) {
+    struct cgroups cgroups = {.directory = NULL};
+    const char *end = plan->cgroup == NULL ? NULL : strrchr(plan->cgroup, '/');
+    if (end == NULL) return cgroups;
+    snprintf(cgroups.guest_path, sizeof cgroups.guest_path, "%.*s", (int)(end - plan->cgroup), plan->cgroup);
+    cgroups.directory = opendir(cgroups.guest_path);
+    return cgroups;
+}
+
+/* The path of that file of the next of them. False: that was the last one, and they are closed. */
+static bool next_cgroup(struct cgroups *cgroups, const char *file, char *path, size_t size) {
+    struct dirent *entry;
+    do entry = cgroups->directory == NULL ? NULL : readdir(cgroups->directory);
+    while (entry != NULL && (entry->d_type != DT_DIR || entry->d_name[0] == '.'));
+    if (entry != NULL) snprintf(path, size, "%s/%s/%s", cgroups->guest_path, entry->d_name, file);
+    else if (cgroups->directory != NULL) closedir(cgroups->directory);
+    return entry != NULL;
+}
+
+bool visit_threads(const struct plan *plan, thread_visitor *visit, void *context) {
+    char path[PATH_MAX + 300];
+    if (plan->cgroup == NULL) return visit_process((pid_t)plan->root, visit, context);
+    bool found = false;
+    for (struct cgroups cgroups = open_cgroups(plan);
+         next_cgroup(&cgroups, "cgroup.procs", path, sizeof path);)
+        found = found || visit_cgroup(path, visit, context);
+    return found;
+}
+
+void write_to_cgroups(const struct plan *plan, const char *file, const char *text) {
+    char path[PATH_MAX + 300];
+    for (struct cgroups cgroups = open_cgroups(plan); next_cgroup(&cgroups, file, path, sizeof path);)
+        write_text(path, text);
+}
+
+static char process_state(pid_t process) {
+    char text[512];
+    const char *state = read_stat(process, text, sizeof text);
+    return state == NULL ? '\0' : *state;
+}
+
+bool is_zombie(pid_t process) {
+    return process_state(process) == 'Z';
+}
+
+bool is_stopped(pid_t process) {
+    char state = process_state(process);
+    return state == 'T' || state == 't';
+}

@@ -1,0 +1,128 @@
+/* A signal with the origin it had at home. The kernel lets a process forge what sigqueue(3) says, and
+ * nothing else: for the rest a child with the sender's number and user sends it. */
+#include "shim/guest-signals.h"
+
+#include "lib/linux-calls.h"
+#include "shim/guest-proc.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static const uid_t UNCHANGED = (uid_t)-1;
+
+/* The effective user stays root, so the kernel has no objection; it tells the receiver the real one. */
+static bool send_as_user(uint32_t pid, const struct delivered_signal *delivered) {
+    bool to_thread = delivered->code == SI_TKILL;
+    return syscall(SYS_setresuid, delivered->user, UNCHANGED, UNCHANGED) == 0 &&
+           (to_thread ? syscall(SYS_tgkill, pid, pid, delivered->number)
+                      : syscall(SYS_kill, pid, delivered->number)) == 0;
+}
+
+/* Runs in the child. */
+_Noreturn static void run_sender(uint32_t pid, const struct delivered_signal *delivered) {
+    bool sent = send_as_user(pid, delivered);
+    for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
+}
+
+/* The parent at home, whose number this process has. */
+static bool send_as_parent(uint32_t pid, const struct delivered_signal *delivered) {
+    uid_t own_uid = getuid();
+    bool sent = send_as_user(pid, delivered);
+    syscall(SYS_setresuid, own_uid, UNCHANGED, UNCHANGED);
+    return sent;
+}
+
+/* False if the number cannot be had: it is out of sight (0), out of range, or its process is here itself. */
+static bool send_as_sender(uint32_t pid, const struct delivered_signal *delivered) {
+    pid_t sender_pid = (pid_t)delivered->sender;
+    int status;
+    if (sender_pid <= 1) return false;
+    if (sender_pid == getpid()) return send_as_parent(pid, delivered);
+    /* No exit signal: the shim does not hear of it as of the body's end. */
+    struct clone_args args = {
+        .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
+    pid_t child = clone3(&args);
+    if (child < 0) return false;
+    if (child == 0) run_sender(pid, delivered);
+    while (wait4(child, &status, __WALL, NULL) < 0)
+        if (errno != EINTR) return false;
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0;
+}
+
+static bool send_queued(uint32_t pid, const struct delivered_signal *delivered) {
+    siginfo_t info;
+    memset(&info, 0, sizeof info);
+    info.si_signo = (int)delivered->number;
+    info.si_code = delivered->code;
+    info.si_pid = (pid_t)delivered->sender;
+    info.si_uid = delivered->user;
+    info.si_value.sival_ptr = (void *)delivered->value;
+    return syscall(SYS_rt_sigqueueinfo, pid, delivered->number, &info) == 0;
+}
+
+void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
+    bool plain = delivered->code == SI_USER || delivered->code == SI_TKILL;
+    if (plain && send_as_sender(pid, delivered)) return;
+    if (!plain && delivered->code < 0 && send_queued(pid, delivered)) return;
+    kill((pid_t)pid, (int)delivered->number);
+}
+
+/* Signals for a whole process group at home: they reach those of it who were born here, for whom there is no
+ * deputy. */
+
+struct recipients {
+    const struct guest *guest;
+    const struct delivered_signal *delivered;
+    pid_t group;
+    uid_t user;
+    bool from_terminal; /* whose keys are for all users */
+};
+
+static bool has_deputy(const struct guest *guest, pid_t process) {
+    for (int i = 0; i < guest->count; i++)
+        if (guest->processes[i].pid == (uint32_t)process) return guest->processes[i].has_deputy;
+    return false;
+}
+
+static bool signal_if_recipient(void *context, const struct thread *thread) {
+    const struct recipients *recipients = context;
+    bool is_recipient = thread->id == thread->process && getpgid(thread->process) == recipients->group &&
+                        !has_deputy(recipients->guest, thread->process) &&
+                        (recipients->from_terminal || may_user_signal(recipients->user, thread->process));
+    if (is_recipient) deliver_signal((uint32_t)thread->process, recipients->delivered);
+    return false;
+}
+
+/* The kernel sends what a key means with this code. */
+static bool is_keyboard_signal(const struct delivered_signal *delivered) {
+    return delivered->code == SI_KERNEL &&
+           (delivered->number == SIGINT || delivered->number == SIGQUIT || delivered->number == SIGTSTP);
+}
+
+static pid_t foreground_group(const struct pty *pty) {
+    return pty->channel == NULL || pty->channel->io.fd < 0 ? -1 : tcgetpgrp(pty->channel->io.fd);
+}
+
+pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_signal *delivered) {
+    pid_t foreground_pgid = is_keyboard_signal(delivered) ? foreground_group(pty) : -1;
+    /* The shim's own group is there while home is in the background. */
+    return foreground_pgid > 0 && foreground_pgid != getpgrp() ? foreground_pgid : group;
+}
+
+void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
+                  const struct guest_process *process, const struct delivered_signal *delivered) {
+    bool is_root = process == &guest->processes[0];
+    struct recipients recipients = {
+        .guest = guest,
+        .delivered = delivered,
+        .group = is_root ? target_group(pty, process->group, delivered) : process->group,
+        .user = process->user,
+        .from_terminal = is_keyboard_signal(delivered) && foreground_group(pty) > 0,
+    };
+    if (recipients.group > 0) visit_threads(plan, signal_if_recipient, &recipients);
+}

@@ -1,0 +1,323 @@
+/* The restored processes: their signals, their stops, their ends. */
+#include "shim/guest.h"
+
+#include "lib/clock.h"
+#include "lib/frames.h"
+#include "lib/linux-calls.h"
+#include "shim/guest-proc.h"
+#include "shim/guest-signals.h"
+
+#include <signal.h>
+#include <sys/ioctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* CRIU stops by SIGSTOP what was stopped when it was dumped: home knows about that already. */
+static const int RESTORED_STOP_GRACE_MS = 200;
+/* Nobody is told when a process goes on whose deputy is stopped: it is looked at this often. */
+static const int STOP_POLL_INTERVAL_MS = 200;
+static const uid_t NOBODY = (uid_t)-1;
+
+static void add_process(struct guest *guest, uint32_t pid) {
+    guest->processes[guest->count++] = (struct guest_process){.pid = pid, .pidfd = -1, .has_deputy = true};
+}
+
+void guest_prepare(struct guest *guest, const struct plan *plan) {
+    add_process(guest, plan->root);
+    for (int i = 0; i < plan->pid_count; i++)
+        if (plan->pids[i] != plan->root) add_process(guest, plan->pids[i]);
+}
+
+static void mark_exited(struct guest *guest, struct guest_process *process, uint32_t status) {
+    process->exited = true;
+    process->status = status;
+    guest->last_exit_ms = now_ms();
+    guest->output_ends_known = false;
+}
+
+void guest_watch(struct guest *guest) {
+    guest->watched = true;
+    guest->running_ms = now_ms();
+    for (int i = 0; i < guest->count; i++) {
+        struct guest_process *process = &guest->processes[i];
+        gid_t unused;
+        process->group = getpgid((pid_t)process->pid);
+        if (!read_process_owner(process->pid, &process->user, &unused)) process->user = NOBODY;
+        if (i > 0 && !process->exited) process->pidfd = pidfd_open((pid_t)process->pid);
+        if (i > 0 && process->pidfd < 0 && !process->exited) mark_exited(guest, process, 0);
+    }
+}
+
+void guest_root_changed(struct guest *guest, int status) {
+    struct guest_process *root = &guest->processes[0]; /* its parent alone is told what became of it */
+    if (WIFSTOPPED(status)) {
+        bool restored = !guest->watched || now_ms() - guest->running_ms < RESTORED_STOP_GRACE_MS;
+        guest->expects_deputy_stop = true;
+        if (restored && WSTOPSIG(status) == SIGSTOP) return;
+        guest->stop_due = true;
+        guest->stop_signal = (uint32_t)WSTOPSIG(status);
+    } else if (WIFCONTINUED(status)) {
+        guest->stop_due = false;
+    } else {
+        mark_exited(guest, root, (uint32_t)status);
+    }
+}
+
+void guest_poll_exits(struct guest *guest) {
+    for (int i = 1; i < guest->count; i++) {
+        struct guest_process *process = &guest->processes[i];
+        struct pollfd state = {.fd = process->pidfd, .events = POLLIN};
+        if (process->pidfd < 0 || poll(&state, 1, 0) != 1) continue;
+        close(process->pidfd);
+        process->pidfd = -1;
+        mark_exited(guest, process, 0);
+    }
+}
+
+static int index_of(const struct guest *guest, uint32_t pid) {
+    for (int i = 0; i < guest->count; i++)
+        if (guest->processes[i].pid == pid) return i;
+    return -1;
+}
+
+/* A member is watched, so its number is not reused unnoticed; a later descendant is found by its parents. */
+static bool may_signal(const struct guest *guest, uint32_t pid) {
+    int index = index_of(guest, pid);
+    if (index >= 0) return !guest->processes[index].exited;
+    return !guest->processes[0].exited && is_descendant(pid, guest->processes[0].pid);
+}
+
+/* With this bit a process number stands for the stops of its deputy: the last one is kept as signals are. */
+static const uint32_t STOP_SEQ_FLAG = 1U << 31;
+
+/* The number of the last signal that this process got. NULL if there are too many processes to count for. */
+static uint32_t *last_seq_slot(struct streams *streams, uint32_t pid) {
+    for (int i = 0; i < streams->signal_count_count; i++)
+        if (streams->signal_counts[i].pid == pid) return &streams->signal_counts[i].last_seq;
+    if (streams->signal_count_count == MAX_SIGNAL_COUNTS) return NULL;
+    struct signal_count *count = &streams->signal_counts[streams->signal_count_count++];
+    *count = (struct signal_count){.pid = pid};
+    return &count->last_seq;
+}
+
+static void mark_home_running(struct guest *guest, int index) {
+    if (index >= 0) guest->processes[index].home_stop = HOME_RUNNING;
+    if (index == 0) guest->expects_deputy_stop = false;
+}
+
+static void deliver_to_process(struct guest *guest, const struct pty *pty, uint32_t pid,
+                               const struct delivered_signal *delivered) {
+    const struct guest_process *root = &guest->processes[0];
+    if (delivered->number == SIGCONT) mark_home_running(guest, index_of(guest, pid));
+    if (pid != root->pid || target_group(pty, root->group, delivered) == root->group)
+        deliver_signal(pid, delivered);
+}
+
+void guest_handle_deputies(struct guest *guest, const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    for (int i = 0; i < guest->count; i++) guest->processes[i].has_deputy = false;
+    for (uint32_t pid; (pid = read_u32(&reader)), reader.ok;) {
+        int index = index_of(guest, pid);
+        if (index >= 0) guest->processes[index].has_deputy = true;
+    }
+}
+
+void guest_handle_signal(struct guest *guest, const struct plan *plan, const struct pty *pty,
+                         struct relay *relay, const struct frame *frame) {
+    unsigned char ack[8];
+    struct reader reader = make_reader(frame->payload, frame->size);
+    uint32_t seq = read_u32(&reader), pid = read_u32(&reader);
+    struct delivered_signal delivered = {.number = read_u32(&reader)};
+    delivered.code = (int32_t)read_u32(&reader);
+    delivered.sender = read_u32(&reader);
+    delivered.user = read_u32(&reader);
+    delivered.value = read_u64(&reader);
+    if (!reader.ok || !guest->watched) return;
+    uint32_t *last = last_seq_slot(&relay->streams, pid);
+    bool is_new = last == NULL || seq > *last;
+    bool is_signal = delivered.number >= 1 && delivered.number <= 64;
+    int index = index_of(guest, pid);
+    if (is_new && is_signal && frame->type == FRAME_GROUP_SIGNAL && index >= 0)
+        signal_group(guest, plan, pty, &guest->processes[index], &delivered);
+    if (is_new && is_signal && frame->type == FRAME_SIGNAL && may_signal(guest, pid))
+        deliver_to_process(guest, pty, pid, &delivered);
+    if (is_new && last != NULL) *last = seq;
+    write_u32(write_u32(ack, pid), seq);
+    queue_frame(&relay->connection, FRAME_SIGNAL_ACK, ack, sizeof ack, NULL, 0);
+}
+
+/* Home says it again whenever it cannot know that it was heard; meanwhile somebody here may have continued
+ * the process. */
+void guest_handle_stop(struct guest *guest, const struct plan *plan, const struct pty *pty,
+                       struct streams *streams, const struct frame *frame) {
+    static const struct delivered_signal STOP = {.number = SIGSTOP, .code = SI_KERNEL};
+    struct reader reader = make_reader(frame->payload, frame->size);
+    uint32_t pid = read_u32(&reader), stop = read_u32(&reader);
+    if (!reader.ok || !guest->watched || !may_signal(guest, pid)) return;
+    bool for_group = read_u32(&reader) != 0;
+    uint32_t *last = last_seq_slot(streams, pid | STOP_SEQ_FLAG);
+    int index = index_of(guest, pid);
+    bool already_applied = (last != NULL && *last == stop) || (index == 0 && guest->expects_deputy_stop);
+    if (last != NULL) *last = stop;
+    if (!already_applied) kill((pid_t)pid, SIGSTOP);
+    if (index < 0) return;
+    if (!already_applied && for_group) signal_group(guest, plan, pty, &guest->processes[index], &STOP);
+    guest->processes[index].home_stop = already_applied ? HOME_STOPPED : HOME_STOPPING;
+    guest->processes[index].stop_number = stop;
+}
+
+static void send_pid_frame(struct relay *relay, enum frame_type type, uint32_t pid, uint32_t value) {
+    unsigned char payload[8];
+    write_u32(write_u32(payload, pid), value);
+    queue_frame(&relay->connection, type, payload, sizeof payload, NULL, 0);
+}
+
+void guest_send_status(struct guest *guest, struct relay *relay) {
+    for (int i = 0; i < guest->count && guest->watched; i++) {
+        struct guest_process *process = &guest->processes[i];
+        if (process->exited && !process->status_sent)
+            send_pid_frame(relay, FRAME_STATUS, process->pid, process->status);
+        process->status_sent = process->exited;
+    }
+}
+
+static void poll_stop_state(struct guest *guest, struct relay *relay, int index) {
+    struct guest_process *process = &guest->processes[index];
+    if (is_stopped((pid_t)process->pid)) {
+        process->home_stop = HOME_STOPPED;
+    } else if (process->home_stop == HOME_STOPPED) {
+        mark_home_running(guest, index);
+        send_pid_frame(relay, FRAME_CONTINUED, process->pid, process->stop_number);
+    }
+}
+
+static void send_stops(struct guest *guest, struct relay *relay) {
+    bool poll_due = now_ms() >= guest->next_stop_poll_ms;
+    if (guest->stop_due) send_pid_frame(relay, FRAME_STOPPED, guest->processes[0].pid, guest->stop_signal);
+    guest->stop_due = false;
+    if (poll_due) guest->next_stop_poll_ms = now_ms() + STOP_POLL_INTERVAL_MS;
+    for (int i = 0; poll_due && i < guest->count; i++)
+        if (guest->processes[i].home_stop != HOME_RUNNING && !guest->processes[i].exited)
+            poll_stop_state(guest, relay, i);
+}
+
+static bool has_stopped_deputy(const struct guest *guest) {
+    for (int i = 0; i < guest->count; i++)
+        if (guest->processes[i].home_stop != HOME_RUNNING && !guest->processes[i].exited) return true;
+    return false;
+}
+
+bool has_unreported_exit(const struct guest *guest) {
+    for (int i = 0; i < guest->count; i++)
+        if (guest->processes[i].exited && !guest->processes[i].exit_sent) return true;
+    return false;
+}
+
+void guest_send_events(struct guest *guest, struct relay *relay) {
+    if (!guest->watched || !may_send(&relay->streams)) return;
+    send_stops(guest, relay);
+    if (!guest->output_ends_known || !has_unreported_exit(guest) || !is_output_sent(guest, &relay->streams))
+        return;
+    send_offsets(relay);
+    for (int i = guest->count - 1; i >= 0; i--) {
+        struct guest_process *process = &guest->processes[i];
+        if (process->exited && !process->exit_sent)
+            send_pid_frame(relay, FRAME_EXIT, process->pid, process->status);
+        process->exit_sent = process->exited;
+    }
+}
+
+void guest_rewind(struct guest *guest) {
+    for (int i = 0; i < guest->count; i++) guest->processes[i].exit_sent = false;
+}
+
+void guest_kill(const struct guest *guest) {
+    uint32_t root = guest->processes[0].pid;
+    if (guest->count == 0 || guest->processes[0].exited || !is_descendant(root, (uint32_t)getpid())) return;
+    for (int i = guest->count - 1; i > 0; i--)
+        if (is_descendant(guest->processes[i].pid, root)) kill((pid_t)guest->processes[i].pid, SIGKILL);
+    kill((pid_t)root, SIGKILL);
+}
+
+/* When a process has ended, how far its output goes and whether all of that is on its way. */
+
+/* The kernel hands a pty's output over in a worker: nothing is on its way any more after this. */
+static const int PTY_SETTLE_MS = 20;
+/* A channel that no deputy names may belong to one that has ended; after a HELLO its own would have come
+ * within this. */
+static const long long UNLINKED_GRACE_MS = 5000;
+static const int EXIT_RETRY_MS = 1000;
+/* More than the kernel holds for a pty. */
+static const size_t PTY_MAX_BYTES = 131072;
+
+static bool is_settled(const struct guest *guest, const struct ends *ends) {
+    return ends->pty.channel == NULL || now_ms() - guest->last_exit_ms >= PTY_SETTLE_MS;
+}
+
+int guest_timeout_ms(const struct guest *guest) {
+    if (guest->last_exit_ms == 0 || !has_unreported_exit(guest))
+        return has_stopped_deputy(guest) ? STOP_POLL_INTERVAL_MS : -1;
+    return guest->output_ends_known ? EXIT_RETRY_MS : PTY_SETTLE_MS;
+}
+
+/* What is in the pipe now was written before the end; what a surviving child writes later is not the
+ * root's. */
+static uint64_t output_end_offset(struct channel *channel) {
+    int unread = 0;
+    if (channel->kind == KIND_TTY) {
+        channel->read_paused = false;
+        /* Until the terminal is empty, even if the window is full; no further, for others may go on
+         * writing. */
+        channel_read(channel, channel->sender.ring.length + PTY_MAX_BYTES);
+    } else if (channel->io.fd >= 0) {
+        ioctl(channel->io.fd, FIONREAD, &unread);
+    }
+    return sender_end(&channel->sender) + (uint64_t)unread;
+}
+
+void guest_record_output_ends(struct guest *guest, struct ends *ends, struct streams *streams) {
+    if (guest->last_exit_ms == 0 || guest->output_ends_known || !is_settled(guest, ends)) return;
+    ends->pty.closing = guest->processes[0].exited;
+    for (int i = 0; i < streams->count; i++)
+        guest->output_ends[i] =
+            streams->channels[i].sender.exists ? output_end_offset(&streams->channels[i]) : 0;
+    guest->output_ends_known = true;
+}
+
+/* Whether the descriptor has an end to tell that was not read yet: home must hear of it before it hears of
+ * the exit. */
+static bool has_unreported_eof(const struct channel *channel) {
+    struct pollfd state = {.fd = channel->io.fd};
+    if (channel->io.fd < 0 || channel->kind == KIND_TTY || poll(&state, 1, 0) != 1) return false;
+    if (channel->sender.exists && !channel->sender.eof && !channel->sender.reader_closed)
+        return (state.revents & POLLHUP) != 0;
+    return channel->receiver.exists && !channel->receiver.reader_closed && (state.revents & POLLERR) != 0;
+}
+
+static bool is_channel_sent(const struct channel *channel, uint64_t limit, bool in_grace_period) {
+    const struct sender *sender = &channel->sender;
+    if (has_unreported_eof(channel)) return false;
+    if (!sender->exists || sender->reader_closed) return true;
+    if (!sender->linked) return !in_grace_period || (sender->ring.length == 0 && sender->base >= limit);
+    if (sender->eof && sender->sent == sender_end(sender)) return sender->eof_sent || sender->eof_acked;
+    return sender->sent >= limit;
+}
+
+bool is_output_sent(const struct guest *guest, const struct streams *streams) {
+    bool in_grace_period = now_ms() - streams->hello_ms < UNLINKED_GRACE_MS;
+    for (int i = 0; i < streams->count; i++)
+        if (!is_channel_sent(&streams->channels[i], guest->output_ends[i], in_grace_period)) return false;
+    return true;
+}
+
+void send_offsets(struct relay *relay) {
+    for (int i = 0; i < relay->streams.count; i++) {
+        const struct channel *channel = &relay->streams.channels[i];
+        unsigned char payload[10];
+        if (channel->kind != KIND_FILE || channel->io.fd < 0) continue;
+        off_t offset = lseek(channel->io.fd, 0, SEEK_CUR);
+        if (offset < 0) continue;
+        write_u64(write_u16(payload, channel->id), (uint64_t)offset);
+        queue_frame(&relay->connection, FRAME_OFFSET, payload, sizeof payload, NULL, 0);
+    }
+}

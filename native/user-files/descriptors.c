@@ -1,0 +1,221 @@
+/* What a process has open: /proc says what never waits, stat(2) the rest, which a file system may let wait.
+ */
+#include "lib/errors.h"
+#include "lib/linux-calls.h"
+#include "lib/proc.h"
+#include "user-files/user-files.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/capability.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { MAX_MOUNTS = 64, INFO_BYTES = 4096, LOCK_BYTES = 64 };
+
+struct mount_set {
+    long ids[MAX_MOUNTS];
+    int count;
+};
+
+static bool contains_mount(const struct mount_set *mounts, long id) {
+    for (int i = 0; i < mounts->count; i++)
+        if (mounts->ids[i] == id) return true;
+    return false;
+}
+
+static void add_mount(struct mount_set *mounts, long id) {
+    if (mounts->count < MAX_MOUNTS) mounts->ids[mounts->count++] = id;
+}
+
+/* The number behind a name in fdinfo; -1: it is not there. */
+static long read_fdinfo_number(const char *info, const char *name, int base) {
+    const char *line = strstr(info, name);
+    return line == NULL ? -1 : strtol(line + strlen(name), NULL, base);
+}
+
+/* Kinds of the locks with commas between them, "-" for none. */
+static void print_lock_kinds(const char *info) {
+    char kind[16];
+    int count = 0;
+    for (const char *at = info; (at = strstr(at, "lock:")) != NULL; at += strlen("lock:"))
+        if (sscanf(at, "lock: %*d: %15s", kind) == 1) printf(count++ == 0 ? "%s" : ",%s", kind);
+    if (count == 0) putchar('-');
+}
+
+/* Before a file system is asked for the first time it is named, so that the agent knows which is silent. */
+static bool announce_mount(const struct mount_set *unresponsive, struct mount_set *announced, long mount) {
+    if (contains_mount(unresponsive, mount)) return false;
+    if (contains_mount(announced, mount)) return true;
+    add_mount(announced, mount);
+    printf("asking %ld", mount);
+    putchar('\0');
+    return fflush(stdout) == 0;
+}
+
+bool become_owner(const struct stat *process) {
+    struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[2] = {
+        {.permitted = 1U << CAP_SYS_PTRACE, .effective = 1U << CAP_SYS_PTRACE}};
+    gid_t gid = process->st_gid;
+    uid_t uid = process->st_uid;
+    return syscall(SYS_setgroups, 0, NULL) == 0 && syscall(SYS_setresgid, gid, gid, gid) == 0 &&
+           prctl(PR_SET_KEEPCAPS, 1) == 0 && syscall(SYS_setresuid, -1, uid, -1) == 0 &&
+           /* Taken away by the change of rights; he can stop this process only after the next one. */
+           prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && syscall(SYS_setresuid, uid, uid, uid) == 0 &&
+           syscall(SYS_capset, &head, sets) == 0;
+}
+
+/* Who looks with a user's rights is a child, which ends: its user can send it signals. Returns an errno. */
+static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
+    char proc_path[64];
+    struct stat process;
+    int pipe_fds[2], status;
+    snprintf(proc_path, sizeof proc_path, "/proc/%ld", pid);
+    if (stat(proc_path, &process) != 0 || pipe(pipe_fds) != 0) return errno;
+    pid_t child = fork();
+    if (child == 0) {
+        int found = open(path, O_PATH | O_CLOEXEC); /* before: the way there may be root's */
+        int error = found < 0                                           ? errno
+                    : !become_owner(&process)                           ? EACCES
+                    : fstatat(found, "", file_stat, AT_EMPTY_PATH) != 0 ? errno
+                                                                        : 0;
+        if (error == 0 && write(pipe_fds[1], file_stat, sizeof *file_stat) < 0) error = errno;
+        _exit(error);
+    }
+    close(pipe_fds[1]);
+    bool has_result = read(pipe_fds[0], file_stat, sizeof *file_stat) == (ssize_t)sizeof *file_stat;
+    close(pipe_fds[0]);
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
+    if (has_result) return 0;
+    return child > 0 && WIFEXITED(status) && WEXITSTATUS(status) != 0 ? WEXITSTATUS(status) : EACCES;
+}
+
+/* A socket has no file system that could let who asks wait, and no path to walk: of a thousand connections a
+ * copy tells in half the time. False: there is none. */
+static bool print_socket(int process, const char *name, const char *link) {
+    struct socket_summary socket;
+    struct stat file_stat;
+    int fd = pidfd_getfd(process, (int)strtol(name, NULL, 10));
+    if (fd < 0 || fstat(fd, &file_stat) != 0 || !S_ISSOCK(file_stat.st_mode)) {
+        if (fd >= 0) close(fd);
+        return false;
+    }
+    inspect_socket(fd, &socket);
+    printf("%s 0 %ld %d -1 -1 %lu 0 %lu %u %d 0 1 - %s%s", name, socket.traffic, fcntl(fd, F_GETFL),
+           file_stat.st_ino, file_stat.st_dev, file_stat.st_mode, socket.is_idle, link, socket.text);
+    putchar('\0');
+    close(fd);
+    return true;
+}
+
+static void print_descriptor(long pid, int process, const char *name, const struct mount_set *unresponsive,
+                             struct mount_set *announced) {
+    char path[64], file[32], info[INFO_BYTES], link[PATH_MAX + 16];
+    struct stat file_stat = {0};
+    snprintf(path, sizeof path, "/proc/%ld/fd/%.12s", pid, name);
+    snprintf(file, sizeof file, "fdinfo/%.12s", name);
+    ssize_t length = readlink(path, link, sizeof link - 1);
+    if (length < 0) return; /* closed meanwhile */
+    link[length] = '\0';
+    if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
+    if (read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
+    long mount = read_fdinfo_number(info, "mnt_id:", 10);
+    int error = 0; /* pipes, sockets and the like are the kernel's own, and have no "/" */
+    if (link[0] == '/' && !announce_mount(unresponsive, announced, mount)) error = ETIMEDOUT;
+    else if (stat(path, &file_stat) != 0) error = errno;
+    /* Some file systems let their user in and nobody else, as with NFS and root_squash. */
+    if (error == EACCES && geteuid() == 0) error = stat_as_owner(pid, path, &file_stat);
+    if (error == ENOENT || error == ESRCH) return;
+    /* Who is about to end is root's already, and his user may not look at him any more. */
+    if (error == EACCES && readlink(path, info, 1) < 0) return;
+    /* The place after the size: who writes at the end meanwhile would seem to write into the middle. */
+    if (S_ISREG(file_stat.st_mode) && read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
+    long offset = read_fdinfo_number(info, "pos:", 10);
+    printf("%s %d %ld %ld %ld %ld ", name, error, offset, read_fdinfo_number(info, "flags:", 8), mount,
+           read_fdinfo_number(info, "tty-index:", 10));
+    printf("%lu %lu %lu %u %ld %ld %lu ", file_stat.st_ino, file_stat.st_rdev, file_stat.st_dev,
+           file_stat.st_mode, file_stat.st_size, file_stat.st_blocks, file_stat.st_nlink);
+    print_lock_kinds(info);
+    printf(" %s", link);
+    putchar('\0');
+}
+
+static DIR *open_descriptors(long pid) {
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/fd", pid);
+    return opendir(path);
+}
+
+/* At most `most`: who has more shall not be looked at. */
+static long count_descriptors(long pid, long max) {
+    long count = 0;
+    DIR *descriptors = open_descriptors(pid);
+    for (struct dirent *entry; count < max && descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
+        count += entry->d_name[0] != '.';
+    if (descriptors != NULL) closedir(descriptors);
+    return count;
+}
+
+/* Its `/` is a file system that serves nobody else, root included (native/homefs). Where its user may not
+ * look at it, as before its program begins, root does all the same. */
+static bool is_in_private_sandbox(long pid, struct stat *process) {
+    char path[64];
+    struct stat found;
+    snprintf(path, sizeof path, "/proc/%ld", pid);
+    if (stat(path, process) != 0) return false;
+    snprintf(path, sizeof path, "/proc/%ld/fd", pid);
+    if (stat(path, &found) != 0 || found.st_uid != process->st_uid) return false;
+    snprintf(path, sizeof path, "/proc/%ld/root", pid);
+    return stat(path, &found) != 0 && errno == EACCES;
+}
+
+static void print_process(long pid, const struct mount_set *unresponsive, struct mount_set *announced) {
+    DIR *descriptors = open_descriptors(pid);
+    int process = pidfd_open((pid_t)pid);
+    printf("of %ld%c", pid, '\0');
+    for (struct dirent *entry; descriptors != NULL && (entry = readdir(descriptors)) != NULL;)
+        if (entry->d_name[0] != '.') print_descriptor(pid, process, entry->d_name, unresponsive, announced);
+    if (descriptors != NULL) closedir(descriptors);
+    if (process >= 0) close(process);
+}
+
+static void print_process_as_owner(long pid, const struct mount_set *unresponsive,
+                                   struct mount_set *announced) {
+    struct stat process;
+    int status;
+    if (!is_in_private_sandbox(pid, &process)) return print_process(pid, unresponsive, announced);
+    if (fork_and_wait(&status)) {
+        if (become_owner(&process)) print_process(pid, unresponsive, announced);
+        exit(0);
+    }
+}
+
+/* "MOST PID PID...", then the mounts that are known to be silent. "many" is all that is said of more than
+ * MOST descriptors. */
+void query_descriptors(void) {
+    static char *processes; /* the next word takes the place of this one */
+    struct mount_set unresponsive = {0}, announced = {0};
+    const char *arg = next_arg();
+    free(processes);
+    if (arg == NULL || (processes = strdup(arg)) == NULL)
+        die(EXIT_USAGE, "wanted: how many descriptors at most, and process numbers");
+    while ((arg = next_arg()) != NULL) add_mount(&unresponsive, strtol(arg, NULL, 10));
+    char *first, *at;
+    long pid, left = strtol(processes, &first, 10) + 1;
+    for (at = first; left > 0 && (pid = strtol(at, &at, 10)) > 0;) left -= count_descriptors(pid, left);
+    if (left <= 0) printf("many%c", '\0');
+    else
+        for (at = first; (pid = strtol(at, &at, 10)) > 0;)
+            print_process_as_owner(pid, &unresponsive, &announced);
+}

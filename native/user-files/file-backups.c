@@ -1,0 +1,116 @@
+/* Copies of what a program has open to write to when it is saved: by the time it is begun again that may have
+ * another name, or be gone, as temporary files are, or have been written over. */
+#include "lib/errors.h"
+#include "lib/truncate-file.h"
+#include "user-files/temp-files.h"
+#include "user-files/user-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/sendfile.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { MAX_FILES = 64, MAX_BYTES = 16 << 20 };
+
+/* In the directory, which is root's; before this process becomes the user. */
+static void open_copies(const char *directory, int flags, int *copies, char *const *files) {
+    char name[32];
+    int directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", directory);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        if (i == MAX_FILES) die(EXIT_USAGE, "more than %d files", MAX_FILES);
+        snprintf(name, sizeof name, "open-%zu", i);
+        copies[i] = openat(directory_fd, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600);
+    }
+    close(directory_fd);
+}
+
+static bool copy_contents(int from, int to) {
+    ssize_t count;
+    while ((count = sendfile(to, from, NULL, MAX_BYTES)) > 0) continue;
+    return count == 0;
+}
+
+void back_up_files(char *user, const char *directory, char *const *files) {
+    int copies[MAX_FILES];
+    char path[PATH_MAX];
+    const char *missing_path = NULL;
+    snprintf(path, sizeof path, "%s/temporary/files", directory); /* agent/checkpoint/temporary-files.ts */
+    int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    open_copies(directory, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
+    drop_to_user(user);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        struct stat file_stat;
+        int file = open_expected_file(files[i], O_RDONLY, 0, &file_stat);
+        if (file < 0 && errno == ENOENT) {
+            /* Else a program whose temporary files come and go all the time would hardly ever be saved. */
+            if (extract_temp_file(archive, files[i], copies[i]) && fsync(copies[i]) == 0) continue;
+            missing_path = files[i];
+        }
+        /* An empty one is none, if there was something in the file. */
+        if (copies[i] >= 0 &&
+            (file < 0 || file_stat.st_size > MAX_BYTES || !copy_contents(file, copies[i]) ||
+             fsync(copies[i]) != 0) &&
+            ftruncate(copies[i], 0) != 0)
+            die(EXIT_REFUSED, "cannot write to %s: %m", directory);
+        if (file >= 0) close(file);
+    }
+    if (missing_path != NULL) die(EXIT_REFUSED, "%s was there for a moment only", missing_path);
+}
+
+/* A copy of what somebody is writing to is torn: all are locked, and looked at again when the last is copied.
+ */
+void snapshot_files(char *user, const char *directory, char *const *files) {
+    static struct {
+        const char *path;
+        int fd;
+        struct stat file_stat;
+    } sources[MAX_FILES];
+    int copies[MAX_FILES];
+    open_copies(directory, O_WRONLY | O_CREAT | O_EXCL, copies, files);
+    drop_to_user(user);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        char *at;
+        off_t size = (off_t)strtoll(files[i], &at, 10);
+        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s is not SIZE:FILE", files[i]);
+        if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", directory);
+        sources[i].path = at + 1;
+        sources[i].fd = open_expected_file(sources[i].path, O_RDONLY, 0, &sources[i].file_stat);
+        if (sources[i].fd < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
+        if (!lock_whole_file(sources[i].fd, F_RDLCK) || sources[i].file_stat.st_size != size)
+            die(EXIT_REFUSED, "others write to %s", sources[i].path);
+    }
+    for (size_t i = 0; files[i] != NULL; i++) {
+        ssize_t count = 0;
+        off_t left = sources[i].file_stat.st_size;
+        while (left > 0 && (count = sendfile(copies[i], sources[i].fd, NULL, (size_t)left)) > 0)
+            left -= count;
+        if (count < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
+    }
+    for (size_t i = 0; files[i] != NULL; i++)
+        if (!is_unchanged_since_stat(sources[i].fd, &sources[i].file_stat))
+            die(EXIT_REFUSED, "others write to %s", sources[i].path);
+}
+
+void recreate_files(char *user, const char *directory, char *const *files) {
+    int copies[MAX_FILES];
+    open_copies(directory, O_RDONLY, copies, files);
+    drop_to_user(user);
+    umask(0);
+    for (size_t i = 0; files[i] != NULL; i++) {
+        char *at;
+        struct stat backup_stat, created_stat;
+        mode_t mode = (mode_t)strtoul(files[i], &at, 10) & 0777;
+        off_t min_size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
+        if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s is not MODE:SIZE:FILE", files[i]);
+        if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 || backup_stat.st_size < min_size) continue;
+        int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode,
+                                      &created_stat); /* not if it is there */
+        if (file >= 0 && !copy_contents(copies[i], file)) warn("%s could not be made again: %m", at + 1);
+        if (file >= 0) close(file);
+    }
+}

@@ -1,0 +1,66 @@
+/* Sockets of TCP and UDP, asked one by one through copies: the tables in /proc/net are those of all network
+ * namespaces, and take as long as the machine is large. */
+#include "user-files/user-files.h"
+
+#include <arpa/inet.h>
+#include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+
+/* socket(7)'s SO_PEERNAME. Unlike getpeername(2) it also tells whom one is connecting to, and it wants to be
+ * asked for no more than there is. */
+enum { PEER_NAME = 28 };
+
+/* What has gone over a connection. A short message costs the way home, which it takes elsewhere, as much as
+ * many bytes do. */
+static long weighted_traffic_bytes(const struct tcp_info *info) {
+    enum { FULL_SEGMENT_BYTES = 1000, SMALL_SEGMENT_COST_BYTES = 24000 };
+    long bytes = (long)(info->tcpi_bytes_acked + info->tcpi_bytes_received);
+    long small_segments =
+        (long)info->tcpi_data_segs_in + info->tcpi_data_segs_out - bytes / FULL_SEGMENT_BYTES;
+    return bytes + (small_segments > 0 ? small_segments * SMALL_SEGMENT_COST_BYTES : 0);
+}
+
+/* "10.0.0.1:80" or "[fd00::1]:80". */
+static void format_address(const struct sockaddr_storage *socket_address, char *text, size_t size) {
+    const struct sockaddr_in *ipv4 = (const void *)socket_address;
+    const struct sockaddr_in6 *ipv6 = (const void *)socket_address;
+    char address[INET6_ADDRSTRLEN] = "";
+    bool is_ipv6 = socket_address->ss_family == AF_INET6;
+    inet_ntop(socket_address->ss_family, is_ipv6 ? (const void *)&ipv6->sin6_addr : &ipv4->sin_addr, address,
+              sizeof address);
+    snprintf(text, size, is_ipv6 ? "[%s]:%u" : "%s:%u", address, ntohs(ipv4->sin_port));
+}
+
+/* Says nothing of one that has no port. */
+static void describe_socket(int fd, const char *protocol, int state, struct socket_summary *summary) {
+    struct sockaddr_storage local_address = {0}, remote_address = {0};
+    socklen_t size = sizeof local_address;
+    char local[64], remote[64] = "";
+    if (getsockname(fd, (void *)&local_address, &size) != 0 ||
+        ((struct sockaddr_in *)(void *)&local_address)->sin_port == 0)
+        return;
+    format_address(&local_address, local, sizeof local);
+    if (state != 0 && state != TCP_LISTEN &&
+        getsockopt(fd, SOL_SOCKET, PEER_NAME, &remote_address, &size) == 0)
+        format_address(&remote_address, remote, sizeof remote);
+    snprintf(summary->text, sizeof summary->text, " %s %d %s %s", protocol, state, local, remote);
+}
+
+void inspect_socket(int fd, struct socket_summary *summary) {
+    int protocol = 0, unread = 0;
+    socklen_t size = sizeof protocol;
+    struct tcp_info info = {0};
+    socklen_t info_size = sizeof info;
+    *summary = (struct socket_summary){.text = ""};
+    if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0) return;
+    summary->is_idle = protocol == IPPROTO_UDP || protocol == IPPROTO_ICMP || protocol == IPPROTO_ICMPV6;
+    if (protocol == IPPROTO_UDP) describe_socket(fd, "udp", 0, summary);
+    if (protocol != IPPROTO_TCP || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0) return;
+    summary->traffic = weighted_traffic_bytes(&info);
+    if (info.tcpi_state != TCP_CLOSE) describe_socket(fd, "tcp", info.tcpi_state, summary);
+    else summary->is_idle = ioctl(fd, SIOCINQ, &unread) == 0 && unread == 0;
+}

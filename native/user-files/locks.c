@@ -1,0 +1,72 @@
+/* Locks on files that go with a moved program: whose they are, and copies of the descriptors by which they
+ * are held. */
+#include "lib/lock-copies.h"
+
+#include "lib/errors.h"
+#include "lib/root-socket.h"
+#include "user-files/user-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* "PID FD" each: the number that the home has for the locks of this open file, nothing where it has none. */
+void query_lock_numbers(void) {
+    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
+        struct flock range = {
+            .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = LOCK_ID_PROBE_OFFSET, .l_len = 1};
+        long pid, number;
+        int fd = sscanf(arg, "%ld %ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
+        if (fd >= 0 && fcntl(fd, F_OFD_GETLK, &range) == 0 && range.l_type != F_UNLCK)
+            printf("%lld", (long long)range.l_start);
+        if (fd >= 0) close(fd);
+    }
+}
+
+static int connect_file_server(const char *address) {
+    int server = connect_to_root(address);
+    if (server < 0) die(EXIT_REFUSED, "the home's files are not served: %m");
+    return server;
+}
+
+static int fetch_lock_copy(int server, struct lock_copy *lock) {
+    int fd;
+    if (request_lock_copy(server, lock, &fd) != 0) die(EXIT_REFUSED, "cannot get a lock: %m");
+    return fd;
+}
+
+/* The home's own program will have the same lock for reading, and the room takes it back if none comes. */
+static void downgrade_database_locks(const char *from, char *const *locks) {
+    struct flock range = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
+    for (int source = connect_file_server(from); *locks != NULL; locks++) {
+        struct lock_copy lock = {0};
+        if (sscanf(*locks, "%u:%u", &lock.pid, &lock.id) != 2) die(EXIT_USAGE, "%s is no lock", *locks);
+        int fd = fetch_lock_copy(source, &lock);
+        if (fd >= 0 && fcntl(fd, F_OFD_SETLK, &range) != 0) die(EXIT_REFUSED, "cannot lend a lock: %m");
+        if (fd >= 0) close(fd);
+    }
+}
+
+void hand_over_locks(const char *to, const char *from, char *const *locks) {
+    if (*to == '\0') {
+        downgrade_database_locks(from, locks);
+        return;
+    }
+    int target = connect_file_server(to), source = *from == '\0' ? -1 : connect_file_server(from), unused_fd;
+    for (; *locks != NULL; locks++) {
+        struct lock_copy lock = {0};
+        long holder = 0, number = 0;
+        int fields = sscanf(*locks, "%u:%ld:%ld:%u", &lock.pid, &number, &holder, &lock.kind);
+        if (fields != (source < 0 ? 4 : 2)) die(EXIT_USAGE, "%s is no lock", *locks);
+        uint32_t pid = lock.pid;
+        lock.id = (uint32_t)number;
+        int fd = source < 0 ? copy_descriptor(holder, number) : fetch_lock_copy(source, &lock);
+        lock.pid = pid;
+        if (fd < 0) continue;
+        if (send_lock_copy(target, &lock, fd) != 0 || receive_lock_copy(target, &lock, &unused_fd) != 0)
+            die(EXIT_REFUSED, "cannot hand over a lock: %m");
+        close(fd);
+    }
+}

@@ -1,0 +1,68 @@
+/* Reads ranges of files for the kernel alone, which then has them at hand. */
+#include "lib/errors.h"
+#include "user-files/user-files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <grp.h>
+#include <linux/openat2.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum { READERS = 16, CHUNK_BYTES = 1 << 20 };
+
+static int root_fd;
+static pthread_mutex_t input_lock = PTHREAD_MUTEX_INITIALIZER;
+
+static void prefetch_range(const char *path, off_t at, off_t end, char *buffer) {
+    struct open_how how = {.flags = O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
+                           .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+    struct stat file_stat;
+    int file = (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
+    if (file < 0) return;
+    if (fstat(file, &file_stat) != 0 || !S_ISREG(file_stat.st_mode)) end = at;
+    for (ssize_t count; at < end; at += count) {
+        size_t wanted = end - at < CHUNK_BYTES ? (size_t)(end - at) : CHUNK_BYTES;
+        if ((count = pread(file, buffer, wanted, at)) <= 0) break;
+    }
+    close(file);
+}
+
+static void *run_prefetch_thread(void *unused) {
+    static char *line;
+    static size_t size;
+    char *buffer = malloc(CHUNK_BYTES);
+    for (long long at = 0, length = 0; buffer != NULL;) {
+        int path_offset = 0;
+        pthread_mutex_lock(&input_lock);
+        char *path = getdelim(&line, &size, '\0', stdin) > 0 &&
+                             sscanf(line, "%lld %lld %n", &at, &length, &path_offset) == 2 && path_offset > 0
+                         ? strdup(line + path_offset)
+                         : NULL;
+        pthread_mutex_unlock(&input_lock);
+        if (path == NULL) break;
+        prefetch_range(path, at, at + length, buffer);
+        free(path);
+    }
+    free(buffer);
+    return unused;
+}
+
+void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
+    pthread_t readers[READERS];
+    char root[64];
+    int count = 0;
+    snprintf(root, sizeof root, "/proc/%ld/root", sandbox_pid);
+    root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (root_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", root);
+    /* A room answers nobody who has another user or group in any way. */
+    if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
+        die(EXIT_REFUSED, "cannot become user %u: %m", uid);
+    while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, NULL) == 0) count++;
+    while (count > 0) pthread_join(readers[--count], NULL);
+}

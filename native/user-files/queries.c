@@ -1,0 +1,99 @@
+/* Reads questions and sends each to who answers it. Question and answer are strings, each ended by NUL, and
+ * an empty one behind the last. */
+#include "lib/errors.h"
+#include "user-files/user-files.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static void query_run_command(void);
+
+static const struct {
+    const char *name;
+    void (*handle_query)(void);
+} QUERIES[] = {
+    {"same", query_same_files},
+    {"descriptors", query_descriptors},
+    {"files", query_files},
+    {"entrusted", query_root_opened_files},
+    {"kernel", query_boot_id},
+    {"texts", query_proc_files},
+    {"terminals", query_terminals},
+    {"times", query_timespecs},
+    {"locks", query_lock_numbers},
+    {"sockets", query_socket_files},
+    {"resident", query_resident_ranges},
+    {"unix", query_unix_sockets},
+    {"options", query_socket_options},
+    {"run", query_run_command},
+};
+
+const char *next_arg(void) {
+    static char *arg;
+    static size_t size;
+    ssize_t length = getdelim(&arg, &size, '\0', stdin);
+    return length <= 1 ? NULL : arg;
+}
+
+char **read_args(size_t *count) {
+    char **args = calloc(1, sizeof *args);
+    const char *arg;
+    for (*count = 0; args != NULL && (arg = next_arg()) != NULL; args[*count] = NULL) {
+        args[(*count)++] = strdup(arg);
+        args = reallocarray(args, *count + 1, sizeof *args);
+    }
+    if (args == NULL) die(EXIT_REFUSED, "no memory");
+    return args;
+}
+
+bool fork_and_wait(int *status) {
+    fflush(stdout);
+    pid_t child = fork();
+    if (child == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGKILL); /* whoever is taken for hung is ended with it */
+        return true;
+    }
+    *status = -1;
+    while (child > 0 && waitpid(child, status, 0) < 0 && errno == EINTR) continue;
+    return false;
+}
+
+/* Of a command of krg-user-files, each word behind a "=", for it may be empty: what the command says, and "0"
+ * if it has done its work. */
+static void query_run_command(void) {
+    size_t count;
+    int status;
+    char **args = read_args(&count);
+    if (fork_and_wait(&status)) {
+        dup2(STDOUT_FILENO, STDERR_FILENO);
+        for (size_t i = 0; i < count; i++) args[i]++;
+        run_command((int)count, args);
+        exit(0);
+    }
+    if (status == 0) putchar('0');
+    putchar('\0');
+    while (count > 0) free(args[--count]);
+    free(args);
+}
+
+static void handle_query(const char *name) {
+    for (size_t i = 0; i < sizeof QUERIES / sizeof *QUERIES; i++)
+        if (strcmp(name, QUERIES[i].name) == 0) return QUERIES[i].handle_query();
+    die(EXIT_USAGE, "there is no question %s", name);
+}
+
+void serve_queries(void) {
+    setpriority(PRIO_PROCESS, 0, -20); /* the agent waits, and takes who is late for hung */
+    for (const char *name; (name = next_arg()) != NULL;) {
+        handle_query(name);
+        putchar('\0');
+        if (fflush(stdout) != 0) return;
+    }
+}

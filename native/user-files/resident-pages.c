@@ -1,0 +1,112 @@
+/* What processes have used of the files that are mapped into their memory. */
+#include "user-files/user-files.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    PAGE_BYTES = 4096,
+    BATCH_PAGES = 8192,           /* pages */
+    MAX_PAGES = 1 << 20,          /* that are looked at, 4 GiB */
+    MAX_RANGES = 4096,            /* that are told */
+    GAP_BYTES = 128 << 10,        /* not worth a question of their own */
+    MAX_OUTPUT_BYTES = 256 << 10, /* bytes of text */
+};
+static const uint64_t PRESENT = 1ULL << 63; /* proc_pid_pagemap(5) */
+
+struct range {
+    char *path;
+    unsigned long begin, end; /* in the file */
+};
+static struct range ranges[MAX_RANGES];
+static size_t range_count, pages_left;
+
+static void add_range(const char *path, unsigned long begin, unsigned long end) {
+    struct range *last = range_count > 0 ? &ranges[range_count - 1] : NULL;
+    if (last != NULL && strcmp(last->path, path) == 0 && begin >= last->begin &&
+        begin <= last->end + GAP_BYTES) {
+        if (end > last->end) last->end = end;
+        return;
+    }
+    char *copy = range_count < MAX_RANGES ? strdup(path) : NULL;
+    if (copy != NULL) ranges[range_count++] = (struct range){copy, begin, end};
+}
+
+/* Also pages that are its own since it wrote to them: the kernel reads the file's before they are restored.
+ */
+static void scan_pages(int pagemap, const char *path, unsigned long from, unsigned long to,
+                       unsigned long offset) {
+    static uint64_t pages[BATCH_PAGES];
+    while (from < to && pages_left > 0) {
+        size_t wanted = (to - from) / PAGE_BYTES;
+        if (wanted > BATCH_PAGES) wanted = BATCH_PAGES;
+        if (wanted > pages_left) wanted = pages_left;
+        ssize_t length =
+            pread(pagemap, pages, wanted * sizeof *pages, (off_t)(from / PAGE_BYTES * sizeof *pages));
+        if (length <= 0) return;
+        size_t count = (size_t)length / sizeof *pages;
+        for (size_t i = 0; i < count; i++)
+            if ((pages[i] & PRESENT) != 0)
+                add_range(path, offset + i * PAGE_BYTES, offset + (i + 1) * PAGE_BYTES);
+        pages_left -= count;
+        from += count * PAGE_BYTES;
+        offset += count * PAGE_BYTES;
+    }
+}
+
+static void scan_process(long pid) {
+    static char *line;
+    static size_t size;
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/pagemap", pid);
+    int pagemap = open(path, O_RDONLY | O_CLOEXEC);
+    snprintf(path, sizeof path, "/proc/%ld/maps", pid);
+    FILE *maps = pagemap < 0 ? NULL : fopen(path, "re");
+    while (maps != NULL && getline(&line, &size, maps) > 0) {
+        unsigned long from, to, offset, inode;
+        int path_offset = 0;
+        char mode[5];
+        if (sscanf(line, "%lx-%lx %4s %lx %*s %lu %n", &from, &to, mode, &offset, &inode, &path_offset) != 5)
+            continue;
+        line[strcspn(line, "\n")] = '\0';
+        /* What is written through a shared mapping no other node hears of: it must not have it before. */
+        if (mode[3] != 's' && inode != 0 && line[path_offset] == '/')
+            scan_pages(pagemap, line + path_offset, from, to, offset);
+    }
+    if (maps != NULL) fclose(maps);
+    if (pagemap >= 0) close(pagemap);
+}
+
+static int compare_ranges(const void *left, const void *right) {
+    const struct range *first = left, *second = right;
+    int path_order = strcmp(first->path, second->path);
+    return path_order != 0 ? path_order : first->begin < second->begin ? -1 : first->begin > second->begin;
+}
+
+/* Process numbers: "OFFSET LENGTH PATH" for each range that one of them has in memory, once for all. */
+void query_resident_ranges(void) {
+    range_count = 0;
+    pages_left = MAX_PAGES;
+    for (const char *arg; (arg = next_arg()) != NULL;) scan_process(strtol(arg, NULL, 10));
+    size_t count = range_count;
+    qsort(ranges, count, sizeof *ranges, compare_ranges);
+    size_t output_bytes = 0;
+    for (size_t i = 0; i < count && output_bytes < MAX_OUTPUT_BYTES;) {
+        unsigned long end = ranges[i].end;
+        size_t next = i + 1;
+        for (; next < count && strcmp(ranges[next].path, ranges[i].path) == 0 &&
+               ranges[next].begin <= end + GAP_BYTES;
+             next++)
+            if (ranges[next].end > end) end = ranges[next].end;
+        printf("%lu %lu %s%c", ranges[i].begin, end - ranges[i].begin, ranges[i].path, '\0');
+        output_bytes += strlen(ranges[i].path);
+        i = next;
+    }
+    for (size_t i = 0; i < count; i++) free(ranges[i].path);
+}

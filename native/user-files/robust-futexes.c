@@ -1,0 +1,39 @@
+/* Locks in memory that processes share, of which the kernel tells the others when their holder ends
+ * (set_robust_list(2)). The copy of a program that lives on elsewhere must end without that. */
+#include "lib/text-files.h"
+#include "user-files/user-files.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <linux/futex.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+static void clear_robust_list(int memory, long tid) {
+    struct robust_list_head *head = NULL, empty;
+    size_t size;
+    if (syscall(SYS_get_robust_list, tid, &head, &size) != 0 || head == NULL || size != sizeof empty) return;
+    off_t at = (off_t)(uintptr_t)head;
+    if (pread(memory, &empty, sizeof empty, at) != (ssize_t)sizeof empty) return;
+    empty.list.next = &head->list;
+    empty.list_op_pending = NULL;
+    if (pwrite(memory, &empty, sizeof empty, at) < 0)
+        return; /* it was not there to be read by the kernel either */
+}
+
+void clear_robust_lists(char *const *processes) {
+    for (long pid; *processes != NULL; processes++) {
+        char path[64];
+        if (!parse_number(*processes, 1, 4194304, &pid)) continue;
+        snprintf(path, sizeof path, "/proc/%ld/mem", pid);
+        int memory = open(path, O_RDWR | O_CLOEXEC);
+        snprintf(path, sizeof path, "/proc/%ld/task", pid);
+        DIR *tasks = memory < 0 ? NULL : opendir(path);
+        for (struct dirent *task; tasks != NULL && (task = readdir(tasks)) != NULL;)
+            if (atol(task->d_name) > 0) clear_robust_list(memory, atol(task->d_name));
+        if (tasks != NULL) closedir(tasks);
+        if (memory >= 0) close(memory);
+    }
+}

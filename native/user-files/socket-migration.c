@@ -1,0 +1,284 @@
+/* Sockets of programs that are moved, where their connections and ports are kept at home by krg-netproxy. */
+#include "lib/migrated-socket.h"
+#include "lib/reset-socket.h"
+
+#include "lib/clock.h"
+#include "lib/errors.h"
+#include "lib/root-socket.h"
+#include "lib/text-files.h"
+#include "user-files/user-files.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/tcp.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { HANDOVER_TIMEOUT_MS = 5000, BUFFER_BYTES = 65536, MAX_OUTSTANDING = 64 };
+enum { BUFFER_LOCKS = 72 }; /* socket(7)'s SO_BUF_LOCK, which musl does not know */
+
+static int connect_proxy(const char *address) {
+    int fd = connect_to_root(address);
+    if (fd < 0) die(EXIT_REFUSED, "its home's network is not served: %m");
+    return fd;
+}
+
+static int copy_socket(const char *text) {
+    long pid, number;
+    int fd = sscanf(text, "%ld:%ld", &pid, &number) == 2 ? copy_descriptor(pid, number) : -1;
+    if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", text);
+    return fd;
+}
+
+/* Such a byte is lost on the way, and the program counts on it. */
+static void reject_urgent_data(int fd) {
+    struct pollfd state = {.fd = fd, .events = POLLPRI};
+    if (poll(&state, 1, 0) == 1 && (state.revents & POLLPRI) != 0)
+        die(EXIT_REFUSED, "urgent data has come over a connection of its, and it has not read that");
+}
+
+/* Which programs of this node are members of, with the devices by which they are. */
+static struct group_filter *groups;
+static size_t group_count;
+
+static void add_multicast_group(unsigned device, const struct sockaddr_storage *group) {
+    struct group_filter *resized = reallocarray(groups, group_count + 1, sizeof *groups);
+    if (resized == NULL) die(EXIT_REFUSED, "no memory");
+    groups = resized;
+    groups[group_count++] = (struct group_filter){.gf_interface = device, .gf_group = *group};
+}
+
+/* "2 eth0 : 1 V3", and behind it a line with each group. */
+static void read_ipv4_groups(void) {
+    struct sockaddr_storage socket_address = {.ss_family = AF_INET};
+    unsigned device = 0, group;
+    char line[256];
+    FILE *file = fopen("/proc/net/igmp", "re");
+    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+        if (line[0] != '\t') {
+            sscanf(line, "%u", &device);
+        } else if (sscanf(line, "%x", &group) == 1) {
+            ((struct sockaddr_in *)(void *)&socket_address)->sin_addr.s_addr = group;
+            add_multicast_group(device, &socket_address);
+        }
+    }
+    if (file != NULL) fclose(file);
+}
+
+/* "2 eth0 ff02000000000000000000000000fb00 1 ...". */
+static void read_ipv6_groups(void) {
+    struct sockaddr_storage socket_address = {.ss_family = AF_INET6};
+    struct in6_addr *address = &((struct sockaddr_in6 *)(void *)&socket_address)->sin6_addr;
+    unsigned device;
+    char line[256], group[33];
+    FILE *file = fopen("/proc/net/igmp6", "re");
+    while (file != NULL && fgets(line, sizeof line, file) != NULL)
+        if (sscanf(line, "%u %*s %32s", &device, group) == 2 &&
+            parse_hex(group, address->s6_addr, sizeof address->s6_addr))
+            add_multicast_group(device, &socket_address);
+    if (file != NULL) fclose(file);
+}
+
+static bool is_group_member(int fd, const struct group_filter *group) {
+    struct group_filter filter = *group;
+    socklen_t size = sizeof filter;
+    int level = group->gf_group.ss_family == AF_INET ? IPPROTO_IP : IPPROTO_IPV6;
+    return getsockopt(fd, level, MCAST_MSFILTER, &filter, &size) == 0;
+}
+
+/* It has joined by a device of this node, and would hear nothing elsewhere. By TCP nobody can. */
+static void reject_multicast(int fd) {
+    int type = 0;
+    socklen_t size = sizeof type;
+    if (getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &size) == 0 && type == SOCK_STREAM) return;
+    if (groups == NULL) {
+        read_ipv4_groups();
+        read_ipv6_groups();
+    }
+    for (size_t i = 0; i < group_count; i++)
+        if (is_group_member(fd, &groups[i]))
+            die(EXIT_REFUSED, "it is a member of a multicast group, which is heard on this node alone");
+}
+
+static void await_reply(int proxy, const char *subject) {
+    int error;
+    long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
+    do error = await_socket_result(proxy);
+    while (error < 0 && errno == ETIMEDOUT && now_ms() < deadline_ms);
+    if (error == 0) return;
+    if (error > 0) errno = error;
+    if (errno == ENOTCONN)
+        die(EXIT_REFUSED, "%s is not connected any more, or to a program beside it", subject);
+    die(EXIT_REFUSED, "cannot hand over %s: %m", subject);
+}
+
+/* Two processes that take turns cost more than what they say to each other. */
+static void drain_replies(int proxy, int *outstanding, int max) {
+    for (; *outstanding > max; (*outstanding)--) await_reply(proxy, "a socket");
+}
+
+void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, bool waits_for_home) {
+    struct migrated_socket header = {.root_pid = tree_pid};
+    int proxy = connect_proxy(to), outstanding = 0;
+    for (; *sockets != NULL; sockets++) {
+        int fd = copy_socket(*sockets);
+        header.peer = 0;
+        sscanf(*sockets, "%*d:%*d:%" SCNu32, &header.peer);
+        reject_urgent_data(fd);
+        if (!waits_for_home) reject_multicast(fd);
+        if (send_migrated_socket(proxy, &header, fd, NULL) != 0) die(EXIT_REFUSED, "cannot hand it over: %m");
+        close(fd);
+        if (++outstanding > MAX_OUTSTANDING) drain_replies(proxy, &outstanding, MAX_OUTSTANDING / 2);
+    }
+    drain_replies(proxy, &outstanding, 0);
+    if (!waits_for_home) return;
+    if (send_migrated_socket(proxy, &header, -1, NULL) != 0) die(EXIT_REFUSED, "cannot hand them over: %m");
+    await_reply(proxy, "its connections");
+}
+
+void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
+    struct migrated_socket header = {.root_pid = tree_pid};
+    int source = connect_proxy(from), target = connect_proxy(to), fd, outstanding = 0;
+    unsigned char *bytes;
+    if (send_migrated_socket(source, &header, -1, NULL) != 0)
+        die(EXIT_REFUSED, "cannot ask for its sockets: %m");
+    while (receive_migrated_socket(source, &header, &fd, &bytes) == 0) {
+        if (fd < 0) return drain_replies(target, &outstanding, 0);
+        if (send_migrated_socket(target, &header, fd, bytes) != 0)
+            die(EXIT_REFUSED, "cannot pass a socket on: %m");
+        close(fd);
+        free(bytes);
+        if (++outstanding > MAX_OUTSTANDING) drain_replies(target, &outstanding, MAX_OUTSTANDING / 2);
+    }
+    die(EXIT_REFUSED, "cannot get its sockets: %m");
+}
+
+void disconnect_sockets(char *const *sockets) {
+    static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
+    for (; *sockets != NULL; sockets++) {
+        int fd = copy_socket(*sockets);
+        if (connect(fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS) != 0)
+            die(EXIT_REFUSED, "cannot cut its way to the log: %m");
+        close(fd);
+    }
+}
+
+/* ---- connected anew ---- */
+
+struct connection {
+    int fd, flags;
+    bool is_write_closed; /* the program writes no more */
+    bool is_connecting;   /* it was not connected yet */
+};
+
+/* "10.0.0.1:80" or "[fd00::1]:80". Returns its length; 0: the text is empty. */
+static socklen_t parse_address(char *text, struct sockaddr_storage *socket_address) {
+    struct sockaddr_in *ipv4 = (void *)socket_address;
+    struct sockaddr_in6 *ipv6 = (void *)socket_address;
+    char *colon = strrchr(text, ':');
+    long port;
+    memset(socket_address, 0, sizeof *socket_address);
+    if (*text == '\0') return 0;
+    if (colon == NULL || !parse_number(colon + 1, 0, 65535, &port)) die(EXIT_USAGE, "%s is no address", text);
+    *colon = '\0';
+    if (*text != '[') {
+        *ipv4 = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+        if (inet_pton(AF_INET, text, &ipv4->sin_addr) == 1) return sizeof *ipv4;
+    } else if (colon[-1] == ']') {
+        colon[-1] = '\0';
+        *ipv6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
+        if (inet_pton(AF_INET6, text + 1, &ipv6->sin6_addr) == 1) return sizeof *ipv6;
+    }
+    die(EXIT_USAGE, "%s is no address", text);
+}
+
+/* Other sockets may have the same address, as those do that a server has accepted. */
+static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_address, socklen_t size) {
+    int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP, reuse_address = 0; /* the repair takes that away */
+    socklen_t reuse_address_size = sizeof reuse_address;
+    return getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_address_size) == 0 &&
+           setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) == 0 &&
+           bind(fd, (const void *)socket_address, size) == 0 &&
+           setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &off, sizeof off) == 0 &&
+           setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address) == 0;
+}
+
+/* CRIU gives it buffers of the size that the kernel had found right for another way. */
+static void reset_buffer_sizes(int fd) {
+    int locked = 0, size = BUFFER_BYTES;
+    socklen_t length = sizeof locked;
+    if (getsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, &length) != 0) return;
+    if ((locked & SOCK_SNDBUF_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+    if ((locked & SOCK_RCVBUF_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
+    setsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, sizeof locked);
+}
+
+/* CRIU leaves out by which number it asks, and whom. Another program there may have the number already. */
+static void restore_ping(char *const *args) {
+    struct sockaddr_storage socket_address;
+    int fd = copy_socket(args[0]);
+    socklen_t size = parse_address(args[1], &socket_address);
+    bind(fd, (void *)&socket_address, size);
+    size = parse_address(args[2], &socket_address);
+    if (size > 0 && connect(fd, (void *)&socket_address, size) != 0)
+        die(EXIT_REFUSED, "its ping socket cannot be had there: %m");
+    close(fd);
+}
+
+static struct connection start_connection(char *const *args) {
+    static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
+    struct sockaddr_storage local, remote;
+    struct connection connection = {.fd = copy_socket(args[0]),
+                                    .is_write_closed = strstr(args[0], ":w") != NULL,
+                                    .is_connecting = strstr(args[0], ":c") != NULL};
+    connection.flags = fcntl(connection.fd, F_GETFL);
+    fcntl(connection.fd, F_SETFL, connection.flags | O_NONBLOCK);
+    connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* CRIU has shut it down */
+    reset_buffer_sizes(connection.fd);
+    socklen_t size = parse_address(args[1], &local);
+    socklen_t remote_size = parse_address(args[2], &remote);
+    if (!bind_in_repair_mode(connection.fd, &local, size))
+        die(EXIT_REFUSED, "its address %s cannot be had there: %m", args[1]);
+    if (connect(connection.fd, (void *)&remote, remote_size) != 0 && errno != EINPROGRESS)
+        die(EXIT_REFUSED, "its connection to %s cannot be had there: %m", args[2]);
+    return connection;
+}
+
+/* The program may have been stopped within connect(2), which begins anew. So the kernel is not asked how it
+ * went by connect(2): who asks first is told that it is connected, who comes after him that it was. */
+static void finish_connection(const struct connection *connection, long long deadline_ms) {
+    struct pollfd state = {.fd = connection->fd, .events = POLLOUT};
+    int error = 0;
+    socklen_t size = sizeof error;
+    if (!connection->is_connecting) {
+        long long left_ms = deadline_ms - now_ms();
+        int ready = poll(&state, 1, left_ms > 0 ? (int)left_ms : 0);
+        if (ready == 0) error = ETIMEDOUT;
+        if (ready == 1) getsockopt(connection->fd, SOL_SOCKET, SO_ERROR, &error, &size);
+        errno = error;
+        if (error != 0) die(EXIT_REFUSED, "a connection of its cannot be had there: %m");
+        if (connection->is_write_closed) shutdown(connection->fd, SHUT_WR);
+    }
+    fcntl(connection->fd, F_SETFL, connection->flags);
+    close(connection->fd);
+}
+
+void reconnect_sockets(char *const *args, size_t count) {
+    struct connection *connections = calloc(count / 3 + 1, sizeof *connections);
+    long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
+    size_t connecting = 0;
+    if (connections == NULL) die(EXIT_REFUSED, "no memory");
+    for (; count >= 3; args += 3, count -= 3) {
+        if (strstr(args[0], ":p") != NULL) restore_ping(args);
+        else if (strstr(args[0], ":r") != NULL) reset_process_socket(args[0]);
+        else connections[connecting++] = start_connection(args);
+    }
+    for (size_t i = 0; i < connecting; i++) finish_connection(&connections[i], deadline_ms);
+    free(connections);
+}

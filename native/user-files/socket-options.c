@@ -1,0 +1,127 @@
+/* Options of sockets that CRIU does not restore. None of them takes a capability: what a node says of its
+ * programs is set by root of another. */
+#include "lib/errors.h"
+#include "user-files/user-files.h"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <netinet/udp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { TIMESTAMP_NEW = 63, TIMESTAMPNS_NEW = 64, TIMESTAMPING_NEW = 65, TCP_BYTES_UNREAD = 36 };
+
+static const struct option {
+    int level, name;
+} OPTIONS[] = {{SOL_SOCKET, SO_TIMESTAMP},
+               {SOL_SOCKET, SO_TIMESTAMPNS},
+               {SOL_SOCKET, SO_TIMESTAMPING},
+               {SOL_SOCKET, TIMESTAMP_NEW},
+               {SOL_SOCKET, TIMESTAMPNS_NEW},
+               {SOL_SOCKET, TIMESTAMPING_NEW},
+               {SOL_SOCKET, SO_MAX_PACING_RATE},
+               {IPPROTO_IP, IP_RECVERR},
+               {IPPROTO_IP, IP_MTU_DISCOVER},
+               {IPPROTO_IP, IP_MINTTL},
+               {IPPROTO_IPV6, IPV6_RECVERR},
+               {IPPROTO_IPV6, IPV6_TCLASS},
+               {IPPROTO_IPV6, IPV6_UNICAST_HOPS},
+               {IPPROTO_IPV6, IPV6_MTU_DISCOVER},
+               {IPPROTO_TCP, TCP_USER_TIMEOUT},
+               {IPPROTO_TCP, TCP_NOTSENT_LOWAT},
+               {IPPROTO_TCP, TCP_LINGER2},
+               {IPPROTO_TCP, TCP_SYNCNT},
+               {IPPROTO_TCP, TCP_DEFER_ACCEPT},
+               {IPPROTO_TCP, TCP_BYTES_UNREAD},
+               /* What a stream does is the same with these. */
+               {SOL_SOCKET, SO_RXQ_OVFL},
+               {IPPROTO_IP, IP_RECVTTL},
+               {IPPROTO_IP, IP_RECVOPTS},
+               {IPPROTO_IP, IP_RETOPTS},
+               {IPPROTO_IP, IP_RECVORIGDSTADDR},
+               {IPPROTO_IP, IP_MULTICAST_TTL},
+               {IPPROTO_IP, IP_MULTICAST_LOOP},
+               {IPPROTO_IPV6, IPV6_RECVHOPLIMIT},
+               {IPPROTO_IPV6, IPV6_RECVTCLASS},
+               {IPPROTO_IPV6, IPV6_MULTICAST_HOPS},
+               {IPPROTO_IPV6, IPV6_MULTICAST_LOOP},
+               {IPPROTO_UDP, UDP_SEGMENT},
+               {IPPROTO_UDP, UDP_GRO}};
+enum { OPTION_COUNT = sizeof OPTIONS / sizeof *OPTIONS, DATAGRAM_ONLY_COUNT = 13 };
+
+static int read_option(int fd, const struct option *option) {
+    int value = 0;
+    socklen_t size = sizeof value;
+    return getsockopt(fd, option->level, option->name, &value, &size) == 0 ? value : 0;
+}
+
+static int cached_kind[3]; /* the domain, type and protocol of the last socket */
+
+/* Who has a thousand connections is not asked for what none of them can have. */
+static bool is_applicable(const struct option *option) {
+    bool matters = cached_kind[1] != SOCK_STREAM || option < OPTIONS + OPTION_COUNT - DATAGRAM_ONLY_COUNT;
+    return matters &&
+           (option->level == SOL_SOCKET || option->level == IPPROTO_IP || option->level == cached_kind[2] ||
+            (option->level == IPPROTO_IPV6 && cached_kind[0] == AF_INET6));
+}
+
+/* What a socket of this kind has that nobody has changed. */
+static const int *default_values(int fd) {
+    static const struct option KIND[] = {
+        {SOL_SOCKET, SO_DOMAIN}, {SOL_SOCKET, SO_TYPE}, {SOL_SOCKET, SO_PROTOCOL}};
+    static int values[OPTION_COUNT];
+    int kind[3];
+    for (int i = 0; i < 3; i++) kind[i] = read_option(fd, &KIND[i]);
+    if (kind[0] == cached_kind[0] && kind[1] == cached_kind[1] && kind[2] == cached_kind[2]) return values;
+    int fresh = socket(kind[0], kind[1] | SOCK_CLOEXEC, kind[2]);
+    for (int i = 0; i < OPTION_COUNT; i++) values[i] = read_option(fresh, &OPTIONS[i]);
+    for (int i = 0; i < 3; i++) cached_kind[i] = kind[i];
+    if (fresh >= 0) close(fresh);
+    return values;
+}
+
+/* "PID FD" each, and for each what is not as usual, as in "0.11=1,0.12=1"; "-": all is. */
+void query_socket_options(void) {
+    for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
+        char *rest;
+        long pid = strtol(arg, &rest, 10);
+        int count = 0, fd = copy_descriptor(pid, strtol(rest, NULL, 10));
+        const int *defaults = default_values(fd);
+        for (int i = 0; fd >= 0 && i < OPTION_COUNT; i++) {
+            int value = is_applicable(&OPTIONS[i]) ? read_option(fd, &OPTIONS[i]) : defaults[i];
+            if (value != defaults[i])
+                printf("%s%d.%d=%d", count++ > 0 ? "," : "", OPTIONS[i].level, OPTIONS[i].name, value);
+        }
+        if (count == 0) putchar('-');
+        if (fd >= 0) close(fd);
+    }
+}
+
+static bool is_allowed_option(const struct option *option) {
+    int at = 0;
+    while (at < OPTION_COUNT && (OPTIONS[at].level != option->level || OPTIONS[at].name != option->name))
+        at++;
+    return at < OPTION_COUNT;
+}
+
+static void set_options(int fd, const char *text) {
+    struct option option;
+    int value, length = 0;
+    for (; sscanf(text, "%d.%d=%d%n", &option.level, &option.name, &value, &length) == 3; text += length) {
+        if (is_allowed_option(&option)) setsockopt(fd, option.level, option.name, &value, sizeof value);
+        if (text[length] == ',') length++;
+    }
+}
+
+void set_socket_options(char *const *args, size_t count) {
+    for (; count >= 2; args += 2, count -= 2) {
+        char *rest;
+        long pid = strtol(args[0], &rest, 10);
+        int fd = copy_descriptor(pid, strtol(rest + (*rest == ':'), NULL, 10));
+        if (fd < 0) die(EXIT_REFUSED, "cannot get the socket %s: %m", args[0]);
+        set_options(fd, args[1]);
+        close(fd);
+    }
+}

@@ -1,0 +1,56 @@
+// What the end of a process of this node changes, before any sample shows it.
+import { withChanges, type SchedulerState } from '../state/state';
+import { pruneBackoffs } from '../state/backoff';
+import type { ExitedEvent } from '../state/events';
+import { cancelArrival } from '../state/assumed-load';
+import { withDepartureDecided, withoutProcess } from '../load/local-load';
+import { leavingPids } from './cluster-view';
+
+/**
+ * The state after a process has ended: it is no load, and nothing is held for or against it any more, here or
+ * where room was asked for it. A move that is under way ends by itself.
+ */
+export function withoutExitedProcess(state: SchedulerState, { pid }: ExitedEvent): SchedulerState {
+  const process = state.processes.find((item) => item.pid === pid);
+  const isLeaving = leavingPids(state).has(pid);
+  const localLoad = withoutProcess(
+    isLeaving ? state.localLoad : withDepartureDecided(state.localLoad, process),
+    process,
+  );
+  const reservations = {
+    ...state.reservations,
+    all: state.reservations.all.filter(
+      (reservation) => reservation.phase !== 'here' || reservation.pid !== pid || pid === 0,
+    ),
+  };
+  const canceled = state.pendingRequests.filter(
+    ({ cause, resources }) => cause !== 'birth' && resources.pid === pid,
+  );
+  return withChanges(state, {
+    localLoad,
+    reservations,
+    processes: state.processes.filter((item) => item.pid !== pid),
+    processBackoffs: pruneBackoffs(state.processBackoffs, (other) => other !== pid),
+    pendingRequests: state.pendingRequests.filter((item) => !canceled.includes(item)),
+    assumedLoads: canceled.reduce((remaining, { to }) => cancelArrival(remaining, to), state.assumedLoads),
+  });
+}
+
+/**
+ * PIDs for or against which something is held, and which nothing here bears any more: ended unnoticed. One on
+ * its way away is none of them, nor is a program that is being placed.
+ */
+export function findUnnoticedExits(
+  { processBackoffs, pendingRequests, reservations, activeMigrations }: SchedulerState,
+  isPresent: (pid: number) => boolean,
+): readonly number[] {
+  if (processBackoffs.size + pendingRequests.length + reservations.all.length === 0) return [];
+  const trackedPids = [
+    ...processBackoffs.keys(),
+    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'birth' ? [] : [resources.pid])),
+    ...reservations.all.flatMap(({ phase, pid }) => (phase === 'here' ? [pid] : [])),
+  ];
+  return [...new Set(trackedPids)].filter(
+    (pid) => pid !== 0 && !isPresent(pid) && !activeMigrations.some((migration) => migration.pid === pid),
+  );
+}

@@ -1,0 +1,186 @@
+// Walks a state before v8 writes it and finds what would be lost without a word. It reads, and calls no
+// getter.
+import { inspect, types } from 'node:util';
+import type { ValueClassifier } from './value-kinds';
+
+/**
+ * What v8 writes as something a little different, so that the reader puts it right: `bare` has no prototype,
+ * `buffer` is a Buffer, `at` is where a RegExp searches next.
+ */
+export interface Fixups {
+  readonly nullPrototype: object[];
+  readonly buffer: object[];
+  readonly regexpPositions: Array<readonly [RegExp, number]>;
+}
+
+export interface ValidationResult {
+  readonly fixups: Fixups;
+  /** Whether there is anything that a codec has to save. */
+  readonly hasInstances: boolean;
+}
+
+/**
+ * Something that cannot travel; the message begins with its path: `state.queue[3].parser is an instance of
+ * ...`.
+ */
+export class StateError extends Error {
+  override readonly name = 'StateError';
+}
+
+// The longest array that is searched for named properties: their names can only be had together with those of
+// all elements.
+const MAX_ARRAY_LENGTH_FOR_KEY_SCAN = 100;
+const ACCESSOR_MESSAGE = 'is a getter or setter, which would become a plain value: keep it in the code';
+const lookupGetter = (Object.prototype as unknown as { __lookupGetter__: (key: string) => unknown })
+  .__lookupGetter__;
+const lookupSetter = (Object.prototype as unknown as { __lookupSetter__: (key: string) => unknown })
+  .__lookupSetter__;
+
+class StateWalker {
+  readonly fixups: Fixups = { nullPrototype: [], buffer: [], regexpPositions: [] };
+  hasInstances = false;
+  private readonly seen = new Set<object>();
+  private readonly pending: object[] = [];
+
+  constructor(
+    private readonly root: unknown,
+    private readonly name: string,
+    private readonly kinds: ValueClassifier,
+  ) {}
+
+  run(): void {
+    this.enqueue(this.root);
+    for (let object = this.pending.pop(); object !== undefined; object = this.pending.pop())
+      this.visit(object);
+  }
+
+  private enqueue(value: unknown): void {
+    if (typeof value === 'object' && value !== null) {
+      if (this.seen.has(value)) return;
+      this.seen.add(value);
+      this.pending.push(value);
+    } else if (typeof value === 'function') {
+      this.reject(value, 'is a function: keep functions in the code and only data in the state');
+    } else if (typeof value === 'symbol') {
+      this.reject(value, 'is a symbol, which is another one elsewhere: use a string');
+    }
+  }
+
+  private visit(object: object): void {
+    const kind = this.kinds.classify(object);
+    switch (kind.category) {
+      case 'object':
+        return this.visitProperties(object);
+      case 'array':
+        return this.visitElements(object as unknown[]);
+      case 'whole':
+        return;
+      case 'instance':
+        this.hasInstances = true;
+        return;
+      case 'refused':
+        return this.reject(object, `is ${kind.reason}`);
+      case 'bare':
+        this.fixups.nullPrototype.push(object);
+        return this.visitProperties(object);
+      case 'buffer':
+        this.fixups.buffer.push(object);
+        return;
+      case 'regexp':
+        return this.visitRegExp(object as RegExp);
+      case 'map':
+        return (object as Map<unknown, unknown>).forEach((value, key) => {
+          this.enqueue(key);
+          this.enqueue(value);
+        });
+      case 'set':
+        return (object as Set<unknown>).forEach((value) => this.enqueue(value));
+    }
+  }
+
+  private visitRegExp(visitRegExp: RegExp): void {
+    if (visitRegExp.lastIndex !== 0) this.fixups.regexpPositions.push([visitRegExp, visitRegExp.lastIndex]);
+  }
+
+  private visitElements(array: unknown[]): void {
+    if (array.length <= MAX_ARRAY_LENGTH_FOR_KEY_SCAN) return this.visitProperties(array);
+    for (let index = 0; index < array.length; index++) this.enqueue(array[index]);
+  }
+
+  private visitProperties(object: object): void {
+    const keys = Object.keys(object);
+    const implicitKeys = Array.isArray(object) ? 1 : 0; // length
+    if (Reflect.ownKeys(object).length !== keys.length + implicitKeys) this.rejectHiddenKey(object, keys);
+    for (const key of keys) {
+      if (lookupGetter.call(object, key) !== undefined) this.reject(object, ACCESSOR_MESSAGE, key);
+      const value = (object as Record<string, unknown>)[key];
+      if (value === undefined && lookupSetter.call(object, key) !== undefined)
+        this.reject(object, ACCESSOR_MESSAGE, key);
+      this.enqueue(value);
+    }
+  }
+
+  private rejectHiddenKey(object: object, keys: readonly string[]): never {
+    const key =
+      Reflect.ownKeys(object).find(
+        (candidate) => typeof candidate === 'symbol' || (!keys.includes(candidate) && candidate !== 'length'),
+      ) ?? '';
+    this.reject(
+      object,
+      typeof key === 'symbol'
+        ? 'has a symbol for its key, which is another one elsewhere: use a string'
+        : 'is not enumerable and would be lost: make it an ordinary property',
+      key,
+    );
+  }
+
+  private reject(culprit: unknown, reason: string, key?: string | symbol): never {
+    throw new StateError(
+      `${this.name}${pathTo(this.root, culprit)}${key === undefined ? '' : formatKey(key)} ${reason}`,
+    );
+  }
+}
+
+function formatKey(key: string | symbol): string {
+  if (typeof key === 'symbol') return `[${String(key)}]`;
+  if (/^\d+$/.test(key)) return `[${key}]`;
+  return /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+}
+
+function* childEntries(object: object): Generator<readonly [step: string, value: unknown]> {
+  if (types.isMap(object)) {
+    for (const [key, value] of object) {
+      yield ['.keys()', key];
+      yield [`.get(${typeof key === 'object' && key !== null ? '...' : inspect(key)})`, value];
+    }
+  } else if (types.isSet(object)) {
+    for (const value of object) yield ['.values()', value];
+  } else if (!ArrayBuffer.isView(object)) {
+    for (const key of Object.keys(object))
+      yield [formatKey(key), Object.getOwnPropertyDescriptor(object, key)?.value];
+  }
+}
+
+// The shortest way, looked for only when there is something to complain about.
+function pathTo(root: unknown, target: unknown): string {
+  if (root === target) return '';
+  const pathsByObject = new Map<object, string>([[root as object, '']]);
+  for (const [object, path] of pathsByObject) {
+    for (const [step, value] of childEntries(object)) {
+      if (value === target) return path + step;
+      if (typeof value === 'object' && value !== null && !pathsByObject.has(value))
+        pathsByObject.set(value, path + step);
+    }
+  }
+  return '';
+}
+
+/**
+ * Throws a StateError for the first thing found that would not arrive as it is. `name` is what the path
+ * begins with.
+ */
+export function validateState(value: unknown, kinds: ValueClassifier, name = 'state'): ValidationResult {
+  const walker = new StateWalker(value, name, kinds);
+  walker.run();
+  return walker;
+}

@@ -1,0 +1,124 @@
+// kill -9 of everything that is no agent, at every moment of a move at which it exists: the target's CRIU,
+// shims, deputies, and the program itself as its home sees it.
+import { join } from 'node:path';
+import { CrashLab } from '../../helpers/crash-lab';
+import { expectOutcome, runScenario, type PausedMigration } from '../../helpers/crash-matrix';
+import { testEachFailpoint } from '../../helpers/crash-suite';
+import { HELPER_KILLED, type KillTarget } from '../../helpers/crash-rows';
+import { cellsOf, nodeOf, type MigrationKind } from '../../helpers/crash-table';
+import { LazyFixture } from '../../helpers/lazy-fixture';
+import { compileFixture, eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
+import { sample } from '../../helpers/sample';
+
+const scratch = scratchDirectory();
+const crashLab = new CrashLab();
+let program: string;
+
+beforeAll(() => {
+  program = compileFixture('journal', scratch.path);
+});
+
+afterAll(async () => {
+  await crashLab.stop();
+  scratch.remove();
+});
+
+// Each by its own command line, so that only those of the victims are meant.
+async function kill(
+  move: MigrationKind,
+  killTarget: KillTarget,
+  paused: readonly PausedMigration[],
+): Promise<void> {
+  const pids = paused.map((item) => item.fixture.pid);
+  if (killTarget === 'process at home')
+    return void (await crashLab.shell('n1').run(`kill -9 ${pids.join(' ')}`));
+  const node = nodeOf(move, killTarget.startsWith('source') ? 'source' : 'target');
+  const program = killTarget.endsWith('krg-pages')
+    ? `krg-pages [a-z]+ (${pids.join('|')})[.]`
+    : `krg-shim (${pids.join('|')}) `;
+  const pattern = killTarget === "target's criu" ? 'criu: restore --rpc' : program;
+  expect(await crashLab.killMatching(node, pattern)).toBeGreaterThan(0);
+}
+
+describe.each(sample(HELPER_KILLED, 5))(
+  '$move move, the $what is killed',
+  ({ migration, killTarget, row }) => {
+    testEachFailpoint(crashLab, {
+      cells: cellsOf(row),
+      run: (cells) =>
+        runScenario(crashLab, program, scratch.path, {
+          migration,
+          cells,
+          event: async (paused) => {
+            await kill(migration, killTarget, paused);
+            crashLab.releaseAll();
+          },
+        }),
+      check: (cell, observed) => expectOutcome(cell, observed, true, killTarget !== 'process at home'),
+    });
+  },
+);
+
+test('the sender is killed of a program that is held until its memory is across: another one goes on', async () => {
+  await crashLab.ensureReady();
+  const fixture = await LazyFixture.start(crashLab.lab, compileFixture('lazy', scratch.path), 'check', 64);
+  crashLab.arm('n2', 'target-arrived');
+  const migration = crashLab.lab.exec('n1', ['migrate', '--mode', 'copy', String(fixture.pid), 'n2']);
+  await eventually(
+    () => Promise.resolve(crashLab.isReached('n2', 'target-arrived')),
+    (isTrue) => isTrue,
+  );
+  // so that nothing is across when it dies
+  await crashLab.shell('n1').run("kill -STOP $(pgrep -f 'krg-pages serve')");
+  crashLab.disarm('n2', 'target-arrived');
+  await eventually(
+    () => crashLab.shell('n2').run('pgrep lazy'),
+    (pids) => pids !== '',
+  );
+  expect(await crashLab.killMatching('n1', 'krg-pages serve')).toBe(1);
+  expect(await migration).toMatchObject({ code: 0, stderr: '' });
+  expect(await fixture.check()).toBe('right 0');
+  expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
+    /krg-pages of \d+ \(lazy\) had ended and was started again/,
+  );
+  expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
+  expect(await crashLab.findLeftovers()).toBe('');
+});
+
+// Each is entered before the move, CRIU leaves it with EINTR, and nobody may notice.
+test.each(['threads', 'processes'])(
+  'waits of a program whose move fails after the dump last as long as they were to: %s',
+  async (killTarget) => {
+    await crashLab.ensureReady();
+    const [program, file] = [compileFixture('waits', scratch.path), join(scratch.path, killTarget)];
+    const pid = await crashLab
+      .shell('n1')
+      .run(`setsid ${program} ${killTarget[0] ?? ''} ${file} 4 </dev/null >/dev/null 2>&1 & echo $!`);
+    await eventually(
+      () => crashLab.shell('n1').run(`cat /proc/${pid}/syscall`),
+      (text) => text.startsWith('34 '),
+    ); // pause(2): all others have begun
+    crashLab.arm('n1', 'source-dumped', 'fail');
+    const result = await crashLab.lab.exec('n1', ['migrate', pid, 'n2']);
+    crashLab.disarm('n1', 'source-dumped');
+    expect(result).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('failpoint source-dumped') as string,
+    });
+    const lines = await eventually(
+      () => Promise.resolve(readFileOrEmpty(file).trim().split('\n')),
+      (all) => all.length >= 7,
+    );
+    expect(lines.sort()).toEqual([
+      'clock_nanosleep ok',
+      'epoll ok',
+      'futex-until ok',
+      'nanosleep ok',
+      'nanosleep-rest ok',
+      'poll ok',
+      'select ok',
+    ]);
+    await crashLab.shell('n1').run(`kill -9 -- -${pid}`);
+    expect(await crashLab.findLeftovers()).toBe('');
+  },
+);

@@ -1,0 +1,113 @@
+// The network is cut at every moment of a move and not healed before both sides have given each other up.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { CrashLab } from '../../helpers/crash-lab';
+import { expectOutcome, runScenario, type PausedMigration } from '../../helpers/crash-matrix';
+import { testEachFailpoint } from '../../helpers/crash-suite';
+import { LASTING_PARTITION } from '../../helpers/crash-rows';
+import { cellsOf, nodeOf } from '../../helpers/crash-table';
+import { compileFixture, eventually, migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
+import { sample } from '../../helpers/sample';
+
+const TIMEOUT_S = 5;
+const DETECTION_S = 10; // pings are not answered for so long, and then it is looked at
+const EXIT_TIMEOUT_MS = 60_000;
+
+const scratch = scratchDirectory();
+const crashLab = new CrashLab({ deadAfterS: TIMEOUT_S });
+let program: string;
+
+beforeAll(() => {
+  program = compileFixture('journal', scratch.path);
+});
+
+afterAll(async () => {
+  await crashLab.stop();
+  scratch.remove();
+});
+
+// Says "still" when no copy of a victim is given a CPU.
+const CHECK_FROZEN_SCRIPT = `look() { cat /dev/null $(pgrep -x journal | sed 's|.*|/proc/&/schedstat|'); }
+a=$(look); sleep 0.3; [ "$a" = "$(look)" ] && echo still`;
+
+// Neither side may wait for the other: the home's deputies end, and the bodies run no more, while the cable is
+// still out.
+async function waitForBothSidesToAbort(
+  paused: readonly PausedMigration[],
+  partitionedNode: string,
+): Promise<void> {
+  const killed = paused.filter((item) => item.expected === 'killed');
+  await eventually(
+    () =>
+      Promise.resolve(
+        killed.filter((item) => item.fixture.status === undefined).map((item) => item.failpoint),
+      ),
+    (waiting) => waiting.length === 0,
+    EXIT_TIMEOUT_MS,
+  );
+  await eventually(
+    () => crashLab.shell(partitionedNode).run(CHECK_FROZEN_SCRIPT),
+    (output) => output === 'still',
+    EXIT_TIMEOUT_MS,
+  );
+}
+
+describe.each(sample(LASTING_PARTITION, 2))(
+  '$move move, the network between $between does not come back in time',
+  ({ migration, between, row }) => {
+    const [from, to] = between.map((role) => nodeOf(migration, role)) as [string, string];
+    testEachFailpoint(crashLab, {
+      cells: cellsOf(row),
+      run: (cells) =>
+        runScenario(crashLab, program, scratch.path, {
+          migration,
+          cells,
+          event: async (paused) => {
+            await crashLab.lab.partition(from, to);
+            crashLab.releaseAll();
+            await waitForBothSidesToAbort(paused, to).finally(() => crashLab.lab.heal());
+          },
+        }),
+      check: (cell, observed) => expectOutcome(cell, observed, true),
+    });
+  },
+);
+
+test('a program whose home is silent for too long stands still, also when its own agent begins anew, and goes on; a silent host costs it nothing', async () => {
+  await crashLab.ensureReady();
+  const file = `${scratch.path}/ticks`;
+  const running = crashLab.lab.exec(
+    'n1',
+    ['sh', '-c', `while sleep 0.05; do echo . >> ${file}; [ -e ${file}.end ] && exit 7; done`],
+    {
+      timeoutMs: 120_000,
+    },
+  );
+  const pid = await pidOf(crashLab.lab, 'sh');
+  await migrateTo(crashLab.lab, pid, 'n2');
+  const agentOf = (node: string): Promise<string> =>
+    crashLab.shell(node).run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
+  const homeAgentPid = await agentOf('n1');
+  await crashLab.shell('n1').run(`kill -STOP ${homeAgentPid}`);
+  const state = (): Promise<string> =>
+    crashLab.shell('n2').run(`krgps --no-headers -o stat,cantmove -p ${pid}`);
+  const isFrozen = (text: string): boolean => /^F\S* +stands still until its home n1 answers/.test(text);
+  await eventually(state, isFrozen, EXIT_TIMEOUT_MS);
+  await crashLab.killAgent('n2');
+  await eventually(state, isFrozen, EXIT_TIMEOUT_MS);
+  const ticks = readFileSync(file, 'utf8').length;
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  expect(readFileSync(file, 'utf8')).toHaveLength(ticks);
+  await crashLab.shell('n1').run(`kill -CONT ${homeAgentPid}`);
+  await eventually(
+    () => Promise.resolve(readFileSync(file, 'utf8').length),
+    (length) => length > ticks,
+  );
+  // nor is it given up when the agent of its host is silent: it runs on without that
+  const remoteAgentPid = await agentOf('n2');
+  await crashLab.shell('n2').run(`kill -STOP ${remoteAgentPid}`);
+  await new Promise((resolve) => setTimeout(resolve, 1000 * (TIMEOUT_S + DETECTION_S)));
+  await crashLab.shell('n2').run(`kill -CONT ${remoteAgentPid}`);
+  writeFileSync(`${file}.end`, '');
+  expect((await running).code).toBe(7);
+  expect(await crashLab.findLeftovers()).toBe('');
+}, 180_000);

@@ -1,0 +1,99 @@
+// Machines that ask to join without a token: honest ones, as they boot from the network and keep nothing, and others.
+import { join } from 'node:path';
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually } from '../../helpers/eventually';
+import type { CommandResult, TestProcess } from '../../helpers/running';
+
+const JOIN_FLOOD = join(__dirname, '../../helpers/join-flood.cjs');
+let lab: Lab;
+/** What root types on a machine that asks, as the first node prints it. */
+let joinCommand: readonly string[];
+
+const netboot = (...args: readonly string[]): Promise<CommandResult> =>
+  lab.exec('n1', ['krgadm', 'netboot', ...args]);
+const list = async (): Promise<readonly string[]> =>
+  (await netboot('list')).stdout.trim().split('\n').slice(1);
+
+async function readApprovalCode(machine: TestProcess): Promise<string> {
+  const promptPattern =
+    /This machine \(n\d\) asks to join the cluster at 10\.77\.0\.1\. There, root types: krgadm netboot approve (\d{4})\n/;
+  const screen = await eventually(
+    async () => machine.stdout + machine.stderr,
+    (text) => text !== '',
+  );
+  return promptPattern.exec(screen)?.[1] ?? screen;
+}
+
+beforeAll(async () => {
+  lab = await startLab({ nodes: 3, bare: true });
+  await lab.output('n1', ['krgadm', 'init']);
+  joinCommand = /krgadm join .*/.exec((await netboot('allow')).stdout)?.[0].split(' ') ?? [];
+}, 60_000);
+afterAll(() => lab.stop());
+
+test('a machine joins when root approves its number, whoever else asks', async () => {
+  const machine = lab.spawn('n2', joinCommand, { stdin: '' });
+  const approvalCode = await readApprovalCode(machine);
+  const flood = lab.spawn('n3', ['node', JOIN_FLOOD, '10.77.0.1', '7701', joinCommand.at(-1) ?? '', '200']);
+  const replies = await eventually(
+    async () => flood.stdout,
+    (text) => text.endsWith('\n'),
+  );
+  expect(JSON.parse(replies)).toEqual({
+    [`${JSON.stringify('\u001b[2J\u001b]0;root\u0007 PC-Teacher')} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`]: 1,
+    'too many ask from the address of this machine: ask again': 196,
+  });
+  const [first, ...others] = await list();
+  flood.stdin.end(); // from now on it is silent
+  expect(first).toMatch(
+    new RegExp(`^${approvalCode} +10\\.77\\.0\\.2 +02(:\\w\\w){5} +\\d+s +new +n2, \\d+ CPUs, `),
+  );
+  expect(others).toHaveLength(4);
+  for (const other of others)
+    expect(other).toMatch(
+      /^\d{4} +10\.77\.0\.3 +02(:\w\w){5} +\d+s +new +m\d+, 0 CPUs, 0, \?\[2J\?\]0;root\? PC-Teacher$/,
+    );
+  const wrong = String((Number(approvalCode) + 1) % 10_000).padStart(4, '0');
+  if (!others.some((other) => other.startsWith(wrong)))
+    expect(await netboot('approve', wrong)).toMatchObject({
+      code: 1,
+      stderr: `krgadm: no machine shows "${wrong}" now; krgadm netboot list has those that ask\n`,
+    });
+  expect((await netboot('approve', approvalCode)).stdout).toBe('n2 (10.77.0.2) joins as node 2.\n');
+  expect(await machine.result()).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('n2 sees 2 of 2 nodes.') as string,
+  });
+  expect(await netboot('approve', approvalCode)).toMatchObject({ code: 1 }); // nobody shows it any more
+  // who has fallen silent is not waited for
+  await eventually(list, (machines) => machines.length === 0);
+}, 120_000);
+
+test('one that comes back with nothing, and by another port, is the same node', async () => {
+  await lab.output('n2', ['rm', '-r', '/etc/krg']); // or the boot would start the agent that it was
+  await lab.kill('n2');
+  await lab.boot('n2');
+  await lab.output('n2', ['rm', '-rf', '/var/lib/krg']);
+  await eventually(
+    () => lab.output('n1', ['krgadm', 'nodes']),
+    (states) => states.includes('2:unreachable'),
+  );
+  expect((await netboot('approve', '--all', '2', '--for', '10m')).stdout).toMatch(
+    /^Whoever asks in this network becomes part of the cluster, whatever its number, .*: 2 machines, or those of the next 10min\./,
+  );
+  expect(await lab.exec('n2', [...joinCommand, '--port', '7800'])).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^n2 \(10\.77\.0\.2:7800\) is node 2 of the cluster\.$/m) as string,
+  });
+  await eventually(
+    () => lab.output('n1', ['krgadm', 'nodes']),
+    (states) => states === '1:online\n2:online',
+  );
+  expect((await netboot('list')).stderr).toMatch(
+    /^Until \d\d:\d\d:\d\d the next 1 are taken in by themselves\.\n$/,
+  );
+  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/has joined as node 2, a host, /);
+  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
+    /n2 asked to join from 10\.77\.0\.2 \(02(:\w\w){5}\) and was let in with all, 1 of 2$/m,
+  );
+}, 120_000);

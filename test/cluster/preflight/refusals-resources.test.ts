@@ -1,0 +1,246 @@
+// What a process holds that nobody can carry: the sentence names it, and nothing is frozen to find out.
+import { writeFileSync } from 'node:fs';
+import type { Lab } from '../../helpers/lab';
+import { eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
+import { killFixture, refusalOf, startFixture } from '../../helpers/refusals';
+import { sharedLab } from '../../helpers/shared-lab';
+import { refusalText } from '../../helpers/refusal-matchers';
+
+const scratch = scratchDirectory();
+let lab: Lab;
+let reasonsByName: ReadonlyMap<string, string>;
+
+// All at once, for starting one and asking about it costs seconds: every script becomes a process, and one
+// command asks about all of them.
+beforeAll(async () => {
+  lab = await sharedLab();
+  RESOURCES.forEach(([, script], index) => writeFileSync(`${scratch.path}/held-${index}`, PREAMBLE + script));
+  const all = lab.spawn('n1', [
+    'bash',
+    '-c',
+    `cd ${scratch.path}; for i in {0..${RESOURCES.length - 1}}; do (exec python3 held-$i > ready-$i) & done; wait`,
+  ]);
+  const ready = await eventually(
+    async () => lab.output('n1', ['bash', '-c', `cd ${scratch.path}; cat ready-* 2>/dev/null; true`]),
+    (text) => text.match(/^ready \d+$/gm)?.length === RESOURCES.length,
+    60_000,
+  );
+  expect(all.hasEnded).toBe(false);
+  expect(ready).toMatch(/^(ready \d+\n?)+$/);
+  reasonsByName = await collectRefusals();
+}, 180_000);
+
+// Of each: start time and cgroup (they stay when nothing was tried: what is dumped gets into another cgroup),
+// what migrate and krgps say.
+async function collectRefusals(): Promise<Map<string, string>> {
+  const script = `cd ${scratch.path}; for i in {0..${RESOURCES.length - 1}}; do
+    read -r _ pid < ready-$i; state() { cut -d' ' -f22 /proc/$pid/stat; tail -1 /proc/$pid/cgroup; }
+    before=$(state); said=$(migrate $pid n2 2>&1); code=$?; [ "$before" = "$(state)" ] && untouched=untouched || untouched=touched
+    echo "$i|$pid|$code|$untouched|$said"
+  done; echo; krgps --no-headers -o pid,cantmove`;
+  const [migrateOutput = '', psOutput = ''] = (
+    await lab.output('n1', ['bash', '-c', script], { timeoutMs: 120_000 })
+  ).split('\n\n');
+  const reasons = new Map(
+    psOutput
+      .split('\n')
+      .map((line) => /^\s*(\d+) (.*?)\s*$/.exec(line))
+      .map((match) => [match?.[1], match?.[2]]),
+  );
+  return new Map(
+    migrateOutput
+      .split('\n')
+      .map((line) => line.split('|'))
+      .map(([index, pid, code, untouched, output]) => {
+        expect({ said: output, code, untouched }).toEqual({
+          said: `migrate: ${pid} (python3) cannot migrate: ${reasons.get(pid)}`,
+          code: '1',
+          untouched: 'untouched',
+        });
+        return [RESOURCES[Number(index)]?.[0] ?? '', reasons.get(pid) ?? ''];
+      }),
+  );
+}
+
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
+
+const PREAMBLE = `
+import ctypes, mmap, os, socket, struct, sys, time
+libc = ctypes.CDLL(None, use_errno=True)
+D = '${scratch.path}'
+def ready(pid=os.getpid()):
+    print('ready', pid, flush=True)
+    time.sleep(600)
+def child():
+    pid = os.fork()
+    if pid == 0: time.sleep(600)
+    ready(pid)
+`;
+
+const FILTER = `
+program = ctypes.create_string_buffer(struct.pack('HBBI', 6, 0, 0, 0x7fff0000))
+filter = ctypes.create_string_buffer(struct.pack('HxxxxxxQ', 1, ctypes.addressof(program)))
+libc.prctl(38, 1, 0, 0, 0)
+assert libc.prctl(22, 2, filter) == 0
+ready()`;
+
+const RESOURCES: readonly (readonly [string, string, RegExp])[] = [
+  [
+    'a raw socket',
+    's = socket.socket(socket.AF_INET, socket.SOCK_RAW, 1); ready()',
+    refusalText('socket-not-migratable', 'a raw socket', /descriptor \d+/),
+  ],
+  [
+    'a packet socket',
+    's = socket.socket(socket.AF_PACKET, socket.SOCK_RAW); ready()',
+    refusalText('socket-not-migratable', 'a packet socket', /descriptor \d+/),
+  ],
+  [
+    'a listening Unix socket',
+    "s = socket.socket(socket.AF_UNIX); s.bind(D + '/socket'); s.listen(); ready()",
+    refusalText('socket-not-migratable', /listening on .*\/socket/, /descriptor \d+/),
+  ],
+  [
+    'a userfaultfd',
+    'assert libc.syscall(323, 0) >= 0; ready()',
+    refusalText('uses-userfaultfd', /descriptor \d+/),
+  ],
+  [
+    'a perf event',
+    "a = ctypes.create_string_buffer(struct.pack('IIQ', 1, 112, 1).ljust(112, b'\\0')); assert libc.syscall(298, a, 0, -1, -1, 0) >= 0; ready()",
+    refusalText('uses-perf-event', /descriptor \d+/),
+  ],
+  [
+    'a BPF map',
+    "a = ctypes.create_string_buffer(struct.pack('IIII', 2, 4, 4, 1).ljust(72, b'\\0')); assert libc.syscall(321, 0, a, 72) >= 0; ready()",
+    refusalText('uses-bpf', /descriptor \d+/),
+  ],
+  [
+    'fanotify',
+    'assert libc.fanotify_init(0, 0) >= 0; ready()',
+    refusalText('uses-fanotify', /descriptor \d+/),
+  ],
+  [
+    'memory shared with its parent',
+    'm = mmap.mmap(-1, 4096); child()',
+    refusalText('shared-memory', '/dev/zero (deleted)', /\d+ \(python3\)/),
+  ],
+  [
+    'a memfd shared with its parent',
+    "f = os.memfd_create('common'); child()",
+    refusalText('shared-unlinked-file', '/memfd:common (deleted)', /descriptor \d+/, /\d+ \(python3\)/),
+  ],
+  [
+    'a deleted file that its parent writes too',
+    "f = open(D + '/deleted', 'w'); os.unlink(f.name); child()",
+    refusalText('shared-unlinked-file', '/deleted (deleted)'),
+  ],
+  [
+    'an epoll descriptor that its parent has left it',
+    `import select
+e = select.epoll(); r, w = os.pipe(); e.register(r); os.set_inheritable(e.fileno(), True)
+pid = os.fork()
+if pid == 0: os.execv('/usr/bin/python3', ['python3', '-c', 'import time; time.sleep(600)'])
+while os.path.exists(f'/proc/{pid}/fd/{r}'): time.sleep(0.01)
+ready(pid)`,
+    refusalText('inherited-epoll', /descriptor \d+/),
+  ],
+  [
+    'a file that lost one of two names',
+    "f = open(D + '/one', 'w'); os.link(f.name, D + '/two'); os.unlink(f.name); ready()",
+    refusalText('deleted-file-has-other-link', '/one', /descriptor \d+/),
+  ],
+  [
+    'a mapped device',
+    "f = os.open('/dev/loop0', os.O_RDONLY); libc.mmap.restype = ctypes.c_void_p; assert libc.mmap(None, 4096, 1, 1, f, 0) != ctypes.c_void_p(-1).value; os.close(f); ready()",
+    refusalText('device-mapped', '/dev/loop0'),
+  ],
+  ['a changed root', 'os.chroot(D); ready()', refusalText('uses-chroot')],
+  [
+    'a network namespace of its own',
+    'libc.unshare(0x40000000); ready()',
+    refusalText('private-namespace', ' net '),
+  ],
+  [
+    'a user namespace of its own',
+    'libc.unshare(0x10000000); ready()',
+    refusalText('private-namespace', ' user '),
+  ],
+  [
+    'a mount namespace of its own',
+    'libc.unshare(0x00020000); ready()',
+    refusalText('private-namespace', ' mnt '),
+  ],
+  [
+    'a child in a PID namespace of its own',
+    'libc.unshare(0x20000000); os.fork() or time.sleep(600); ready()',
+    refusalText('private-namespace', /child \d+ \(python3\)/, ' pid '),
+  ],
+  ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
+];
+
+test.each(RESOURCES)('%s', (name, _script, message) => {
+  expect(reasonsByName.get(name)).toMatch(message);
+});
+
+test('the filter of krgrun is no obstacle, a second one is', async () => {
+  const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
+  expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
+  await killFixture(lab, fixture);
+});
+
+test('a program in an overlay upon another one stays, unless the kernel tells its name', async () => {
+  const runAsRoot = (script: string): Promise<string> =>
+    lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
+  await runAsRoot(
+    'mkdir -p /srv/lower /run/over/files /run/over/work /mnt/over; cp /bin/sleep /srv/lower/dozing; ' +
+      'mount -t overlay over -o lowerdir=/srv/lower,upperdir=/run/over/files,workdir=/run/over/work /mnt/over',
+  );
+  const fixture = await startFixture(lab, ['sh', '-c', 'echo ready $$; exec /mnt/over/dozing 600']);
+  const mapped = await runAsRoot(`until grep -m1 -o '/[^ ]*dozing$' /proc/${fixture.pid}/maps; do :; done`);
+  // Linux 6.18 gives its name in the lower overlay, 7.3 the one by which it was opened.
+  if (mapped === '/mnt/over/dozing') await migrateTo(lab, fixture.pid, 'n2');
+  else expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('nested-overlay-file', ' /dozing '));
+  await killFixture(lab, fixture);
+  await runAsRoot('umount -l /mnt/over'); // the server of its files may have it open still
+});
+
+test('one that traces another: the other is named', async () => {
+  const traced = await startFixture(lab, ['bash', '-c', 'echo ready $$; exec sleep 600']);
+  const tracer = await startFixture(lab, [
+    'bash',
+    '-c',
+    `echo ready $$; exec strace -qq -o /dev/null -p ${traced.pid}`,
+  ]);
+  await lab.output('n1', [
+    'bash',
+    '-c',
+    `until grep -q 'TracerPid:.*[1-9]' /proc/${traced.pid}/status && grep -qx sleep /proc/${traced.pid}/comm; do :; done`,
+  ]);
+  expect(await refusalOf(lab, tracer.pid)).toMatch(
+    refusalText('traces-other-process', `${traced.pid} (sleep)`),
+  );
+  expect(await refusalOf(lab, traced.pid)).toMatch(refusalText('being-traced', `${tracer.pid} (strace)`));
+  await killFixture(lab, tracer);
+  await killFixture(lab, traced);
+});
+
+test('one whose child was sent away, also when that is home again: the child and where it is', async () => {
+  const parent = await startFixture(lab, [
+    'bash',
+    '-c',
+    `sleep 600 & until grep -qx sleep /proc/$!/comm; do :; done; echo $! > ${scratch.path}/child; echo ready $$; wait`,
+  ]);
+  const child = Number(await lab.output('n1', ['cat', `${scratch.path}/child`]));
+  for (const node of ['n2', 'n1']) {
+    await lab.output('n1', ['migrate', String(child), node]);
+    expect(await refusalOf(lab, parent.pid)).toMatch(
+      refusalText('child-is-remote', `${child} (sleep)`, node),
+    );
+  }
+  await lab.exec('n1', ['kill', String(child)]);
+  await killFixture(lab, parent);
+});

@@ -1,0 +1,389 @@
+// A program has its home's files wherever it runs: three machines with a disk each, and on two of them nothing but
+// what krg needs: no python3, no gcc, no /home. Of root's programs and of a user's, whose home nobody else may enter.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { startLab, type Lab } from '../../helpers/lab';
+import { eventually, migrateTo, tryMigrate, locateProcess } from '../../helpers/migration';
+import type { CommandResult, TestProcess } from '../../helpers/running';
+import { makeSmallRoot } from '../../helpers/small-root';
+import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
+import { formatRefusal } from '../../../proto/errors';
+
+const ALICE = '51000';
+const HOME = '/home/alice';
+const PATH = `${join(__dirname, '../../../bin')}:/usr/bin:/bin`;
+let lab: Lab;
+let smallRoot: string;
+
+beforeAll(async () => {
+  smallRoot = mkdtempSync(join(tmpdir(), 'krg-root-'));
+  makeSmallRoot(smallRoot);
+  lab = await startLab({ nodes: 3, disks: 'own', roots: [`n2=${smallRoot}`, `n3=${smallRoot}`] });
+  const createHome = ['install', '-d', '-m', '700', '-o', ALICE, '-g', ALICE, HOME, `${HOME}/.ssh`];
+  await lab.output('n1', createHome, { cwd: '/' });
+  const addUser = `echo alice:x:${ALICE}:${ALICE}::${HOME}:/bin/sh >>/etc/passwd`;
+  await lab.output('n1', ['sh', '-c', addUser], { cwd: '/' });
+  await mountNestedOverlay();
+});
+afterAll(async () => {
+  await lab.stop();
+  rmSync(smallRoot, { recursive: true });
+});
+
+/** An overlay upon one that is not to be seen. Before anybody is away: a node has what was mounted when the first came. */
+async function mountNestedOverlay(): Promise<void> {
+  const runAsRoot = (script: string): Promise<string> =>
+    lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
+  const overlayScript = (lower: string, name: string): string =>
+    `mkdir -p /run/${name}/files /run/${name}/work /run/${name}/all; ` +
+    `mount -t overlay ${name} -o lowerdir=${lower},upperdir=/run/${name}/files,workdir=/run/${name}/work /run/${name}/all`;
+  await runAsRoot('mkdir -p /run/system/upon /upon; cp /bin/sleep /run/system/upon');
+  await runAsRoot(`${overlayScript('/run/system', 'lower')}; ${overlayScript('/run/lower/all', 'upper')}`);
+  await runAsRoot('umount -l /run/lower/all; mount --bind /run/upper/all/upon /upon');
+}
+
+/** Starts what alice types in a directory of her own below her home on n1. */
+function runAsAlice(directory: string, script: string): TestProcess {
+  const path = `${HOME}/${directory}`;
+  const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups'];
+  const shell = [
+    'env',
+    `HOME=${HOME}`,
+    `PATH=${PATH}`,
+    'bash',
+    '-c',
+    `mkdir -p ${path}; cd ${path}; ${script}`,
+  ];
+  return lab.spawn('n1', [...alice, ...shell], { cwd: '/', stdin: '' });
+}
+
+/** What is in her files, by root of n1; empty when there are none. */
+async function read(...names: readonly string[]): Promise<string> {
+  const { stdout } = await lab.exec('n1', ['sh', '-c', `cd ${HOME}; cat ${names.join(' ')}`], { cwd: '/' });
+  return stdout.trim();
+}
+
+async function readPidFile(file: string): Promise<number> {
+  return Number(await eventually(() => read(file), Boolean));
+}
+
+const success = (stdout: string): CommandResult => ({ code: 0, signal: null, stdout, stderr: '' });
+
+test('a script that only the home has runs on another node, and so does its interpreter', async () => {
+  const script = `import os, ssl, sys\\nprint(open("data").read(), os.getcwd(), sys.argv[1:])`;
+  const run = runAsAlice(
+    'loop',
+    `printf '${script}' >loop.py; printf here >data; for n in n2 n3; do krgrun --node $n python3 loop.py $n; done`,
+  );
+  expect(await run.result()).toEqual(success(`here ${HOME}/loop ['n2']\nhere ${HOME}/loop ['n3']\n`));
+});
+
+test('six programs on three nodes leave their six results at home', async () => {
+  const program = 'echo $$ >pid$0; while [ ! -e go ]; do sleep 0.1; done; echo $0 >result$0';
+  const run = runAsAlice(
+    'six',
+    `for i in 1 2 3 4 5 6; do krgrun --node n$((i % 3 + 1)) sh -c '${program}' $i & done; wait`,
+  );
+  const pids = await eventually(
+    () => read('six/pid?'),
+    (text) => text.split('\n').length === 6,
+  );
+  const nodes = await Promise.all(pids.split('\n').map((pid) => locateProcess(lab, Number(pid))));
+  expect(nodes).toEqual(['n2', 'n3', 'n1', 'n2', 'n3', 'n1']);
+  await runAsAlice('six', 'touch go').result();
+  expect(await run.result()).toEqual(success(''));
+  expect(await read('six/result?')).toBe('1\n2\n3\n4\n5\n6');
+  for (const node of ['n2', 'n3'])
+    expect((await lab.exec(node, ['ls', '/home'], { cwd: '/' })).stderr).toContain('No such file');
+});
+
+test('what a program writes into its output goes on where the shell opened it, on every node', async () => {
+  const steps =
+    'for (i = 1; i < 5; i++) { print i; fflush(); while ((getline x < ("go" i)) < 0) system("sleep 0.1") }';
+  const run = runAsAlice('awk', `krgrun awk 'BEGIN { ${steps} }' >out & echo $! >pid; wait $!`);
+  const pid = await readPidFile('awk/pid');
+  for (const [index, node] of ['n2', 'n3', 'n1'].entries()) {
+    await eventually(
+      () => read('awk/out'),
+      (text) => text.endsWith(`${index + 1}`),
+    );
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
+    await runAsAlice('awk', `touch go${index + 1}`).result();
+  }
+  await runAsAlice('awk', 'touch go4').result();
+  expect(await run.result()).toEqual(success(''));
+  expect(await read('awk/out')).toBe('1\n2\n3\n4');
+});
+
+test('a shell script starts a dozen tools that its host lacks', async () => {
+  const script = [
+    'set -e; d=$(mktemp -d); seq 1 500 | sed "s/^/line /" | tac | sort -k 2 -n >$d/all',
+    'head -n 400 $d/all | tail -n 100 | cut -d " " -f 2 | tr 0-9 a-j | uniq >$d/some',
+    'grep -c a $d/some; wc -l <$d/all; mkdir $d/sub; cp $d/some $d/sub; ln -s sub $d/link; find $d -type f | xargs md5sum | cut -c 1-8',
+    'tar -C $d -czf kept.tar.gz sub; gzip -t kept.tar.gz; rm -r $d; krgrun id -u; basename $PWD',
+  ].join('\n');
+  const run = runAsAlice(
+    'tools',
+    `cat >all.sh <<'END'\n${script}\nEND\nsh all.sh >here; krgrun --node n2 sh all.sh >there; cmp here there && wc -l <there`,
+  );
+  expect(await run.result()).toEqual(success('7\n'));
+});
+
+test('make -j8 compiles on a node without a compiler', async () => {
+  const files =
+    'for i in 1 2 3 4 5 6 7 8; do echo "#include <stdio.h>\nint f$i(void) { return printf(\\"$i\\"); }" >f$i.c; done';
+  const main =
+    'echo "int main(void) { return f1() + f2() + f3() + f4() + f5() + f6() + f7() + f8() - 8; }" >main.c';
+  const makefile =
+    'printf "CFLAGS = -w\\nall: main.o f1.o f2.o f3.o f4.o f5.o f6.o f7.o f8.o\\n\\t\\$(CC) -o all \\$^\\n" >Makefile';
+  const run = runAsAlice('make', `${files}; ${main}; ${makefile}; krgrun --node n2 make -s -j8 && ./all`);
+  expect(await run.result(60_000)).toEqual(success('12345678'));
+});
+
+test('a database and an output file are whole after n2, n3 and home', async () => {
+  const script = [
+    'import os, sqlite3, time',
+    'base = sqlite3.connect("rows.db"); base.execute("create table rows (n integer primary key)")',
+    'n = 0',
+    'while not os.path.exists("stop"):',
+    '  n += 1; base.execute("insert into rows values (?)", (n,)); base.commit(); print(n, flush=True); time.sleep(0.01)',
+    'print(*base.execute("pragma integrity_check").fetchone(), *base.execute("select count(*), max(n) from rows").fetchone(), n)',
+  ].join('\n');
+  const run = runAsAlice(
+    'sqlite',
+    `cat >rows.py <<'END'\n${script}\nEND\nkrgrun python3 rows.py >out & echo $! >pid; wait $!`,
+  );
+  const pid = await readPidFile('sqlite/pid');
+  const waitForProgress = async (): Promise<void> => {
+    const before = await read('sqlite/out');
+    await eventually(
+      () => read('sqlite/out'),
+      (text) => text.length > before.length + 20,
+    );
+  };
+  await waitForProgress();
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
+    await waitForProgress();
+  }
+  await runAsAlice('sqlite', 'touch stop').result();
+  expect(await run.result()).toEqual(success(''));
+  const lines = (await read('sqlite/out')).split('\n');
+  const rows = lines.length - 1;
+  expect(lines.pop()).toBe(`ok ${rows} ${rows} ${rows}`);
+  expect(lines).toEqual(lines.map((_, index) => `${index + 1}`));
+});
+
+test('a remote shell sees the files of its node, unless it is told to see those of home', async () => {
+  const script = [
+    'echo here >data; printf "1\\n2\\n3\\n" >list',
+    'krgsh n2 "pwd; hostname; ls /home" >node 2>&1; echo $?',
+    'krgsh --files home n2 "pwd; hostname; cat shell/data" >home; cd /',
+    `while read -r one; do krgrun --node n3 --files node sh -c 'read -r two; echo $two'; done <${HOME}/shell/list`,
+    'cd ~/shell; runon n3 hostname',
+  ];
+  const run = await runAsAlice('shell', script.join('\n')).result(30_000);
+  expect(run.stdout).toBe('2\n2\n\n');
+  expect(run.stderr).toMatch(
+    refusalStderr(
+      'krgrun',
+      'remote-launch-failed',
+      'hostname',
+      'n3',
+      `cannot change to ${HOME}/shell: No such file or directory`,
+    ),
+  );
+  expect(await read('shell/node')).toBe("/\nn2\nls: cannot access '/home': No such file or directory");
+  expect(await read('shell/home')).toBe(`${HOME}\nn1\nhere`);
+});
+
+test('what a remote shell has begun moves only where it finds the same files', async () => {
+  const until = 'while [ ! -e /tmp/go ]; do sleep 0.1; done; hostname';
+  const run = runAsAlice('own', `krgsh n2 '>/tmp/mine; exec 5</tmp/mine; echo $$; ${until}'`);
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/m);
+  const refused = await lab.exec('n1', ['migrate', pid, 'home'], { cwd: '/' });
+  expect(refused.stderr).toMatch(refusalStderr('migrate', 'file-missing', 'n1', pid, 'open file /tmp/mine '));
+  await runAsAlice('own', "cd /; krgrun --node n3 --files node sh -c '>/tmp/mine; >/tmp/go'").result();
+  await migrateTo(lab, Number(pid), 'n3');
+  expect((await run.result()).stdout).toBe(`${pid}\nn3\n`);
+});
+
+test('keys of a user are served to no node', async () => {
+  // one directory was there before her first program went to n2, the other was not
+  const secret =
+    '(umask 77; mkdir ~/.gnupg; echo secret | tee ~/.ssh/id >~/.gnupg/id); ln -sf ~/.ssh/id link';
+  const probe = 'cat link; krgrun --node n2 cat link ~/.ssh/id ~/.gnupg/id';
+  const { stdout, stderr } = await runAsAlice('keys', `${secret}; ${probe}`).result();
+  expect(stdout).toBe('secret\n');
+  expect(stderr).toBe(
+    `cat: link: No such file or directory\ncat: ${HOME}/.ssh/id: No such file or directory\ncat: ${HOME}/.gnupg/id: Permission denied\n`,
+  );
+  const openKey = await runAsAlice('keys', 'krgrun --node n2 cat <~/.ssh/id').result();
+  expect(openKey.stderr).toMatch(refusalText('file-hidden', `open file ${HOME}/.ssh/id `));
+});
+
+test('what has begun elsewhere moves on with its pipes', async () => {
+  const run = runAsAlice(
+    'on',
+    `krgrun --node n2 sh -c 'echo $$; while [ ! -e go ]; do sleep 0.1; done; echo there' | cat`,
+  );
+  const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/m);
+  for (const node of ['n3', 'n1']) await migrateTo(lab, Number(pid), node);
+  await runAsAlice('on', 'touch go').result();
+  expect((await run.result()).stdout).toBe(`${pid}\nthere\n`);
+});
+
+test("root's programs have the home's files as well, unless that is forbidden", async () => {
+  const run = await lab.exec(
+    'n1',
+    ['krgrun', '--node', 'n2', 'python3', '-c', 'print(open("/etc/shadow").read()[:5])'],
+    { cwd: '/root' },
+  );
+  expect(run).toMatchObject({ code: 0, stdout: 'root:\n' });
+  const configure = async (change: string): Promise<string> =>
+    lab.output('n1', [
+      'sh',
+      '-c',
+      `sed -i '${change}' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`,
+    ]);
+  await configure('s/^root = true/root = false/');
+  const forbidden = await eventually(
+    () => lab.exec('n1', ['krgrun', '--node', 'n2', 'id', '-u'], { cwd: '/root' }),
+    ({ code }) => code !== 0,
+  );
+  expect(forbidden.stderr).toMatch(refusalStderr('krgrun', 'root-files-not-exported', 'n2', 'n1'));
+  await configure('s/^root = false/root = true/');
+});
+
+test("root's program moves on from where it was born, and home", async () => {
+  const run = lab.spawn(
+    'n1',
+    ['bash', '-c', 'krgrun --node n2 sh -c "read -r line; cat $PWD/root-reads" <&0 & echo $!; wait $!'],
+    { cwd: '/root' },
+  );
+  const pid = Number(await run.waitForOutput(/\d+/));
+  await eventually(
+    () => locateProcess(lab, pid),
+    (node) => node === 'n2',
+  );
+  for (const node of ['n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    expect(await locateProcess(lab, pid)).toBe(node);
+  }
+  await lab.output('n1', ['sh', '-c', 'echo late >/root/root-reads'], { cwd: '/' });
+  run.stdin.end('go\n');
+  expect(await run.result()).toEqual(success(`${pid}\nlate\n`));
+});
+
+test('a child that was born elsewhere moves without its parent, and keeps its files', async () => {
+  const child = [
+    'echo $$ >child; until [ -e go ]; do sleep 0.1; done; readlink /run/krg/node',
+    'exec 9>lock; flock 9; : >locked; until [ -e free ]; do sleep 0.1; done; exec 9>&-; : >freed',
+    'until [ -e end ]; do sleep 0.1; done; readlink /run/krg/node',
+  ];
+  const parent = "krgrun --node n2 sh -c 'sh child.sh >>out & wait; echo ended >>out'";
+  const run = runAsAlice('born', `cat >child.sh <<'END'\n${child.join('\n')}\nEND\n${parent}`);
+  const pid = await readPidFile('born/child');
+  await migrateTo(lab, pid, 'n3');
+  await runAsAlice('born', 'touch go').result();
+  await eventually(
+    () => runAsAlice('born', '[ -e locked ]').result(),
+    ({ code }) => code === 0,
+  );
+  const refusal = async (target: string): Promise<string> => {
+    const moved = await tryMigrate(lab, pid, target);
+    return moved.ok ? 'it moved' : formatRefusal(moved.error);
+  };
+  expect(await refusal('n1')).toMatch(refusalText('lock-cannot-migrate', pid, `${HOME}/born/lock`));
+  await runAsAlice('born', 'touch free').result();
+  await eventually(
+    () => runAsAlice('born', '[ -e freed ]').result(),
+    ({ code }) => code === 0,
+  );
+  // close(2) does not wait until its home has heard of it
+  const answer = await eventually(
+    () => refusal('n1'),
+    (message) => !/\[(lock-cannot-migrate|holds-file-lock)\]/.test(message),
+  );
+  expect(answer).toBe('it moved');
+  expect(await refusal('n3')).toMatch(refusalText('runs-at-file-server'));
+  await runAsAlice('born', 'touch end').result();
+  expect(await run.result()).toEqual(success(''));
+  expect(await read('born/out')).toBe('n3\nn1\nended');
+});
+
+test('a disk that is put in is there for the next program, and free as soon as it is taken out', async () => {
+  const disk = `${HOME}/disk`;
+  const runAsRoot = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
+  const probe = 'krgrun --node n2 ls ~/disk';
+  expect(await runAsAlice('taken', `mkdir ~/disk; ${probe}`).result()).toEqual(success(''));
+  await runAsRoot(`mount -t tmpfs disk ${disk}; touch ${disk}/file`);
+  expect(await runAsAlice('taken', probe).result()).toEqual(success('file\n'));
+  await runAsRoot(`umount ${disk}`);
+  const holders = (): Promise<string> =>
+    runAsRoot(`cat /proc/[0-9]*/mountinfo 2>/dev/null | grep -c ${disk}; true`);
+  expect(await eventually(holders, (count) => count === '0')).toBe('0');
+});
+
+test('a program moves whose own file lies in an overlay upon one that is not to be seen', async () => {
+  const run = runAsAlice('upon', 'krgrun --home /upon/sleep 600 & echo $! >pid; wait $!');
+  const pid = await readPidFile('upon/pid');
+  for (const node of ['n2', 'n3', 'n1', 'n2']) await migrateTo(lab, pid, node);
+  await runAsAlice('upon', 'kill $(cat pid)').result();
+  expect((await run.result()).code).toBe(143);
+  await lab.output('n1', ['umount', '-l', '/upon', '/run/upper/all'], { cwd: '/' });
+});
+
+test('a program goes on with an input that has another name now, as jobs of at(1) have it', async () => {
+  const program = 'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat';
+  const script = `seq 3 >in; ln in other; exec <in; rm in; exec krgrun --home sh -c '${program}'`;
+  const roots = `mkdir ${HOME}/at-root; cd ${HOME}/at-root; ${script}`;
+  for (const [directory, run] of [
+    ['at', runAsAlice('at', script)],
+    ['at-root', lab.spawn('n1', ['bash', '-c', roots], { cwd: '/' })],
+  ] as const) {
+    const pid = await readPidFile(`${directory}/pid`);
+    for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, pid, node);
+    await lab.output('n1', ['touch', `${HOME}/${directory}/go`], { cwd: '/' });
+    expect(await run.result()).toEqual(success('1\n2\n3\n'));
+  }
+});
+
+/** Without it what n2 and n3 have read is kept for the next program. */
+async function disableCache(): Promise<void> {
+  const reload = 'kill -HUP $(pgrep -P 1 -f agent/main.js)';
+  await lab.output('n1', ['sh', '-c', `sed -i 's/^keep_s.*/keep_s = 0/' /run/krg/krg.toml; ${reload}`], {
+    cwd: '/',
+  });
+}
+
+test('what a program has left in the background keeps its files when that has ended', async () => {
+  await disableCache();
+  const child = 'until [ -e go ]; do sleep 0.1; done; echo late >result';
+  const parent = `krgrun --node n2 sh -c '(${child}) >/dev/null 2>&1 &'`;
+  expect(await runAsAlice('left', parent).result()).toEqual(success(''));
+  // Root's files are served until later than hers would be without the child.
+  await lab.output('n1', ['krgrun', '--node', 'n2', 'true'], { cwd: '/' });
+  const served = (): Promise<string> =>
+    lab.output('n1', ['sh', '-c', 'ps -e -o args= | grep -o "[k]rg-room home .*" | sort -u'], { cwd: '/' });
+  await eventually(served, (text) => !text.includes('\n'));
+  await runAsAlice('left', 'touch go').result();
+  expect(await eventually(() => read('left/result'), Boolean)).toBe('late');
+});
+
+test('when the last program has ended nothing of its way home is left on any node', async () => {
+  const findLeftovers = async (): Promise<string[]> => {
+    const found = await Promise.all(
+      ['n1', 'n2', 'n3'].map((node) =>
+        lab.output(node, ['sh', '-c', 'ps -e -o comm=; ls /run/krg/images 2>&1'], { cwd: '/' }),
+      ),
+    );
+    return found.flatMap((text) =>
+      text.split('\n').filter((line) => /^krg-homefs$|\.(dump|in|out)$/.test(line)),
+    );
+  };
+  expect(await eventually(findLeftovers, (found) => found.length === 0)).toEqual([]);
+});

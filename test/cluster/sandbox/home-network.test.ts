@@ -1,0 +1,489 @@
+// A program has its home's network wherever it runs ([rooms] network = true): its addresses, its services on localhost,
+// its ports.
+import type { Lab } from '../../helpers/lab';
+import { eventually, migrateTo, tryMigrate } from '../../helpers/migration';
+import { withTun } from '../../helpers/tun';
+import { sharedLab } from '../../helpers/shared-lab';
+import { refusalLike } from '../../helpers/refusal-matchers';
+
+const NODES = ['n1', 'n2', 'n3'] as const;
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await sharedLab();
+  const agent = "$(pgrep -f '^/[^ ]*node .*dist/agent/main.js')";
+  const turnOn = `sed -i 's/^network = .*/network = true/' /run/krg/krg.toml && kill -HUP ${agent}`;
+  for (const node of NODES) await lab.output(node, ['sh', '-c', turnOn], { cwd: '/' });
+});
+afterAll(() => lab.stop());
+
+/** Answers with the address of who asks, on a node of the lab. */
+const SERVICE = `
+import socket, sys
+is_six = ':' in sys.argv[1]
+made = socket.create_server((sys.argv[1], 7000), family=socket.AF_INET6 if is_six else socket.AF_INET, dualstack_ipv6=is_six)
+while True:
+    other, who = made.accept(); other.sendall(who[0].removeprefix('::ffff:').encode()); other.close()`;
+const CLIENT =
+  'import socket, sys; print(socket.create_connection((sys.argv[1], 7000), 10).recv(99).decode())';
+const python = (script: string, ...args: string[]): string[] => ['/usr/bin/python3', '-c', script, ...args];
+
+withTun('what begins elsewhere reaches what its home reaches, and looks like it', async () => {
+  for (const address of ['127.0.0.1', '::1']) lab.spawn('n1', python(SERVICE, address));
+  lab.spawn('n3', python(SERVICE, '::'));
+  for (const [address, expectedSource] of [
+    ['127.0.0.1', '127.0.0.1'],
+    ['::1', '::1'],
+    ['10.77.0.3', '10.77.0.1'],
+    ['fd6b:7267::3', 'fd6b:7267::1'],
+  ] as const) {
+    const client = ['krgrun', '--node', 'n2', ...python(CLIENT, address)];
+    await eventually(
+      () => lab.exec('n1', client),
+      ({ stdout }) => stdout.trim() === expectedSource,
+    );
+  }
+});
+
+withTun('a server elsewhere answers at its home', async () => {
+  const server = lab.spawn('n1', [
+    'krgrun',
+    '--node',
+    'n2',
+    ...python(SERVICE.replace('7000', '7001'), '0.0.0.0'),
+  ]);
+  const client = python(CLIENT.replace('7000', '7001'), '10.77.0.1');
+  await eventually(
+    () => lab.exec('n3', client),
+    ({ stdout }) => stdout.trim() === '10.77.0.3',
+  );
+  expect(await lab.output('n1', ['ss', '-ltnH', 'sport = :7001'])).toContain('0.0.0.0:7001');
+  server.kill();
+});
+
+withTun('a port that is taken at home is taken elsewhere, and its server can move there', async () => {
+  const echoes = `import os, socket, threading
+def echo(made):
+    while True: text, who = made.recvfrom(99); made.sendto(text, who)
+made = socket.socket(type=socket.SOCK_DGRAM); made.bind(('0.0.0.0', 7004))
+threading.Thread(target=echo, args=(made,)).start()
+print(os.getpid(), flush=True)`;
+  const server = lab.spawn('n1', python(`${echoes}${SERVICE.replace('7000', '7004')}`, '::'));
+  const [pid = ''] = await server.waitForOutput(/^\d+/);
+  const listen = `
+import socket, time
+for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+    while True: # the first one in a room may come before the home's list
+        try:
+            with socket.socket(type=kind) as made: made.bind(('127.0.0.1', 7004))
+        except OSError as error: print(error.errno, flush=True); break
+time.sleep(60)`;
+  const other = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(listen)]);
+  await other.waitForOutput(/^98\n98\n/);
+  await migrateTo(lab, Number(pid), 'n2');
+  expect(await lab.output('n3', python(CLIENT.replace('7000', '7004'), '10.77.0.1'))).toContain('10.77.0.3');
+  const send = `
+import socket
+made = socket.socket(type=socket.SOCK_DGRAM); made.connect(('10.77.0.1', 7004)); made.settimeout(10)
+for _ in range(9): made.send(b'hello'); print(made.recv(99).decode())`;
+  expect(await lab.output('n3', python(send))).toBe(Array(9).fill('hello').join('\n')); // none for who holds the port there
+  other.kill();
+  server.kill();
+});
+
+withTun('a port that is free again at home is free elsewhere at once', async () => {
+  const probe = `
+import socket, time
+def is_free():
+    with socket.socket() as made:
+        try: made.bind(('127.0.0.1', 7006))
+        except OSError: return False
+    return True
+while True:
+    for wanted in (False, True):
+        while is_free() != wanted: time.sleep(0.01)
+        print(wanted, flush=True)`;
+  const driver = `
+import socket, subprocess, sys, time
+there = subprocess.Popen(['krgrun', '--node', 'n2', 'python3', '-c', sys.argv[1]], stdout=subprocess.PIPE)
+waited = []
+for _ in range(5):
+    with socket.create_server(('127.0.0.1', 7006)): there.stdout.readline()
+    since = time.monotonic(); there.stdout.readline(); waited.append(time.monotonic() - since)
+there.kill(); print(sorted(waited)[2])`;
+  expect(Number(await lab.output('n1', python(driver, probe)))).toBeLessThan(1); // 2 by a list every 2 s
+});
+
+/** Asks by one socket, and by one that has its destination from the start; says whether their numbers are as at first. */
+const PINGER = `
+import os, socket, time
+free, bound = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM, socket.IPPROTO_ICMP) for _ in range(2))
+bound.connect(('10.77.0.3', 0)); numbers = []
+print(os.getpid(), flush=True)
+while True:
+    there = os.readlink('/run/krg/node'); text = bytes([8, 0, 0, 0, 0, 0, 0, 7]) + there.encode()
+    free.sendto(text, ('10.77.0.3', 0)); bound.send(text)
+    for made in free, bound:
+        made.settimeout(10)
+        while not made.recv(99).endswith(there.encode()): pass
+    now = [made.getsockname()[1] for made in (free, bound)]; numbers = numbers or now
+    print(there, 'same' if now == numbers else now, flush=True); time.sleep(0.1)`;
+
+withTun('ping is answered as at home', async () => {
+  const allow = (groups: string): Promise<string> =>
+    lab.output('n1', ['sh', '-c', `echo ${groups} >/proc/sys/net/ipv4/ping_group_range`]);
+  await allow('0 2147483647');
+  const ping = `
+import socket, sys
+for place in sys.argv[1:]:
+    is_six = ':' in place
+    family, protocol = (socket.AF_INET6, socket.IPPROTO_ICMPV6) if is_six else (socket.AF_INET, socket.IPPROTO_ICMP)
+    made = socket.socket(family, socket.SOCK_DGRAM, protocol); made.settimeout(10)
+    made.sendto(bytes([128 if is_six else 8, 0, 0, 0, 0, 0, 0, 7]) + b'hello', (place, 0))
+    heard, who = made.recvfrom(99); print(who[0], heard[0], heard[7:])`;
+  const locations = ['10.77.0.3', '127.0.0.1', 'fd6b:7267::3'];
+  const run = [...python(ping), ...locations];
+  const remoteOutput = await lab.output('n1', ['krgrun', '--node', 'n2', ...run]);
+  expect(remoteOutput).toContain("10.77.0.3 0 b'\\x07hello'");
+  expect(remoteOutput).toBe(await lab.output('n1', run));
+  const pinger = lab.spawn('n1', python(PINGER));
+  await pinger.waitForOutput(/n1 same\n$/);
+  const pid = Number(pinger.stdout.split('\n')[0]);
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    await pinger.waitForOutput(new RegExp(`${node} same\n$`));
+  }
+  pinger.kill();
+  await allow('1 0'); // as the kernel has it
+  const refused = python(ping.replace('made.sendto', 'made.setsockopt(0, 11, 1); made.sendto'), '10.77.0.3');
+  const { stderr } = await lab.exec('n1', ['krgrun', '--node', 'n2', ...refused]);
+  expect(stderr).toContain('No route to host');
+});
+
+withTun('who exchanges many short messages is not moved by itself', async () => {
+  const talk = `import os, socket
+one, other = socket.create_server(('127.0.0.1', 0)), socket.socket()
+other.connect(one.getsockname()); end = one.accept()[0]; print(os.getpid(), flush=True)
+while end.send(b'ping'): other.recv(9)`;
+  const run = lab.spawn('n1', ['krgrun', '--home', ...python(talk)]);
+  const [pid = ''] = await run.waitForOutput(/^\d+/);
+  await lab.output('n1', ['krgadm', 'cluster', 'start']);
+  await eventually(
+    () => lab.output('n1', ['krgadm', 'why', pid]),
+    (text) => text.includes('which would go by way of its home, costs as much as'),
+  );
+  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
+  run.kill();
+});
+
+withTun('a program that moves goes on asking its home, from every node', async () => {
+  const loop = `${CLIENT.split('; ')[0]}, time, os
+print(os.getpid(), flush=True)
+while True:
+    there = os.readlink('/run/krg/node')
+    asked = socket.create_connection(('127.0.0.1', 7000), 10); said = asked.recv(99).decode(); asked.close()
+    print(there, said, flush=True); time.sleep(0.2)`;
+  const run = lab.spawn('n1', python(loop));
+  await run.waitForOutput(/^\d+\nn1 127/);
+  const pid = Number(run.stdout.split('\n')[0]);
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} 127\\.0\\.0\\.1\\n$`));
+  }
+  run.kill();
+});
+
+/** Sends and hears numbers over a connection to each address, and says how far it is. */
+const PUMP = `
+import socket, sys, os, time
+all = [socket.create_connection((place, 7002), 20) for place in sys.argv[1:]]
+print(os.getpid(), flush=True)
+number = 0
+while True:
+    number += 1
+    for made in all:
+        made.sendall(b'%d\\n' % number)
+        heard = b''
+        while not heard.endswith(b'\\n'):
+            data = made.recv(99)
+            if not data: raise SystemExit('closed')
+            heard += data
+        if int(heard) != number: raise SystemExit(f'{heard} is not {number}')
+    if number % 20 == 0: print(os.readlink('/run/krg/node'), number, flush=True)
+    time.sleep(0.001)`;
+const ECHO = `
+import socket, threading
+def answer(other):
+    while data := other.recv(65536): other.sendall(data)
+made = socket.create_server(('::', 7002), family=socket.AF_INET6, dualstack_ipv6=True)
+while True: threading.Thread(target=answer, args=(made.accept()[0],), daemon=True).start()`;
+
+withTun('connections go along, from node to node', async () => {
+  lab.spawn('n3', python(ECHO));
+  await eventually(
+    () => lab.exec('n3', ['ss', '-ltnH', 'sport = :7002']),
+    ({ stdout }) => stdout.includes('7002'),
+  );
+  const run = lab.spawn('n1', python(PUMP, '10.77.0.3', 'fd6b:7267::3'));
+  await run.waitForOutput(/n1 \d+/);
+  const pid = Number(run.stdout.split('\n')[0]);
+  for (const node of ['n2', 'n3', 'n1', 'n2']) {
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} \\d+\\n$`));
+  }
+  run.kill();
+});
+
+/** Speaks first. */
+const GREET = `
+import socket, time
+made = socket.create_server(('0.0.0.0', 7009))
+while True: other, _ = made.accept(); other.sendall(b'hello'); other.close()`;
+/** Calls it without a pause, and says how often it was greeted, or what else it heard. */
+const CALL = `
+import socket
+count = 0
+while True:
+    heard = socket.create_connection(('10.77.0.1', 7009), 20).recv(99); count += 1
+    print(count if heard == b'hello' else 'silence', flush=True)`;
+
+withTun('a server greets who calls it, also while it moves', async () => {
+  const server = lab.spawn('n1', ['sh', '-c', 'echo $$; exec /usr/bin/python3 -c "$0"', GREET]);
+  await server.waitForOutput(/\d+\n/);
+  await eventually(
+    () => lab.exec('n1', ['ss', '-ltnH', 'sport = :7009']),
+    ({ stdout }) => stdout.includes('7009'),
+  );
+  const caller = lab.spawn('n3', python(CALL));
+  for (const node of ['n2', 'n3', 'n2', 'n3', 'n1']) {
+    await migrateTo(lab, Number(server.stdout), node);
+    const before = Number(caller.stdout.trim().split('\n').at(-1));
+    await caller.waitForOutput(new RegExp(`^${before + 3}\\n`, 'm'));
+  }
+  expect(caller.stdout).not.toContain('silence');
+  expect(caller.stderr).toBe('');
+  caller.kill();
+  server.kill();
+});
+
+withTun('who loses krg-netproxy at home is reset at once, and connects anew', async () => {
+  const keep = `
+import socket
+made, kept = socket.create_server(('0.0.0.0', 7010)), []
+while True: kept.append(made.accept()[0])`;
+  const wait = `
+import os, socket
+connect = lambda: socket.create_connection(('10.77.0.3', 7010), 20)
+one = connect(); print(os.getpid(), flush=True)
+try: one.recv(1)
+except OSError as error: print('lost', error.errno, flush=True)
+connect(); print('anew', flush=True)`;
+  const server = lab.spawn('n3', python(keep));
+  await eventually(
+    () => lab.exec('n3', ['ss', '-ltnH', 'sport = :7010']),
+    ({ stdout }) => stdout.includes('7010'),
+  );
+  const run = lab.spawn('n1', python(wait));
+  await run.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(run.stdout), 'n2');
+  await lab.output('n1', ['pkill', '-KILL', '-x', 'krg-netproxy']);
+  await run.waitForOutput(/lost 104\nanew\n$/);
+  server.kill();
+});
+
+withTun('processes of one program go on talking over localhost', async () => {
+  const talk = `
+import os, socket, time
+server = socket.create_server(('127.0.0.1', 0))
+if os.fork() == 0:
+    made = socket.create_connection(server.getsockname())
+    while data := made.recv(99): made.sendall(data)
+    os._exit(0)
+print(os.getpid(), flush=True)
+made = server.accept()[0]; made.settimeout(20); number = 0
+while True:
+    number += 1; made.sendall(b'%06d' % number); assert int(made.recv(6, socket.MSG_WAITALL)) == number
+    if number % 20 == 0: print(os.readlink('/run/krg/node'), number, flush=True)
+    time.sleep(0.001)`;
+  const run = lab.spawn('n1', python(talk));
+  await run.waitForOutput(/n1 \d+/);
+  const pid = Number(run.stdout.split('\n')[0]);
+  for (const node of ['n2', 'n3', 'n1']) {
+    await migrateTo(lab, pid, node);
+    await run.waitForOutput(new RegExp(`${node} \\d+\n$`));
+  }
+  run.kill();
+});
+
+withTun('sockets that are nothing yet go along, and those that ask the kernel', async () => {
+  const open = `
+import os, socket, time
+IP_RECVERR = 11
+idle = [socket.socket(), socket.socket(type=socket.SOCK_DGRAM), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)]
+idle[2].bind((0, 1)); idle[1].setsockopt(0, IP_RECVERR, 1)
+begun = socket.socket(); begun.setblocking(False); begun.connect_ex(('10.77.0.3', 7000)); time.sleep(0.2)
+print(os.getpid(), flush=True)
+while os.readlink('/run/krg/node') != 'n2': time.sleep(0.05)
+idle[0].connect(('10.77.0.3', 7000)); idle[1].sendto(b'x', ('10.77.0.3', 9))
+print(idle[0].recv(99).decode(), idle[2].getsockname()[1], idle[1].getsockopt(0, IP_RECVERR), flush=True)
+print('begun', begun.connect_ex(('10.77.0.3', 7000)), begun.connect_ex(('10.77.0.3', 7000)), flush=True)`;
+  const run = lab.spawn('n1', python(open));
+  await run.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(run.stdout), 'n2');
+  await run.waitForOutput(/\n10\.77\.0\.1 1 1\n/);
+  await run.waitForOutput(/begun 0 106\n$/); // connected; then EISCONN
+});
+
+withTun('a connection with a service in /run goes along, wherever it was made', async () => {
+  const echo = `
+import os, socket, threading
+os.umask(0); os.makedirs('/run/echo', 0o755); made = socket.socket(socket.AF_UNIX); made.bind('/run/echo/socket'); made.listen()
+print('ready', flush=True)
+def answer(other):
+    while data := other.recv(65536): other.sendall(data)
+    other.sendall(b'bye')
+while True: threading.Thread(target=answer, args=(made.accept()[0],), daemon=True).start()`;
+  const service = lab.spawn('n1', python(echo));
+  await service.waitForOutput(/ready/);
+  // Elsewhere first, then at home; what it has sent last is never read before it moves.
+  const talk = `
+import os, socket, time
+all, number, connected = [], 0, {'n2': 0, 'n1': 1}
+print(os.getpid(), flush=True)
+while True:
+    there = os.readlink('/run/krg/node')
+    if connected.get(there) == len(all):
+        made = socket.socket(socket.AF_UNIX); made.settimeout(20)
+        try: made.connect('/run/echo/socket'); made.sendall(b'%06d' % number); all.append(made)
+        except FileNotFoundError: time.sleep(0.1)
+    number += 1
+    for made in all: made.sendall(b'%06d' % number); assert int(made.recv(6, socket.MSG_WAITALL)) == number - 1
+    if number % 20 == 0: print(there, len(all), flush=True)
+    if os.path.exists('/var/tmp/enough'): break
+    time.sleep(0.001)
+for made in all: made.settimeout(None); made.shutdown(socket.SHUT_WR); print(made.recv(99, socket.MSG_WAITALL)[6:].decode(), flush=True)`;
+  const run = lab.spawn('n1', python(talk));
+  await run.waitForOutput(/^\d+\n/);
+  const pid = Number(run.stdout.split('\n')[0]);
+  for (const [node, count] of [
+    ['n2', 1],
+    ['n3', 1],
+    ['n1', 2],
+    ['n2', 2],
+  ]) {
+    await migrateTo(lab, pid, String(node));
+    await run.waitForOutput(new RegExp(`${node} ${count}\n$`));
+  }
+  await lab.output('n1', ['touch', '/var/tmp/enough']);
+  expect((await run.result()).stdout).toMatch(/bye\nbye\n$/);
+  service.kill();
+});
+
+/** The system's log, and then services in /run, of which one is for a group alone: says what the log hears. */
+const SERVICES = `
+import os, socket, threading
+os.umask(0); os.makedirs('/run/db', 0o755); os.makedirs('/run/systemd/journal', 0o755)
+log = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM); log.bind('/run/systemd/journal/dev-log')
+def answer(name, mode):
+    made = socket.socket(socket.AF_UNIX); made.bind(name); os.chmod(name, mode); made.listen()
+    while True:
+        other = made.accept()[0]; asked = other.recv(99)
+        if asked: other.sendall(b'hello ' + asked)
+        other.close()
+for name, mode in ('/run/db/open', 0o777), ('/run/db/closed', 0o770):
+    threading.Thread(target=answer, args=(name, mode), daemon=True).start()
+while True: print(log.recv(999).decode(), flush=True)`;
+
+withTun("services in the home's /run are there, and so is its log, over every move", async () => {
+  const services = lab.spawn('n1', python(SERVICES));
+  await eventually(
+    () => lab.exec('n1', ['ls', '/run/systemd/journal/dev-log']),
+    ({ code }) => code === 0,
+  );
+  const client = `
+import socket
+for name in '/run/db/closed', '/var/run/db/open':
+    made = socket.socket(socket.AF_UNIX)
+    try: made.connect(name); made.sendall(b'you'); print(made.recv(99))
+    except OSError as error: print(error.strerror)
+made = socket.socket(socket.AF_UNIX)
+try: made.connect(name); socket.send_fds(made, [b'descriptor'], [1]); print(made.recv(99))
+except OSError: print(b'')`;
+  // Services that have just begun are there after a moment.
+  await eventually(
+    () => lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]),
+    ({ stdout }) => stdout === "No such file or directory\nb'hello you'\nb''\n", // descriptors are refused
+  );
+  const open = `
+import os, socket, time
+log = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM); log.connect('/run/systemd/journal/dev-log')
+print(os.getpid(), flush=True); time.sleep(600)`;
+  const writer = lab.spawn('n1', python(open));
+  await writer.waitForOutput(/^\d+\n/);
+  await migrateTo(lab, Number(writer.stdout), 'n2');
+  writer.kill();
+  const many = "import syslog\nfor number in range(2000): syslog.syslog(f'line {number}.')";
+  await lab.output('n1', ['krgrun', '--node', 'n2', ...python(many)]);
+  await services.waitForOutput(/line 1999\.\n$/);
+  expect(services.stdout.match(/line \d+\./g)).toHaveLength(2000);
+  const write = `
+import os, syslog, time
+print(os.getpid(), flush=True)
+while True: syslog.syslog('from ' + os.readlink('/run/krg/node')); time.sleep(0.05)`;
+  const run = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(write)]);
+  await run.waitForOutput(/^\d+\n/);
+  await services.waitForOutput(/from n2\n$/);
+  // The nodes of a lab have no /dev/log of their own.
+  for (const node of ['n3', 'n1', 'n2']) {
+    await migrateTo(lab, Number(run.stdout), node);
+    if (node !== 'n1') await services.waitForOutput(new RegExp(`from ${node}\n$`));
+  }
+  run.kill();
+  const last = `
+import syslog, time
+print('begun', flush=True); time.sleep(2)
+for number in range(2000): syslog.syslog('nobody hears it')
+print('ended', flush=True)`;
+  const orphaned = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
+  await orphaned.waitForOutput(/begun\n$/);
+  await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-network home'], { cwd: '/' });
+  const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
+  expect(next.stdout).toContain("b'hello you'"); // by another one
+  await orphaned.waitForOutput(/ended\n$/);
+  services.kill();
+});
+
+withTun('with --network node it is heard where it runs, and sees the files of its home', async () => {
+  const answerOnce = `
+import os, socket, time
+print(os.getpid(), flush=True)
+while True:
+    there = os.readlink('/run/krg/node')
+    with socket.create_server(('0.0.0.0', 7003)) as made: other = made.accept()[0]
+    with other: other.sendall(f"{other.getsockname()[0]} {open('/var/tmp/whose').read()}".encode())
+    print('closed', flush=True)
+    while os.readlink('/run/krg/node') == there: time.sleep(0.05)`;
+  await lab.output('n1', ['sh', '-c', 'printf "file of n1" >/var/tmp/whose']);
+  const client = (address: string): string[] => python(CLIENT.replace('7000', '7003'), address);
+  const run = lab.spawn('n1', ['krgrun', '--network', 'node', '--node', 'n2', ...python(answerOnce)]);
+  await run.waitForOutput(/^\d+\n/);
+  const pid = Number(run.stdout);
+  await eventually(
+    () => lab.output('n2', ['ss', '-ltnH', 'sport = :7003']),
+    (listening) => listening !== '',
+  );
+  expect(await tryMigrate(lab, pid, 'n3')).toMatchObject({
+    error: refusalLike('socket-not-migratable', '0.0.0.0:7003'),
+  });
+  expect(await lab.output('n1', ['krgadm', 'why', String(pid)])).toContain(
+    'It has the files of n1 and the network of n2',
+  );
+  expect(await lab.output('n1', client('10.77.0.2'))).toBe('10.77.0.2 file of n1');
+  await run.waitForOutput(/closed\n/); // with its connection open it would stay there
+  await migrateTo(lab, pid, 'n3');
+  await eventually(
+    () => lab.exec('n1', client('10.77.0.3')),
+    ({ stdout }) => stdout.trim() === '10.77.0.3 file of n1',
+  );
+  run.kill();
+});

@@ -1,0 +1,162 @@
+// Networks that hosts give to programs, by hand, without agents: both krg-netproxy on this machine for each, and programs
+// whose sockets go from one to the next. What stands for a program is a new one in each place; krg moves it with CRIU.
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { FRAME } from '../../agent/platform/native/frames';
+import { SandboxEndpoint, encodeStrings } from './sandbox';
+
+export const UID = 1234; // nobody else's here
+export const TREE_PID = 4242;
+const USER_FILES = join(__dirname, '../../native/build/krg-user-files');
+const run = promisify(execFile);
+
+/** krg-user-files, as an agent runs it. Rejects with what it says. */
+export const runUserFiles = async (...args: string[]): Promise<unknown> => run(USER_FILES, args);
+
+/** A network that a host gives to programs of this machine. */
+export class ProxiedNetwork {
+  private constructor(
+    readonly home: SandboxEndpoint,
+    readonly remote: SandboxEndpoint,
+    readonly holder: ChildProcess,
+    readonly homeSockets: string,
+    readonly remoteSockets: string,
+  ) {}
+
+  static async open(): Promise<ProxiedNetwork> {
+    const token = `token=${randomBytes(32).toString('hex')}`;
+    const [homeSockets, remoteSockets] = ['home', 'host'].map((end) =>
+      `krg-test-${end}-${randomBytes(8).toString('hex')}`.padEnd(107, '.'),
+    ) as [string, string];
+    const home = await SandboxEndpoint.start('home', 'krg-netproxy');
+    const listen = encodeStrings('address=127.0.0.1', token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
+    const port = (await home.request(FRAME.listen, listen, FRAME.listening)).readUInt16LE();
+    const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
+    await once(holder.stdout ?? holder, 'data');
+    const remote = await SandboxEndpoint.start('host', 'krg-netproxy');
+    const linked = remote.receive(FRAME.connected);
+    const connect = ['host=127.0.0.1', `port=${port}`, `room=${holder.pid}`, `sockets=${remoteSockets}`];
+    await remote.request(FRAME.connect, encodeStrings(token, ...connect), FRAME.sandbox);
+    await linked;
+    return new ProxiedNetwork(home, remote, holder, homeSockets, remoteSockets);
+  }
+
+  /** The home has decided where the unit is. */
+  settle(hasArrived: boolean, treePid = TREE_PID): void {
+    const verdict = Buffer.alloc(5);
+    verdict.writeUInt8(Number(hasArrived));
+    verdict.writeUInt32LE(treePid, 1);
+    this.home.link.send(FRAME.migrationEnd, verdict);
+  }
+
+  /** Waits for connections that only one side has closed, a minute at most, as a kernel does. */
+  async close(): Promise<void> {
+    await Promise.all([this.remote.end(), this.home.end()]);
+    this.holder.kill('SIGKILL');
+  }
+}
+
+/** A Python program that does what it is told, a line at a time, and answers with a line. */
+export class Program {
+  private buffered = '';
+  private constructor(readonly process: ChildProcess) {
+    process.stdout?.on('data', (data: Buffer) => (this.buffered += String(data)));
+  }
+
+  static async start(network?: ProxiedNetwork): Promise<Program> {
+    const loop = `
+import socket, sys, hashlib, os
+for line in sys.stdin:
+    try: print(eval(line), flush=True)
+    except SyntaxError: exec(line); print('done', flush=True)
+    except OSError as error: print(error.strerror, flush=True)`;
+    const python = ['/usr/bin/python3', '-c', loop];
+    const user = ['setpriv', '--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
+    const enter = network === undefined ? [] : ['nsenter', '--target', String(network.holder.pid), '--net'];
+    const [name = '', ...rest] = [...enter, ...user, ...python];
+    const program = new Program(spawn(name, rest, { cwd: '/', stdio: ['pipe', 'pipe', 'inherit'] }));
+    await program.evaluate('1');
+    return program;
+  }
+
+  async evaluate(line: string): Promise<string> {
+    this.process.stdin?.write(`${line}\n`);
+    while (!this.buffered.includes('\n')) await once(this.process.stdout ?? this.process, 'data');
+    const [answer = ''] = this.buffered.split('\n');
+    this.buffered = this.buffered.slice(answer.length + 1);
+    return answer;
+  }
+
+  get pid(): string {
+    return String(this.process.pid);
+  }
+
+  end(): void {
+    this.process.kill('SIGKILL');
+  }
+}
+
+/** A program, the two ends of its connection `it` as krg-user-files wants them, and its far end, which is here. */
+export interface ConnectedProgram {
+  readonly program: Program;
+  readonly addresses: readonly string[];
+  readonly peerSocket: Socket;
+}
+
+export async function startConnected(address = '127.0.0.1'): Promise<ConnectedProgram> {
+  const server = createServer({ allowHalfOpen: true }).listen(0, address);
+  await once(server, 'listening');
+  const accepted = once(server, 'connection') as Promise<[Socket]>;
+  const { port } = server.address() as AddressInfo;
+  const program = await Program.start();
+  await program.evaluate(`it = socket.create_connection(('${address}', ${port}))`);
+  const [peerSocket] = await accepted;
+  server.close();
+  const host = address.includes(':') ? `[${address}]` : address;
+  return {
+    program,
+    addresses: [`${host}:${await program.evaluate('it.getsockname()[1]')}`, `${host}:${port}`],
+    peerSocket,
+  };
+}
+
+/** Its socket `it` stays at home for it when it goes there. */
+export const lendSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
+  runUserFiles(
+    'lend',
+    network.homeSockets,
+    String(TREE_PID),
+    `${program.pid}:${await program.evaluate('it.fileno()')}`,
+  );
+/** Its socket `it` is ready to be had elsewhere. */
+export const detachSocket = async (
+  program: Program,
+  from: ProxiedNetwork,
+  to?: ProxiedNetwork,
+): Promise<void> => {
+  const socket = `${program.pid}:${await program.evaluate('it.fileno()')}`;
+  await runUserFiles('leave', from.remoteSockets, String(TREE_PID), socket);
+  if (to !== undefined) await runUserFiles('pass', from.homeSockets, to.homeSockets, String(TREE_PID));
+};
+
+/** A new program has the connection `it` of the last one, in that place. */
+export async function takeOverSocket(
+  previous: Program,
+  network: ProxiedNetwork,
+  addresses: readonly string[],
+  state = '',
+): Promise<Program> {
+  const next = await Program.start(network);
+  const family = addresses[0]?.startsWith('[') === true ? 'AF_INET6' : 'AF_INET';
+  await next.evaluate(
+    `it = socket.socket(socket.${family}); it.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)`,
+  );
+  const socketArg = `${next.pid}:${await next.evaluate('it.fileno()')}${state}`;
+  await runUserFiles('connect', socketArg, ...addresses);
+  previous.end();
+  return next;
+}

@@ -1,0 +1,227 @@
+// What krg-criu-worker and krg-shim do with a CRIU that works for them, played by a script. Whole packets: bash's
+// own printf would end one at a newline.
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { CriuWorker } from '../../agent/platform/criu/worker';
+import { FRAME } from '../../agent/platform/native/frames';
+import type { NativeLink } from '../../agent/platform/native/native-link';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { readStat } from '../../agent/platform/linux/proc/proc';
+import { eventually, scratchDirectory } from '../helpers/migration';
+
+const nativeDirectory = join(__dirname, '../../native/build');
+const scratch = scratchDirectory();
+const sockets = new NativeSockets(nativeDirectory, scratch.path);
+const NOTIFY_ACK_HEX = '08061801';
+
+const shims: NativeLink[] = [];
+
+afterAll(() => {
+  shims.forEach((shim) => shim.send(FRAME.abort)); // of a test that failed
+  sockets.close();
+  scratch.remove();
+});
+
+/**
+ * A CRIU. In `script`, `hear` takes one packet and prints it in hex, `say` sends one that is given in octal
+ * escapes.
+ */
+function writeFakeCriu(name: string, script: string): string {
+  const path = join(scratch.path, name);
+  writeFileSync(
+    path,
+    `#!/bin/bash\n[ "$1" = swrk ] || exit 99\nhear() { dd bs=65536 count=1 <&$fd 2>/dev/null | od -An -v -tx1 | tr -d ' \\n'; echo; }\nsay() { env printf "$1" >&$fd; }\n` +
+      `stage() { say "\\\\010\\\\006\\\\020\\\\001\\\\052\\\\$(printf %03o $((\${#1} + 2)))\\\\012\\\\$(printf %03o \${#1})$1"; }\nfd=$2\ncd ${scratch.path}\n${script}\n`,
+  );
+  chmodSync(path, 0o755);
+  return path;
+}
+
+function read(name: string): string {
+  return existsSync(join(scratch.path, name)) ? readFileSync(join(scratch.path, name), 'latin1').trim() : '';
+}
+
+function startWorker(name: string, script: string): CriuWorker {
+  return new CriuWorker({
+    nativeDirectory,
+    commandPrefix: [],
+    command: [writeFakeCriu(name, script)],
+    environment: ['KRG_TEST=a b'],
+  });
+}
+
+const TIMEOUT_MS = 60_000;
+
+test('a request goes there as it is, with the environment, and the answer comes back before the worker has ended', async () => {
+  const criuWorker = startWorker(
+    'good',
+    'hear > request; echo "$KRG_TEST" > variable; say "\\010\\001\\020\\001"; hear > /dev/null',
+  );
+  expect(criuWorker.isUsable).toBe(true);
+  expect(await criuWorker.request(Buffer.from('0801120208ff', 'hex'), TIMEOUT_MS)).toBe(0);
+  expect([read('request'), read('variable')]).toEqual(['0801120208ff', 'a b']);
+  criuWorker.stop();
+});
+
+test.each([
+  ['an answer that it failed', 'hear > /dev/null; say "\\010\\001\\020\\000"; exit 3', 1],
+  ['no answer, and a status', 'hear > /dev/null; exit 5', 5],
+  ['no answer, and success', 'hear > /dev/null', null],
+  ['a signal', 'kill -9 $$', 137],
+])('%s', async (_what, script, status) => {
+  expect(await startWorker('bad', script).request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(status);
+});
+
+test('one that takes too long is killed', async () => {
+  expect(
+    await startWorker('stuck', 'hear > /dev/null; exec sleep 1000').request(Buffer.from([8, 1]), 100),
+  ).toBe(137);
+});
+
+test('one that is not needed ends, and cannot be asked any more', async () => {
+  const criuWorker = startWorker('idle', 'exec sleep 1000');
+  criuWorker.stop();
+  expect(await criuWorker.request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(137);
+  expect(criuWorker.isUsable).toBe(false);
+});
+
+const SHIM_PID = 4_194_300; // above what this machine gives to anybody
+const RESTORE_SCRIPT =
+  'hear > request; stage pre-restore; hear > first; stage post-restore; hear > second; stage post-resume; hear > third; exit 0';
+
+function encodeStrings(texts: readonly string[]): Buffer {
+  return Buffer.from(texts.map((text) => `${text}\0`).join(''));
+}
+
+async function startShim(
+  generation: number,
+  script: string,
+  extraArgs: readonly string[] = [],
+): Promise<NativeLink> {
+  for (const name of ['request', 'first', 'second', 'third']) writeFileSync(join(scratch.path, name), '');
+  const id = String(generation);
+  const env = { ...process.env, KRG_ADDRESS: sockets.address('shim', id) };
+  execFileSync(join(nativeDirectory, 'krg-shim'), [String(SHIM_PID), id], { env });
+  const shim = await sockets.open('shim', id);
+  shims.push(shim);
+  shim.send(
+    FRAME.plan,
+    encodeStrings([
+      `log=${join(scratch.path, 'log')}`,
+      `arg=${writeFakeCriu(`shim-${generation}`, script)}`,
+      ...extraArgs,
+    ]),
+  );
+  return shim;
+}
+
+const START = encodeStrings([`root=${SHIM_PID}`, `pids=${SHIM_PID}`, 'request=0802']);
+
+test('a shim says yes to every stage but the last that can be undone, and to that one when it is told to go', async () => {
+  const shim = await startShim(1, RESTORE_SCRIPT);
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.start, START);
+  expect((await paused).type).toBe(FRAME.paused);
+  expect([read('request'), read('first'), read('second')]).toEqual(['0802', NOTIFY_ACK_HEX, '']);
+  const stillPaused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.paused);
+  expect((await stillPaused).type).toBe(FRAME.paused);
+  const running = shim.expect([FRAME.running, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.release);
+  expect((await running).type).toBe(FRAME.running);
+  await eventually(
+    () => Promise.resolve(read('third')),
+    (text) => text === NOTIFY_ACK_HEX,
+  );
+  expect(read('second')).toBe(NOTIFY_ACK_HEX);
+  const closed = shim.until(() => false, TIMEOUT_MS);
+  shim.send(FRAME.quit);
+  await expect(closed).rejects.toThrow('closed');
+});
+
+test('a shim that is told to abort answers CRIU by hanging up, and ends when CRIU has', async () => {
+  const shim = await startShim(
+    2,
+    `${RESTORE_SCRIPT.replace('hear > second;', 'hear > second; echo undone > third; exit 1;')}`,
+  );
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.start, START);
+  expect((await paused).type).toBe(FRAME.paused);
+  const closed = shim.until(() => false, TIMEOUT_MS);
+  shim.send(FRAME.abort);
+  await expect(closed).rejects.toThrow('closed');
+  expect([read('second'), read('third')]).toEqual(['', 'undone']);
+});
+
+test('a shim whose CRIU is killed while it holds does not say that it still holds', async () => {
+  const shim = await startShim(5, 'echo $$ > pid; hear > request; stage post-restore; exec sleep 1000');
+  const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.start, START);
+  expect((await paused).type).toBe(FRAME.paused);
+  const frameTypes: number[] = [];
+  shim.on('frame', (frame) => frameTypes.push(frame.type));
+  const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
+  const pid = Number(read('pid'));
+  process.kill(pid, 'SIGKILL');
+  await eventually(
+    () => Promise.resolve(readStat(pid)?.state ?? 'Z'),
+    (state) => state === 'Z',
+  );
+  shim.send(FRAME.paused);
+  await failed;
+  expect(frameTypes).toEqual([FRAME.failed]);
+  shim.close();
+});
+
+test.each<[string, string, RegExp]>([
+  [
+    'fails',
+    'hear > request; echo "Error (x.c:1): no such thing" >&2; exit 1',
+    /^criu failed: Error \(x\.c:1\): no such thing$/,
+  ],
+  [
+    'asks nothing before it has ended',
+    'hear > request; stage pre-restore; hear > first; exit 0',
+    /^criu ended without asking/,
+  ],
+  ['is killed', 'hear > request; kill -9 $$', /^criu was killed/],
+])('a shim whose CRIU %s says so', async (_what, script, message) => {
+  writeFileSync(join(scratch.path, 'log'), '');
+  const shim = await startShim(3, script);
+  const failed = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.start, START);
+  expect((await failed).payload.subarray(4).toString()).toMatch(message);
+  shim.close();
+});
+
+test('a shim that was only planned goes with its agent, and its CRIU with it', async () => {
+  const shim = await startShim(4, 'echo $$ > planned; exec sleep 1000');
+  const pid = await eventually(
+    () => Promise.resolve(read('planned')),
+    (text) => text !== '',
+  );
+  shim.close();
+  await eventually(
+    () => Promise.resolve(existsSync(`/proc/${pid}`)),
+    (exists) => !exists,
+  );
+});
+
+test("a file that root opens for a user's program stays root's, whatever number it has in CRIU", async () => {
+  const log = join(scratch.path, 'roots.log');
+  writeFileSync(log, '', { mode: 0o600 });
+  chmodSync(scratch.path, 0o755);
+  const { dev, ino } = statSync(log);
+  const shim = await startShim(6, 'hear > /dev/null; exit 1', [
+    ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
+    ...[30, 31].map((fd) => `entrusted=${fd}:1:0:${dev}:${ino}:${log}`), // a pipe has one of these in the shim
+    'user=1000:1000:0:',
+    `place=${scratch.path}`,
+  ]);
+  const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
+  shim.send(FRAME.start, START);
+  expect((await failed).payload.subarray(4).toString()).toMatch(/^criu failed/);
+  expect(statSync(log).uid).toBe(0);
+  shim.close();
+});

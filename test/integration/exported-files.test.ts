@@ -1,0 +1,103 @@
+// What a machine at which anybody may be root gets of a user's files, speaking FUSE by hand.
+import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import { FRAME } from '../../agent/platform/native/frames';
+import { scratchDirectory } from '../helpers/migration';
+import { FUSE, RawFuse } from '../helpers/raw-fuse';
+import { startHome, encodeStrings, type SandboxEndpoint } from '../helpers/sandbox';
+
+const UID = 1234;
+const [READ, WRITE] = [0, 1];
+const { EACCES, EROFS } = constants.errno;
+const scratch = scratchDirectory();
+const userHome = join(scratch.path, 'anna');
+let home: SandboxEndpoint;
+let fuse: RawFuse;
+
+function createOwned(path: string, mode: number, text?: string): void {
+  const fullPath = join(scratch.path, path);
+  if (text === undefined) mkdirSync(fullPath);
+  else writeFileSync(fullPath, text);
+  chownSync(fullPath, UID, UID);
+  chmodSync(fullPath, mode);
+}
+
+beforeAll(async () => {
+  chmodSync(scratch.path, 0o755);
+  createOwned('anna', 0o700);
+  createOwned('anna/job', 0o755);
+  createOwned('anna/job/result', 0o600, 'one\n');
+  createOwned('anna/notes', 0o644, 'hers\n');
+  createOwned('anna/.profile', 0o644, 'true\n');
+  createOwned('private', 0o600, 'hers\n');
+  createOwned('public', 0o644, 'for all\n');
+  createOwned('open', 0o777);
+  const started = await startHome({ uid: UID, exportHome: userHome });
+  home = started.home;
+  await home.request(
+    FRAME.exportPaths,
+    encodeStrings('path=/', `path=${scratch.path}`, `path=${userHome}/job`),
+  );
+  fuse = await RawFuse.connect(started.port, started.token);
+});
+afterAll(async () => {
+  fuse.socket.destroy();
+  await home.end();
+  scratch.remove();
+});
+
+const encodeUint32s = (...values: number[]): Buffer => Buffer.from(Uint32Array.from(values).buffer);
+const names = (...texts: string[]): Buffer => Buffer.from(texts.map((text) => `${text}\0`).join(''));
+const nodeIdOf = (path: string): Promise<number> => fuse.lookupPath(join(scratch.path, path));
+const errnoOf = async (opcode: number, nodeId: number, body: Buffer): Promise<number> =>
+  Math.abs((await fuse.request(opcode, nodeId, body)).error);
+const open = async (path: string, flags: number): Promise<number> =>
+  errnoOf(FUSE.open, await nodeIdOf(path), encodeUint32s(flags, 0));
+const create = async (directory: string, name: string): Promise<number> =>
+  errnoOf(
+    FUSE.create,
+    await nodeIdOf(directory),
+    Buffer.concat([encodeUint32s(WRITE, 0o644, 0, 0), names(name)]),
+  );
+const rename = async (from: string, name: string, to: string, newName: string): Promise<number> =>
+  errnoOf(
+    FUSE.rename,
+    await nodeIdOf(from),
+    Buffer.concat([encodeUint32s(await nodeIdOf(to), 0), names(name, newName)]),
+  );
+
+test('it has the directory in which a program stands, and all else as everybody may read it', async () => {
+  expect([await open('anna/job/result', WRITE), await create('anna/job', 'new')]).toEqual([0, 0]);
+  expect(existsSync(join(userHome, 'job/new'))).toBe(true);
+  expect([await open('public', READ), await open('public', WRITE)]).toEqual([0, EROFS]);
+  expect([await open('private', READ), await create('open', 'new')]).toEqual([EACCES, EROFS]);
+  await expect(nodeIdOf('anna/notes')).rejects.toThrow(`-${EACCES}`);
+  expect(await errnoOf(FUSE.opendir, await nodeIdOf('anna'), encodeUint32s(0, 0))).toBe(EACCES);
+  // nor by way of what it has
+  expect(await rename('anna/job', 'result', 'open', 'result')).toBe(EROFS);
+  const link = Buffer.concat([encodeUint32s(await nodeIdOf('private'), 0), names('mine')]);
+  expect(await errnoOf(FUSE.link, await nodeIdOf('anna/job'), link)).toBe(EROFS);
+});
+
+test('with a home directory it does not get what its user obeys at the next login', async () => {
+  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}`));
+  expect(await open('anna/notes', WRITE)).toBe(0);
+  await expect(nodeIdOf('anna/.profile')).rejects.toThrow(`-${EACCES}`);
+  expect([await create('anna', '.bashrc'), await rename('anna', 'notes', 'anna', '.profile')]).toEqual([
+    EROFS,
+    EROFS,
+  ]);
+  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}/.profile`)); // a program has it open
+  expect(await open('anna/.profile', WRITE)).toBe(0);
+});
+
+test('no other file gets the number of a lent one that is removed, and is lent with it', async () => {
+  createOwned('log', 0o600, 'lent\n');
+  await home.request(FRAME.exportPaths, encodeStrings(`path=${scratch.path}/log`));
+  const { ino } = statSync(join(scratch.path, 'log'));
+  rmSync(join(scratch.path, 'log'));
+  const names = Array.from({ length: 20 }, (_, index) => `later-${index}`);
+  for (const name of names) createOwned(name, 0o600, 'hers\n');
+  expect(names.filter((name) => statSync(join(scratch.path, name)).ino === ino)).toEqual([]);
+});

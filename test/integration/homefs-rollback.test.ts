@@ -1,0 +1,323 @@
+// What programs of a room have done to their home's files since a mark can be undone. KRG_LONG=1 tries more.
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  chownSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { FRAME } from '../../agent/platform/native/frames';
+import { encodeProgramSavepoint } from '../../agent/migration/sandbox/file-servers';
+import { collectOutput, PYTHON, Sandbox, runOutside, HOMEFS_FIXTURES } from '../helpers/sandbox';
+import { scratchCgroup, scratchDirectory } from '../helpers/scratch';
+
+const UID = 1234;
+const [JOB, OTHER] = [11, 22];
+const STEPS = '40';
+const SEEDS = Array.from({ length: process.env.KRG_LONG === '1' ? 150 : 8 }, (_, seed) => seed);
+
+const scratch = scratchDirectory();
+chmodSync(scratch.path, 0o755);
+const cgroups = scratchCgroup();
+
+let sandbox: Sandbox;
+beforeEach(async () => (sandbox = await Sandbox.open({ uid: UID })));
+afterEach(() => sandbox.close());
+afterAll(() => [scratch, cgroups].forEach(({ remove }) => remove()));
+
+function createUserDirectory(): string {
+  const path = mkdtempSync(join(scratch.path, 'of-user-'));
+  chownSync(path, UID, UID);
+  return path;
+}
+
+/** What all names below `directory` lead to. */
+function snapshotOf(directory: string): Record<string, string> {
+  const names = readdirSync(directory, { recursive: true }) as string[];
+  const entries = names.sort().map((name) => {
+    const path = join(directory, name);
+    const file = lstatSync(path);
+    return [name, file.isSymbolicLink() ? readlinkSync(path) : file.isFile() ? text(path) : ''] as const;
+  });
+  return Object.fromEntries(entries);
+}
+
+// Each run of the same letter by its length: a difference is to be read.
+const text = (path: string): string =>
+  readFileSync(path, 'latin1').replace(/(.)\1*/gs, (run, letter: string) => `${letter}${run.length} `);
+
+const setSavepoint = (savepoint: number, { home } = sandbox, pid = JOB): Promise<Buffer> =>
+  home.request(FRAME.savepoint, encodeProgramSavepoint({ savepoint, pid }));
+
+/** `leftMs`: when the job went to the next room (Unix time). */
+async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number): Promise<number> {
+  const until = Buffer.from(BigUint64Array.of(BigInt(leftMs ?? -1)).buffer);
+  return (
+    await home.request(
+      FRAME.rollback,
+      Buffer.concat([until, encodeProgramSavepoint({ savepoint, pid: JOB })]),
+    )
+  ).readUInt32LE();
+}
+
+/** As an agent has a body: in a cgroup with this name. */
+function startAsGuest(guest: string, command: readonly string[], targetSandbox = sandbox): ChildProcess {
+  const cgroup = join(cgroups.path, 'krg/bodies', guest, 'none');
+  mkdirSync(cgroup, { recursive: true });
+  return targetSandbox.start(command, { cgroup });
+}
+
+const runAsGuest = (
+  guest: string,
+  directory: string,
+  script: string,
+  targetSandbox = sandbox,
+): Promise<string> =>
+  collectOutput(startAsGuest(guest, ['/bin/sh', '-c', `cd ${directory}; ${script}`], targetSandbox));
+const run = (directory: string, script: string, targetSandbox = sandbox): Promise<string> =>
+  runAsGuest(`${JOB}.1`, directory, script, targetSandbox);
+
+test.each(SEEDS)('whatever they have done, at random (%i)', async (seed) => {
+  const directory = createUserDirectory();
+  await runOutside(UID, 'changes.py', directory, String(1000 + seed), '60');
+  const snapshots = [];
+  for (const mark of [1, 2]) {
+    snapshots.push(snapshotOf(directory));
+    await setSavepoint(mark);
+    expect(
+      await run('/', `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * mark + seed} ${STEPS}`),
+    ).toBe('');
+  }
+  const mark = 1 + (seed % 2);
+  expect(await rollBackTo(mark)).toBe(0);
+  expect(snapshotOf(directory)).toEqual(snapshots[mark - 1]);
+});
+
+// More than there is room for in the journals of names and contents.
+test.each([
+  { files: 'one after the other', overlap: 0, outcome: 'is undone' },
+  { files: 'that overlap', overlap: 1, outcome: 'is said to be left' },
+])(
+  'what came before thousands of brief files $files $outcome',
+  async ({ overlap }) => {
+    const directory = createUserDirectory();
+    await run(directory, 'echo old > base');
+    await setSavepoint(1);
+    const shortLivedFilesScript = `import os
+for at in range(4200 + ${overlap}):
+    if at < 4200: open(str(at), "x").close()
+    if at >= ${overlap}: os.unlink(str(at - ${overlap}))`;
+    await run(directory, `echo new 1<> base; /usr/bin/python3 -c '${shortLivedFilesScript}'`);
+    const left = await rollBackTo(1);
+    expect([Math.sign(left), readFileSync(join(directory, 'base'), 'utf8')]).toEqual(
+      overlap === 0 ? [0, 'old\n'] : [1, 'new\n'],
+    );
+  },
+  120_000,
+);
+
+const CONCURRENT_WRITES_SCRIPT = `
+import mmap, os, sys, threading
+file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 0)
+def write(own):
+    for at in range(own, 800, 8):
+        os.pwrite(file, b'new', 2500 * at)
+        memory[2500 * at + 3] = 110
+threads = [threading.Thread(target=write, args=(own,)) for own in range(8)]
+for thread in threads: thread.start()
+for thread in threads: thread.join()`;
+
+test('what a program has written at once is not taken for the work of others', async () => {
+  const file = join(createUserDirectory(), 'file');
+  writeFileSync(file, Buffer.alloc(2_000_000, 'old'));
+  chownSync(file, UID, UID);
+  const before = readFileSync(file);
+  await setSavepoint(1);
+  expect(await collectOutput(startAsGuest(`${JOB}.1`, [PYTHON, '-c', CONCURRENT_WRITES_SCRIPT, file]))).toBe(
+    '',
+  );
+  expect(readFileSync(file).equals(before)).toBe(false);
+  expect(await rollBackTo(1)).toBe(0);
+  expect(readFileSync(file).equals(before)).toBe(true);
+});
+
+test.each([
+  { deed: 'echo more >>new; echo more >>old', left: 0 },
+  // What the next home makes again is another file than the one that was written over.
+  { deed: 'echo other >other; mv other old', left: 1 },
+])('what was done in one room and then in the next ($deed)', async ({ deed, left }) => {
+  const directory = createUserDirectory();
+  writeFileSync(join(directory, 'old'), 'old');
+  chownSync(join(directory, 'old'), UID, UID);
+  const next = await Sandbox.open({ uid: UID });
+  try {
+    await setSavepoint(1);
+    expect(await run(directory, 'echo new >new; echo new >old')).toBe('');
+    const [leftMs, between] = [Date.now(), snapshotOf(directory)];
+    await setSavepoint(1, next);
+    expect(await run(directory, deed, next)).toBe('');
+    expect(await rollBackTo(1, next)).toBe(0);
+    expect(snapshotOf(directory)).toEqual(between);
+    expect(Math.sign(await rollBackTo(1, sandbox, leftMs))).toBe(left);
+    expect(snapshotOf(directory)).toEqual(left === 0 ? { old: 'o1 l1 d1 ' } : between);
+  } finally {
+    await next.close();
+  }
+});
+
+const mmapWriteScript = (text: string, wait = ''): string =>
+  `import mmap, sys; file = open('mapped', 'r+b'); memory = mmap.mmap(file.fileno(), 0); memory[:3] = b'${text}'; memory.flush(); ${wait}`;
+
+test.each([
+  { who: 'another job', guest: `${OTHER}.1`, isCheckpointed: true, files: 3 },
+  {
+    who: 'another program, with more files than are noted',
+    guest: `${OTHER}.1`,
+    isCheckpointed: false,
+    files: 4200,
+  },
+  { who: 'what it has left behind', guest: `${JOB}.-1`, isCheckpointed: false, files: 3 },
+])(
+  "what a job's children and mappings have done is undone beside $who",
+  async ({ guest, isCheckpointed, files }) => {
+    const [jobDir, otherDir] = [createUserDirectory(), createUserDirectory()];
+    const work = `sh -c 'echo new 1<> old'; mkdir made; rm gone; sh -c 'echo more >> log'; ${PYTHON} -c "${mmapWriteScript('new')}"`;
+    for (const directory of [jobDir, otherDir]) await run(directory, 'echo old | tee old gone log > mapped');
+    const before = snapshotOf(jobDir);
+    await setSavepoint(1);
+    if (isCheckpointed) await setSavepoint(2, sandbox, OTHER);
+    expect(await runAsGuest(`@1.limits/${JOB}.1`, jobDir, work)).toBe('');
+    expect(await runAsGuest(guest, otherDir, `${work}; seq ${files} | xargs touch`)).toBe('');
+    const otherSnapshot = snapshotOf(otherDir);
+    expect(await rollBackTo(1)).toBe(0);
+    expect([snapshotOf(jobDir), snapshotOf(otherDir)]).toEqual([before, otherSnapshot]);
+  },
+  60_000,
+);
+
+describe.each([true, false])('beside a program that is saved (%s)', (isCheckpointed) => {
+  test.each([
+    { job: 'echo job 1<> old', other: 'echo O 1<> old' },
+    { job: 'echo job 1<> old', other: 'echo other > new; mv new old' },
+    { job: 'echo job 1<> old', other: 'mv old older' },
+    { job: 'echo job 1<> old', other: 'rm old' },
+    { job: 'echo job >> old', other: 'echo other >> old' },
+    { job: 'echo job > new', other: 'echo other >> new' },
+    { job: 'echo job > new', other: 'echo O 1<> new' },
+    { job: 'echo job > new; mv new old', other: 'echo other >> old' },
+    { job: 'ln -s job new', other: 'sleep 0.02; rm new; ln -s other new' },
+    { job: 'echo job 1<> old', other: 'echo half > old-journal' },
+  ])('what that has done stays, and is told of: $job; $other', async ({ job, other }) => {
+    const directory = createUserDirectory();
+    await run(directory, 'echo old > old');
+    await setSavepoint(1);
+    if (isCheckpointed) await setSavepoint(2, sandbox, OTHER);
+    expect((await run(directory, job)) + (await runAsGuest(`${OTHER}.1`, directory, other))).toBe('');
+    const after = snapshotOf(directory);
+    expect(await rollBackTo(1)).toBeGreaterThan(0);
+    expect(snapshotOf(directory)).toEqual(after);
+  });
+
+  test('what that has made, and a job has taken away, is there again', async () => {
+    const directory = createUserDirectory();
+    await setSavepoint(1);
+    if (isCheckpointed) await setSavepoint(2, sandbox, OTHER);
+    await runAsGuest(`${OTHER}.1`, directory, 'echo to do > task');
+    const before = snapshotOf(directory);
+    await run(directory, 'rm task');
+    expect([await rollBackTo(1), snapshotOf(directory)]).toEqual([0, before]);
+  });
+});
+
+test('a log that was forgotten for those of another job is said to be left', async () => {
+  const directory = createUserDirectory();
+  await run(directory, 'echo old > log');
+  for (let name = 1; name <= 9000; name++) {
+    writeFileSync(join(directory, String(name)), '');
+    chownSync(join(directory, String(name)), UID, UID);
+  }
+  await setSavepoint(1);
+  await setSavepoint(2, sandbox, OTHER);
+  await run(directory, 'echo job >> log');
+  await runAsGuest(`${OTHER}.1`, directory, 'for name in $(seq 9000); do echo >> $name; done');
+  const left = await rollBackTo(1);
+  expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
+}, 60_000);
+
+test('a file that two programs have mapped stays as it is', async () => {
+  const directory = createUserDirectory();
+  await run(directory, 'echo old > mapped');
+  await setSavepoint(1);
+  const waiting = `cd ${directory}; ${PYTHON} -c "${mmapWriteScript('two', 'print(flush=True); sys.stdin.read()')}"`;
+  const other = startAsGuest(`${OTHER}.1`, ['/bin/sh', '-c', waiting]);
+  await once(other.stdout as NodeJS.ReadableStream, 'data');
+  expect(await run(directory, `${PYTHON} -c "${mmapWriteScript('new')}"`)).toBe('');
+  other.stdin?.end();
+  await collectOutput(other);
+  expect([await rollBackTo(1), readFileSync(join(directory, 'mapped'), 'utf8')]).toEqual([1, 'new\n']);
+});
+
+test('names of one file are its names again', async () => {
+  const directory = createUserDirectory();
+  await setSavepoint(1);
+  expect(await run(directory, 'echo old >old')).toBe('');
+  const { ino } = lstatSync(join(directory, 'old'));
+  await setSavepoint(2);
+  const lock = 'echo new >own; ln own lock; rm own';
+  expect(await run(directory, `${lock}; ln old older; rm old; echo more >>older`)).toBe('');
+  expect(await rollBackTo(2)).toBe(0);
+  expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
+  expect(lstatSync(join(directory, 'old')).ino).toBe(ino);
+});
+
+test('files that are removed under all their names are as they were', async () => {
+  const directory = createUserDirectory();
+  await setSavepoint(1);
+  expect(await run(directory, 'echo old >old')).toBe('');
+  await setSavepoint(2);
+  const lock = 'echo new >own; ln own lock; rm own; rm lock';
+  expect(await run(directory, `${lock}; echo new >old; ln old older; rm old; rm older`)).toBe('');
+  expect(await rollBackTo(2)).toBe(0);
+  expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
+});
+
+test('what programs of root have removed belongs again to whom it did', async () => {
+  await sandbox.close();
+  sandbox = await Sandbox.open({ uid: 0 });
+  const directory = createUserDirectory();
+  const paths = ['folder', 'folder/program', 'folder/link'].map((name) => join(directory, name));
+  const [folder = '', program = '', link = ''] = paths;
+  mkdirSync(folder);
+  writeFileSync(program, 'text');
+  symlinkSync('program', link);
+  for (const path of paths) lchownSync(path, UID, UID + 1);
+  chmodSync(folder, 0o2750);
+  chmodSync(program, 0o4755);
+  const ownership = (): unknown[] =>
+    paths.map((path) => lstatSync(path)).map(({ uid, gid, mode }) => [uid, gid, mode]);
+  const before = ownership();
+  await setSavepoint(1);
+  expect(await run('/', `rm -r ${folder}`)).toBe('');
+  expect(await rollBackTo(1)).toBe(0);
+  expect(ownership()).toEqual(before);
+  expect(readdirSync(directory)).toEqual(['folder']);
+});
+
+test('nobody hinders with a name that a removed file comes back', async () => {
+  const directory = createUserDirectory();
+  writeFileSync(join(directory, 'old'), 'old');
+  mkdirSync(join(directory, '.krg-undo'));
+  await setSavepoint(1);
+  expect(await run(directory, 'rm -f old')).toBe('');
+  expect(await rollBackTo(1)).toBe(0);
+  expect(snapshotOf(directory)).toEqual({ '.krg-undo': '', old: 'o1 l1 d1 ' });
+});

@@ -1,0 +1,661 @@
+// What programs notice of being in a room, and what the home's end gives away. KRG_LONG=1 breaks things for
+// longer.
+import { execFileSync, spawnSync, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  constants as fileFlags,
+  chownSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { constants } from 'node:os';
+import { dirname, join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { createServer, type TLSSocket } from 'node:tls';
+import { FRAME } from '../../agent/platform/native/frames';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
+import { HomeLocks } from '../../agent/migration/sandbox/home-locks';
+import { eventually, scratchDirectory } from '../helpers/migration';
+import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
+import {
+  collectOutput,
+  Sandbox,
+  SandboxEndpoint,
+  runAs,
+  runOutside,
+  startHome,
+  encodeStrings,
+} from '../helpers/sandbox';
+
+const NATIVE = join(__dirname, '../../native/build');
+const UID = 1234; // nobody else's here, and not known by name
+const LONG = process.env.KRG_LONG === '1';
+const SECONDS = LONG ? 60 : 2;
+const FAULT_COUNT = LONG ? 180 : 5;
+const FAULT_TEST_TIMEOUT_MS = LONG ? 400_000 : 120_000; // on a busy machine a program may not even begin before all is whole again
+const SEEDS = Array.from({ length: LONG ? 200 : 2 }, (_, seed) => seed);
+
+const scratch = scratchDirectory();
+chmodSync(scratch.path, 0o711); // as /home often is: its user goes through it and cannot list it
+const hidden = join(scratch.path, 'hidden');
+mkdirSync(hidden);
+writeFileSync(join(hidden, 'key'), 'secret\n');
+
+/** A fresh directory of the user's. */
+function createUserDirectory(): string {
+  const path = mkdtempSync(join(scratch.path, 'of-user-'));
+  chownSync(path, UID, UID);
+  return path;
+}
+
+let sandbox: Sandbox;
+beforeAll(async () => (sandbox = await Sandbox.open({ uid: UID, hide: [hidden] })));
+afterAll(async () => {
+  await sandbox.close();
+  scratch.remove();
+});
+
+test('programs see of files what they see on a disk', async () => {
+  const [remote, local] = await Promise.all([
+    sandbox.run('semantics.py', createUserDirectory()),
+    runOutside(UID, 'semantics.py', createUserDirectory()),
+  ]);
+  expect(local.split('\n').length).toBeGreaterThan(35);
+  expect(remote).toBe(local);
+});
+
+test('a new file has nothing of one that was removed', async () => {
+  expect(await sandbox.run('anew.py', createUserDirectory(), '100')).toBe('0 wrong\n');
+});
+
+test('a file has nothing of a removed one whose number on the disk it has got', async () => {
+  const privateSandbox = await Sandbox.open({ uid: UID });
+  for (const pid of privateSandbox.home.pids())
+    execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
+  privateSandbox.home.killWorker(); // the next one keeps half as many files open
+  const [directory, stagingDir] = [createUserDirectory(), createUserDirectory()];
+  const replaceFile = (text: string): void => {
+    writeFileSync(join(stagingDir, text), text);
+    chownSync(join(stagingDir, text), UID, UID);
+    renameSync(join(stagingDir, text), join(directory, 'file'));
+  };
+  const run = (command: string): Promise<string> =>
+    collectOutput(privateSandbox.start(['/bin/sh', '-c', `cd ${directory}; ${command}; ls -l >/dev/null`]));
+  const others = Array.from({ length: 150 }, (_, n) => join(directory, `other${n}`));
+  for (const path of others) writeFileSync(path, '');
+  replaceFile('old');
+  expect(await run('cat <>file')).toBe('old');
+  for (let times = 0; times < 3; times++) {
+    for (const path of others) utimesSync(path, 0, times);
+    await run(':');
+  }
+  rmSync(join(directory, 'file'));
+  replaceFile('new');
+  expect(await run('cat file')).toBe('new');
+  await privateSandbox.close();
+});
+
+test('what is done on one side is seen on the other', async () => {
+  expect(await sandbox.run('news.py', createUserDirectory(), '/proc/self/fd/3')).toBe('that was all\n');
+});
+
+test('programs read more files than whoever started the agent may have open', async () => {
+  const limitedSandbox = await Sandbox.open({ uid: UID, openFiles: 500 });
+  const directory = createUserDirectory();
+  for (let file = 0; file < 1000; file++) writeFileSync(join(directory, String(file)), 'x');
+  const read = await collectOutput(limitedSandbox.start(['/bin/sh', '-c', `cat ${directory}/* | wc -c`]));
+  await limitedSandbox.close();
+  expect(read).toBe('1000\n');
+});
+
+// A lock on one file is no reason to tell the home of others that are closed.
+const OPEN_LOOP_SCRIPT = `
+import fcntl, os, sys
+lock = open(sys.argv[1] + '.lock', 'w'); fcntl.lockf(lock, fcntl.LOCK_EX)
+for _ in range(3000): os.close(os.open(sys.argv[1], os.O_RDONLY))`;
+const noop = (): void => undefined;
+const addHardLink = (file: string): void => linkSync(file, `${file}.too`);
+const close = (file: string): void => chmodSync(dirname(file), 0o300);
+const open = (file: string): void => chmodSync(dirname(file), 0o700);
+
+test.each([
+  ['with several names', addHardLink, noop],
+  ['that have got another name', noop, addHardLink],
+  ['in directories that their user may read by now', close, open],
+])('about files %s the home is not asked each time either', async (_, before, after) => {
+  const file = join(createUserDirectory(), 'one');
+  writeFileSync(file, '');
+  before(file);
+  await collectOutput(sandbox.start(['/bin/sh', '-c', `: <${file}`]));
+  after(file);
+  const requestCount = async (): Promise<number> =>
+    Number((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE());
+  const requestsBefore = await requestCount();
+  expect(await collectOutput(sandbox.start(['/usr/bin/python3', '-c', OPEN_LOOP_SCRIPT, file]))).toBe('');
+  expect((await requestCount()) - requestsBefore).toBeLessThan(3000);
+});
+
+describe('everything is done once, although', () => {
+  const runWithFaults = async (injectFault: () => void): Promise<string> => {
+    const rounds = sandbox.run('rounds.py', createUserDirectory(), String(SECONDS));
+    for (let times = 0; times < FAULT_COUNT; times++) {
+      await delay(300);
+      injectFault();
+    }
+    return rounds;
+  };
+
+  test.each<[string, () => void]>([
+    ['connections break', () => sandbox.proxy.disconnect(true)],
+    ["the home's worker is killed", () => sandbox.home.killWorker()],
+    ["the host's worker is killed", () => sandbox.remote.killWorker()],
+  ])(
+    '%s',
+    async (_, injectFault) => {
+      expect(await runWithFaults(injectFault)).toBe('nothing wrong\n');
+    },
+    FAULT_TEST_TIMEOUT_MS,
+  );
+});
+
+test('a worker that is killed while it tells of changes does not leave programs waiting', async () => {
+  const directory = createUserDirectory();
+  const change = 'while :; do mkdir a; mv a b; rmdir b; echo >>c; done';
+  const use =
+    'i=0; while [ $i -lt 30 ]; do mkdir d$i; echo >>c; cat c >/dev/null; rmdir d$i; i=$((i + 1)); done; echo done';
+  const others = [1, 2, 3].map(() => runAs(UID, ['/bin/sh', '-c', `cd ${directory}; ${change}`]));
+  const users = [1, 2, 3].map((n) =>
+    collectOutput(
+      sandbox.start([
+        '/bin/sh',
+        '-c',
+        `mkdir ${directory}/${n}; cd ${directory}; ${use.replaceAll('d$i', `${n}d$i`)}`,
+      ]),
+    ),
+  );
+  let ended = false;
+  const all = Promise.all(users).finally(() => (ended = true));
+  for (let i = 0; i < 12 && !ended; i++) {
+    await delay(400);
+    sandbox.remote.killWorker();
+  }
+  for (const other of others) other.kill('SIGKILL'); // nothing wakes who waits now
+  expect(await Promise.race([all, delay(15000)])).toEqual(['done\n', 'done\n', 'done\n']);
+}, 40000);
+
+test.each(SEEDS)('whatever programs do, at random, has the same result (%i)', async (seed) => {
+  const run = ['anything.py', createUserDirectory(), String(seed), '1500'] as const;
+  const remote = await sandbox.run(...run);
+  expect(remote).toBe(await runOutside(UID, run[0], createUserDirectory(), ...run.slice(2)));
+});
+
+// Maps a file, reads a part of it and waits.
+const READER_SCRIPT = `
+import mmap, os, sys
+part = slice(4 << 20, 5 << 20)
+with open(sys.argv[1], 'rb') as file:
+    memory = mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ)
+    shared = mmap.mmap(os.open(sys.argv[1] + '.shared', os.O_RDWR), 0); shared[0]
+    for wanted in sys.argv[2:]:
+        print(memory[part].count(b'x') if wanted == 'read' else wanted, flush=True)
+        sys.stdin.readline()
+`;
+
+test('what a program uses of its files can be fetched before it comes, and needs no home then', async () => {
+  const file = join(createUserDirectory(), 'mapped');
+  writeFileSync(file, Buffer.alloc(8 << 20, 'x'));
+  writeFileSync(`${file}.shared`, 'changed without a word');
+  chownSync(`${file}.shared`, UID, UID);
+  const reader = ['/usr/bin/python3', '-c', READER_SCRIPT, file];
+  const outside = runAs(UID, [...reader, 'read']);
+  await once(outside.stdout ?? outside, 'data');
+  const files = new UserFiles(NATIVE);
+  const used = await files.residentRanges([outside.pid ?? 0]);
+  files.close();
+  expect(used.some(({ path, offset, bytes }) => path === file && offset <= 4 << 20 && bytes < 3 << 20)).toBe(
+    true,
+  );
+  expect(used.map(({ path }) => path)).not.toContain(`${file}.shared`);
+  const inside = sandbox.start([...reader, 'there', 'read']);
+  await once(inside.stdout ?? inside, 'data');
+  const host = {
+    guestNamespace: { commandPrefix: [], initPid: 1, pidNamespace: '' },
+    nativeDirectory: NATIVE,
+  };
+  const user = { uid: UID, gid: UID, groups: [], bounding: 0 };
+  await prefetchFiles(
+    host,
+    { id: '', holderPid: sandbox.holderPid, hasFiles: true, hasNetwork: false },
+    user,
+    used,
+  );
+  sandbox.proxy.disconnect(false);
+  inside.stdin?.write('\n');
+  const [reply] = (await once(inside.stdout ?? inside, 'data')) as [Buffer];
+  sandbox.proxy.restore();
+  expect(String(reply)).toBe(`${1 << 20}\n`);
+  for (const program of [inside, outside]) program.stdin?.end();
+  await Promise.all([inside, outside].map((program) => once(program, 'close')));
+});
+
+// Opens a file each time that it is told to, and shows or changes how it begins through a mapping.
+const MAPPER_SCRIPT = `
+import mmap, os, sys
+for word in map(str.strip, sys.stdin):
+    file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 4)
+    if word != 'look': memory[:] = word.encode()
+    seen = memory[:].decode(); memory.close(); os.close(file); print(seen, flush=True)
+`;
+
+test('who opens a file for writing finds what others have changed through their mappings', async () => {
+  const file = join(createUserDirectory(), 'mapped');
+  writeFileSync(file, 'zero');
+  chownSync(file, UID, UID);
+  const mapper = ['/usr/bin/python3', '-c', MAPPER_SCRIPT, file];
+  const [local, remote] = [runAs(UID, mapper), sandbox.start(mapper)];
+  const sendCommand = async (program: ChildProcess, command: string): Promise<string> => {
+    program.stdin?.write(`${command}\n`);
+    return String(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]).trim();
+  };
+  for (const command of ['one.', 'two.', 'wow.']) {
+    await sendCommand(local, command);
+    expect(await sendCommand(remote, 'look')).toBe(command);
+  }
+  expect(await sendCommand(remote, 'back')).toBe('back');
+  expect(await sendCommand(local, 'look')).toBe('back');
+  for (const program of [local, remote]) program.stdin?.end();
+});
+
+test('locks count on both sides, and the home knows whose they are', async () => {
+  const file = join(createUserDirectory(), 'locked');
+  const isFree = (): boolean => spawnSync('flock', ['--nonblock', file, 'true']).status === 0;
+  const locks = async (): Promise<string> => (await sandbox.home.request(FRAME.locks)).toString();
+  const holder = sandbox.start(['/usr/bin/flock', file, 'cat']);
+  const isListed = (text: string): boolean =>
+    text.includes(` ${holder.pid} FLOCK WRITE 0 EOF `) && text.endsWith(` ${file}\0`);
+  await eventually(locks, isListed);
+  expect(isFree()).toBe(false);
+  holder.stdin?.end();
+  await once(holder, 'close');
+  await eventually(locks, (text) => text === '');
+  expect(isFree()).toBe(true);
+});
+
+// With a lock that it has taken outside, as one that was just sent away still has it at its home.
+const STALE_LOCK_SCRIPT = `
+import fcntl, os, sys, threading
+outside = os.open('locked', os.O_RDWR, dir_fd=3); fcntl.lockf(outside, fcntl.LOCK_SH)
+threading.Timer(0.3, fcntl.lockf, (outside, fcntl.LOCK_UN)).start()
+fcntl.lockf(os.open(sys.argv[1], os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB); print('locked')`;
+
+test('a program waits for what it has left at home to let go of its locks for reading', async () => {
+  const directory = createUserDirectory();
+  const file = join(directory, 'locked');
+  writeFileSync(file, '');
+  chownSync(file, UID, UID);
+  expect(
+    await collectOutput(sandbox.start(['/usr/bin/python3', '-c', STALE_LOCK_SCRIPT, file], { directory })),
+  ).toBe('locked\n');
+});
+
+test('locks of a program that comes are handed over when the home has heard of it', async () => {
+  const { home } = sandbox;
+  const handedOver: unknown[] = [];
+  const none = (): Promise<undefined> => Promise.resolve(undefined);
+  const locks = new HomeLocks(
+    {
+      nativeSockets: { address: (kind, id) => `${kind}-${id}` },
+      files: { run: (args) => (handedOver.push(args), Promise.resolve('')) },
+      peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
+    },
+    {
+      pendingServerOf: () => ({ id: 'room', number: 1, link: home.link }),
+      findServer: none,
+      serverOf: none,
+      sandboxIdOf: () => undefined,
+    },
+  );
+  const signal = (name: NodeJS.Signals): void =>
+    home.pids().forEach((pid) => process.kill(Number(pid), name));
+  signal('SIGSTOP');
+  const taken = locks.takeFromLocal([{ pid: 70_001, outerPid: process.pid }], [], ['70001:1']);
+  await delay(100);
+  const early = handedOver.length;
+  signal('SIGCONT');
+  await taken;
+  expect(early).toBe(0);
+  expect(handedOver).toEqual([['locks', 'room-locks-room', '', '70001:1']]);
+});
+
+test('a program that waits for a home that is gone can be killed, and the others go on when it is back', async () => {
+  // In one directory the kernel has one wait for the other, and who does cannot be killed.
+  const directories = [createUserDirectory(), createUserDirectory()];
+  const [killed, survivor] = directories.map((directory) =>
+    sandbox.start(['/bin/sh', '-c', 'cd "$0"; echo ready; read line; echo there >said', directory]),
+  );
+  if (killed === undefined || survivor === undefined) throw new Error('nothing was started');
+  await Promise.all([killed, survivor].map((program) => once(program.stdout ?? program, 'data')));
+  sandbox.proxy.disconnect(false);
+  for (const program of [killed, survivor]) program.stdin?.write('\n');
+  await delay(300);
+  killed.kill('SIGKILL');
+  expect(await once(killed, 'close')).toEqual([null, 'SIGKILL']);
+  sandbox.proxy.restore();
+  expect(await once(survivor, 'close')).toEqual([0, null]);
+  expect(readFileSync(join(directories[1] ?? '', 'said'), 'utf8')).toBe('there\n');
+});
+
+test('another agent hears where things stand', async () => {
+  await Promise.all([sandbox.home.reconnect(), sandbox.remote.reconnect()]);
+  const [holder] = await Promise.all([
+    sandbox.remote.receive(FRAME.sandbox),
+    sandbox.remote.receive(FRAME.connected),
+    sandbox.home.receive(FRAME.listening),
+    sandbox.home.receive(FRAME.connected),
+  ]);
+  expect(holder.readUInt32LE()).toBe(sandbox.holderPid);
+  expect((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE()).toBeGreaterThan(0n);
+});
+
+test('nobody but its user finds anything in a room, root neither', async () => {
+  const list = ['/bin/ls', '-d', hidden];
+  expect(await collectOutput(sandbox.start(list, { uid: 0 }))).toMatch(/Permission denied/);
+  expect(await collectOutput(sandbox.start(list, { uid: UID + 1 }))).toMatch(/Permission denied/);
+  expect(await collectOutput(sandbox.start(list))).toBe(`${hidden}\n`);
+});
+
+test('whoever runs as nobody cannot end the rooms of others', async () => {
+  const ids = [sandbox.holderPid, ...sandbox.remote.pids()].join(' ');
+  const script = `for pid in ${ids}; do kill -9 $pid && echo killed $pid; done 2>&1 | grep killed`;
+  expect(await collectOutput(runAs(65534, ['/bin/sh', '-c', script]))).toBe('');
+});
+
+test('a room has its own host name, /dev and /run, and what is hidden is empty', async () => {
+  const look = `hostname; ls ${hidden}; ls /run; test -e /dev/fuse || echo no fuse; echo fine >/dev/null`;
+  expect(await collectOutput(sandbox.start(['/bin/sh', '-c', look]))).toBe(
+    'elsewhere\nkrg\nkrg-programs\nuser\nno fuse\n',
+  );
+});
+
+test('what programs write waits in their own memory when the home is silent', async () => {
+  const write = `
+import os, sys, threading
+files = [os.open(str(i), os.O_CREAT | os.O_WRONLY | os.O_APPEND) for i in range(80)]
+print("ready", flush=True)
+sys.stdin.readline()
+threads = [threading.Thread(target=os.write, args=(file, bytes(1 << 20))) for file in files]
+for thread in threads: thread.start()
+for thread in threads: thread.join()
+print(sum(os.stat(file).st_size for file in files) >> 20)`;
+  const writer = sandbox.start([
+    '/usr/bin/env',
+    '-C',
+    createUserDirectory(),
+    '/usr/bin/python3',
+    '-c',
+    write,
+  ]);
+  await once(writer.stdout ?? writer, 'data');
+  sandbox.proxy.disconnect(false);
+  writer.stdin?.write('\n');
+  const threads = `/proc/${writer.pid}/task`;
+  const waiting = (): number =>
+    readdirSync(threads).filter((tid) =>
+      /fuse|request_wait/.test(readFileSync(`${threads}/${tid}/stack`, 'utf8')),
+    ).length;
+  await eventually(
+    () => Promise.resolve(waiting()),
+    (count) => count === 80,
+  );
+  await delay(500);
+  expect(sandbox.remote.memoryMib()).toBeGreaterThan(32);
+  expect(sandbox.remote.memoryMib()).toBeLessThan(60);
+  sandbox.proxy.restore();
+  expect(await collectOutput(writer)).toBe('80\n');
+});
+
+test('a home that speaks for itself does not fill the memory with what it says has changed', async () => {
+  const token = randomBytes(32);
+  const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const host = await SandboxEndpoint.start('host');
+  const { port } = server.address() as AddressInfo;
+  const args = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
+  host.link.send(FRAME.connect, encodeStrings(...args));
+  const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
+  const [hello] = (await once(socket, 'data')) as [Buffer];
+  const changes = Buffer.alloc(40 * 400_000); // fuse_out_header and fuse_notify_inval_inode_out
+  for (let at = 0; at < changes.length; at += 40) {
+    changes.writeUInt32LE(40, at);
+    changes.writeInt32LE(2, at + 4);
+    changes.writeUInt32LE(at, at + 16);
+  }
+  const before = host.memoryMib();
+  await new Promise((resolve) => socket.write(Buffer.concat([hello, changes]), resolve));
+  expect(host.memoryMib() - before).toBeLessThan(30);
+  await host.end();
+  socket.destroy();
+  server.close();
+});
+
+test('with its home a room ends', async () => {
+  const temporarySandbox = await Sandbox.open({ uid: UID });
+  const look = 'echo ready; while ls / >/dev/null; do sleep 0.1; done';
+  const started = temporarySandbox.start(['/bin/sh', '-c', look]);
+  const program = collectOutput(started);
+  await once(started.stdout ?? started, 'data');
+  const ended = expect(temporarySandbox.remote.receive(FRAME.connected)).rejects.toThrow(
+    'its home has ended it',
+  );
+  await temporarySandbox.home.end();
+  await ended;
+  expect(await program).toMatch(/connect/);
+  await temporarySandbox.close();
+});
+
+// While somebody changes what they read, a thread of krg-homefs waits in the kernel for what it should answer itself.
+test('programs end when all that answers them on their node is killed', async () => {
+  const directory = createUserDirectory();
+  const change = `
+import os
+file = os.open("file", os.O_WRONLY | os.O_CREAT)
+os.truncate(file, 30_000_000)
+print("ready", flush=True)
+while True:
+    for at in range(0, 30_000_000, 500_000): os.pwrite(file, b"x", at)`;
+  const other = runAs(UID, ['/usr/bin/env', '-C', directory, '/usr/bin/python3', '-c', change]);
+  await once(other.stdout ?? other, 'data');
+  const temporarySandbox = await Sandbox.open({ uid: UID });
+  const use = `cd ${directory}; echo ready; while cat file >/dev/null; do :; done`;
+  const users = Array.from({ length: 4 }, () => temporarySandbox.start(['/bin/sh', '-c', use]));
+  const ended = Promise.all(users.map(collectOutput));
+  await Promise.all(users.map((user) => once(user.stdout ?? user, 'data')));
+  await delay(200);
+  temporarySandbox.remote.kill(temporarySandbox.holderPid);
+  expect((await ended).join('')).toMatch(/connect/);
+  other.kill('SIGKILL');
+  await temporarySandbox.close();
+});
+
+describe('a host that speaks for itself', () => {
+  let home: SandboxEndpoint;
+  let port: number;
+  let token: Buffer;
+  beforeAll(async () => ({ home, port, token } = await startHome({ uid: UID, hide: [hidden] })));
+  afterAll(() => home.end());
+
+  const number = (...values: number[]): Buffer => {
+    const bytes = Buffer.alloc(8 * values.length);
+    values.forEach((value, at) => bytes.writeBigInt64LE(BigInt(value), 8 * at));
+    return bytes;
+  };
+  const name = (text: string): Buffer => Buffer.from(`${text}\0`);
+
+  test('is let in with the token alone, and its place is taken by the next that has it', async () => {
+    await expect(RawFuse.connect(port, Buffer.alloc(32, 1))).rejects.toThrow();
+    const first = await RawFuse.connect(port, token, 5n);
+    await expect(RawFuse.connect(port, token)).rejects.toThrow('closed'); // and the home's end begins afresh
+    const next = await eventually(
+      () => RawFuse.connect(port, token).catch(() => undefined),
+      (fuse) => fuse !== undefined,
+    );
+    await expect(RawFuse.connect(port, token, 5n)).rejects.toThrow('another has its place');
+    expect(await next?.lookupPath('/etc')).toBeGreaterThan(1);
+    expect(first.socket.destroyed).toBe(true);
+    next?.socket.destroy();
+  });
+
+  test('gets errors for what makes no sense, and nothing that is hidden', async () => {
+    const fuse = await RawFuse.connect(port, token);
+    const errorOf = async (opcode: number, node: number | bigint, body: Buffer): Promise<number> =>
+      -(await fuse.request(opcode, node, body)).error;
+    const fifo = join(scratch.path, 'fifo');
+    execFileSync('mkfifo', ['-m', '666', fifo]);
+    const { EINVAL, ENAMETOOLONG, ESTALE, EBADF, ENXIO, ENOSYS } = constants.errno;
+    for (const bad of ['..', '.', '', 'etc/passwd', '/etc'])
+      expect(await errorOf(FUSE.lookup, 1, name(bad))).toBe(EINVAL);
+    expect(await errorOf(FUSE.lookup, 1, name('n'.repeat(256)))).toBe(ENAMETOOLONG);
+    expect(await errorOf(FUSE.lookup, 1, Buffer.from('no end'))).toBe(EINVAL);
+    expect(await errorOf(FUSE.rename, 1, Buffer.concat([number(1), name('tmp')]))).toBe(EINVAL);
+    for (const node of [0, 99_999, 1n << 40n, (1n << 64n) - 1n])
+      expect(await errorOf(FUSE.getattr, node, number(0, 0))).toBe(ESTALE);
+    for (const handle of [0, 1, 3, 4, 5, 6, 7, 8, 9, 2 ** 40])
+      expect(await errorOf(FUSE.read, 1, number(handle, 0, 100, 0, 0))).toBe(EBADF);
+    expect(await errorOf(FUSE.read, 1, number(3))).toBe(EINVAL);
+    expect(await errorOf(FUSE.write, 1, number(3, 0, 1 << 20, 0, 0))).toBe(EINVAL);
+    expect(await errorOf(FUSE.open, await fuse.lookupPath(fifo), number(0))).toBe(ENXIO);
+    expect(await errorOf(4711, 1, number(0))).toBe(ENOSYS);
+    for (const path of [`${hidden}/key`, '/proc/self', '/proc/1', '/run/krg', '/dev/null', '/sys/kernel'])
+      expect(await fuse.lookupPath(path)).toBe(0);
+    fuse.socket.destroy();
+  });
+
+  test('does not get what takes the place of something hidden either', async () => {
+    const [before, after] = ['1', '2'].map((version) => join(scratch.path, version)) as [string, string];
+    writeFileSync(before, 'one\n');
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide: [before] });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const directory = await fuse.lookupPath(scratch.path);
+    const read = async (file: string): Promise<number> =>
+      (await fuse.request(FUSE.lookup, directory, name(file))).error;
+    expect(await read('1')).toBe(0); // what covers it
+    writeFileSync(after, 'two\n');
+    renameSync(after, before);
+    expect(await read('1')).toBe(-constants.errno.EACCES);
+    const rename = Buffer.concat([number(directory), name('1'), name('3')]);
+    expect((await fuse.request(FUSE.rename, directory, rename)).error).toBe(-constants.errno.EACCES);
+    fuse.socket.destroy();
+    await server.end();
+  });
+
+  test('does not get what is hidden below directories that are made later, renamed or led to', async () => {
+    const top = createUserDirectory();
+    const hide = [join(top, 'a/b/keys'), join(top, 'link/keys')];
+    const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const node = await fuse.lookupPath(top);
+    const look = async (path: string): Promise<number> => {
+      const [last = '', ...parents] = path.split('/').reverse();
+      const directory = await fuse.lookupPath(join(top, ...parents.reverse()));
+      return (await fuse.request(FUSE.lookup, directory, name(last))).error;
+    };
+    const refused = -constants.errno.EACCES;
+    for (const directory of ['a/b/keys', 'a/b/other', 'real/keys'])
+      mkdirSync(join(top, directory), { recursive: true });
+    symlinkSync('real', join(top, 'link'));
+    // before anybody has asked for it
+    const rename = Buffer.concat([number(node), name('a'), name('c')]);
+    expect((await fuse.request(FUSE.rename, node, rename)).error).toBe(0);
+    expect(await look('c/b/other')).toBe(0);
+    for (const path of ['c/b/keys', 'real/keys']) expect(await look(path)).toBe(refused);
+    mkdirSync(join(top, 'a/b/keys'), { recursive: true });
+    expect(await look('a/b/keys')).toBe(refused);
+    fuse.socket.destroy();
+    await server.end();
+  });
+
+  test('lists a directory as itself alone', async () => {
+    const fuse = await RawFuse.connect(port, token);
+    const directory = await fuse.lookupPath('/usr/bin');
+    const opened = await fuse.request(FUSE.opendir, directory, number(0));
+    const handle = Number(opened.body.readBigUInt64LE(0));
+    const listAs = async (node: number): Promise<number> =>
+      (await fuse.request(FUSE.readdirplus, node, number(handle, 0, 65536, 0, 0))).error;
+    for (const node of [99_999, 2 ** 20 + 5, 2 ** 32 - 16])
+      expect(await listAs(node)).toBe(-constants.errno.ESTALE);
+    expect(await listAs(1)).toBe(-constants.errno.EBADF);
+    expect(await listAs(directory)).toBe(0);
+    const byHandle = number(1, handle);
+    expect((await fuse.request(FUSE.getattr, 2 ** 32 - 16, byHandle)).error).toBe(0);
+    fuse.socket.destroy();
+  });
+
+  test('does not make what is hidden where there is none yet', async () => {
+    const directory = createUserDirectory();
+    const [folder, file] = [join(directory, 'folder'), join(directory, 'file')];
+    const {
+      home: server,
+      port: at,
+      token: serverToken,
+    } = await startHome({ uid: UID, hide: [folder, file] });
+    const fuse = await RawFuse.connect(at, serverToken);
+    const node = await fuse.lookupPath(directory);
+    const make = async (opcode: number, ...parts: Buffer[]): Promise<number> =>
+      -(await fuse.request(opcode, node, Buffer.concat(parts))).error;
+    const { EACCES } = constants.errno;
+    const { O_WRONLY, O_TRUNC } = fileFlags;
+    expect(await make(FUSE.symlink, name('folder'), name('/tmp'))).toBe(EACCES);
+    expect(await make(FUSE.mkdir, number(0o755), name('folder'))).toBe(EACCES);
+    expect(await make(FUSE.create, number(O_WRONLY, 0), name('file'))).toBe(EACCES);
+    writeFileSync(file, 'secret');
+    expect(await make(FUSE.create, number(O_WRONLY | O_TRUNC, 0), name('file'))).toBe(EACCES);
+    expect(await make(FUSE.unlink, name('file'))).toBe(EACCES);
+    expect(readdirSync(directory)).toEqual(['file']);
+    expect(readFileSync(file, 'utf8')).toBe('secret');
+    fuse.socket.destroy();
+    await server.end();
+  });
+
+  test('is cut off for a length that cannot be, and can come back', async () => {
+    for (const length of [0, 39, 2 ** 31, 2 ** 32 - 1]) {
+      const fuse = await RawFuse.connect(port, token);
+      fuse.send(FUSE.lookup, 1, name('etc'), length);
+      await once(fuse.socket, 'close');
+    }
+    const fuse = await RawFuse.connect(port, token);
+    expect(await fuse.lookupPath('/etc')).toBeGreaterThan(1);
+    fuse.socket.destroy();
+  });
+
+  // The kernel forgets at once what it hears of a file that it does not know yet, but waits for who looks for its name.
+  test('hears of a file that is changed first by its name', async () => {
+    const fuse = await RawFuse.connect(port, token);
+    const file = join(createUserDirectory(), 'changed');
+    writeFileSync(file, '');
+    const node = await fuse.lookupPath(file);
+    fuse.invalidations.length = 0;
+    writeFileSync(file, 'x', { flag: 'r+' });
+    const isInvalidationOfFile = ({ code, node: noticeNode }: Invalidation): boolean =>
+      code === INVALIDATION.inode && noticeNode === node;
+    await eventually(
+      () => fuse.request(FUSE.getattr, node, number(0, 0)),
+      () => fuse.invalidations.some(isInvalidationOfFile),
+    );
+    expect(
+      fuse.invalidations.slice(0, fuse.invalidations.findIndex(isInvalidationOfFile)).map(({ code }) => code),
+    ).toEqual([INVALIDATION.entry]);
+    fuse.socket.destroy();
+  });
+});

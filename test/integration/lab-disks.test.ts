@@ -1,0 +1,76 @@
+// Nodes with disks of their own: what one writes no other sees, and its disk lives as long as the lab.
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { spawnKrglab, startLab, type Lab } from '../helpers/lab';
+import { leftoversOf } from '../helpers/lab-leftovers';
+import { scratchDirectory } from '../helpers/scratch';
+import { makeSmallRoot } from '../helpers/small-root';
+
+let lab: Lab;
+let minimalRoot: string;
+const shell = (node: string, script: string): Promise<string> =>
+  lab.output(node, ['sh', '-c', script], { cwd: '/' });
+
+beforeAll(async () => {
+  minimalRoot = mkdtempSync(join(tmpdir(), 'krg-root-'));
+  makeSmallRoot(minimalRoot);
+  lab = await startLab({ nodes: 3, agent: false, disks: 'own', roots: [`n3=${minimalRoot}`] });
+});
+afterAll(() => {
+  rmSync(minimalRoot, { recursive: true });
+});
+
+test("a node has the machine's files, and what it writes, changes or removes is its own", async () => {
+  const file = `/usr/bin/krg-probe-${process.pid}`;
+  await shell('n1', `echo mine >${file}; echo more >>/etc/passwd; rm /usr/bin/env; ls -ld /tmp`);
+  expect(await shell('n2', `ls ${file} 2>&1; tail -n 1 /etc/passwd; ls /usr/bin/env`)).toMatch(
+    /No such file.*\n(?!more).*\n\/usr\/bin\/env$/,
+  );
+  expect([file, '/usr/bin/env'].map((path) => existsSync(path))).toEqual([false, true]);
+  expect(await shell('n1', 'stat -c %a / /tmp')).toBe('755\n1777');
+});
+
+test('a directory that the machine shares with one node is that of no other', async () => {
+  const { path, remove } = scratchDirectory(); // shared with n1
+  await shell('n1', `echo kept >${path}/n1`);
+  await shell('n2', `mkdir -p ${path}; echo lost >${path}/n2`);
+  expect(readdirSync(path)).toEqual(['n1']);
+  remove();
+});
+
+test('it survives a loss of power', async () => {
+  await lab.kill('n1');
+  await lab.boot('n1');
+  expect(await shell('n1', `cat /usr/bin/krg-probe-*; ls /usr/bin/env 2>&1 || true`)).toMatch(
+    /^mine\n.*No such file/,
+  );
+});
+
+test('a node can have the files of another distribution, with krg and nothing else of the machine', async () => {
+  expect(
+    await shell('n3', 'krglab --version; ls -d /usr/bin/python3 /usr/bin/gcc /home 2>&1 || true'),
+  ).toMatch(/^\d[.\d]+\n(.*No such file.*\n?){3}$/);
+  await shell('n3', 'echo x >/usr/probe');
+  expect(existsSync(join(minimalRoot, 'usr/probe'))).toBe(false);
+});
+
+test('its disk is gone with the lab', async () => {
+  await lab.stop();
+  expect(leftoversOf(lab.name)).toEqual([]);
+  expect(existsSync('/usr/bin/env') && existsSync(join(minimalRoot, 'usr/bin'))).toBe(true);
+});
+
+test('a tree without what a node needs is refused with what is missing', async () => {
+  const empty = mkdtempSync(join(tmpdir(), 'krg-empty-'));
+  const start = ['start', '--name', `${lab.name}e`, '--nodes', '1', '--root', `n1=${empty}`];
+  expect(await spawnKrglab(start, { stdin: '' }).result()).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(`${empty} lacks what a node needs: sh`) as string,
+  });
+  rmSync(empty, { recursive: true });
+  expect(await spawnKrglab([...start.slice(0, -2), '--systemd'], { stdin: '' }).result()).toMatchObject({
+    code: 2,
+    stderr: 'krglab: --systemd: say what n1 boots, by --root n1=/srv/debian\n',
+  });
+});

@@ -1,0 +1,99 @@
+// Who answers at the address of a native program: the kernel is asked, and nobody else is spoken to.
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { FRAME } from '../../agent/platform/native/frames';
+import { NativeSockets } from '../../agent/platform/native/native-sockets';
+import { SocketListener } from '../../agent/platform/native/socket-listener';
+import { ATTACKER } from '../helpers/attacker';
+import { scratchDirectory } from '../helpers/migration';
+
+const nativeDirectory = join(__dirname, '../../native/build');
+const scratch = scratchDirectory();
+const sockets = new NativeSockets(nativeDirectory, scratch.path);
+const SQUAT_SCRIPT = `import socket, sys
+s = socket.socket(socket.AF_UNIX)
+s.bind(chr(0) + sys.argv[1])
+s.listen()
+print(flush=True)
+while True:
+    c = s.accept()[0]
+    print(c.recv(99), flush=True)`;
+const squatters: ChildProcess[] = [];
+
+afterAll(() => {
+  squatters.forEach((squatter) => squatter.kill());
+  sockets.close();
+  scratch.remove();
+});
+
+/** Somebody who is at an address, and says what he hears. */
+async function squat(address: string, uid: number): Promise<ChildProcess> {
+  const squatter = spawn('python3', ['-c', SQUAT_SCRIPT, address], {
+    uid,
+    gid: uid,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  squatters.push(squatter);
+  await once(squatter.stdout as never, 'data');
+  return squatter;
+}
+
+const nextReceived = async (squatter: ChildProcess): Promise<string> =>
+  String((await once(squatter.stdout as never, 'data'))[0]).trim();
+
+test('a user at the address of a program of root gets no word, and root does', async () => {
+  const user = await squat(sockets.address('shim', '1'), ATTACKER);
+  const userReceived = nextReceived(user);
+  await expect(sockets.open('shim', '1', { tries: 1 })).rejects.toThrow('krg-shim of 1 does not listen');
+  expect(await userReceived).toBe("b''");
+  const root = await squat(sockets.address('shim', '2'), 0);
+  const rootReceived = nextReceived(root);
+  (await sockets.open('shim', '2')).send(FRAME.link);
+  expect(await rootReceived).toBe(String.raw`b'\x01\x00\x00\x00 '`);
+});
+
+test('a deputy is the process that became it, whoever else its user has', async () => {
+  const deputy = await squat(sockets.address('deputy', '1'), ATTACKER);
+  await expect(sockets.open('deputy', '1', { tries: 1, outerPid: process.pid })).rejects.toThrow('listen');
+  (await sockets.open('deputy', '1', { tries: 1, outerPid: deputy.pid })).close();
+});
+
+test('the next agent finds who is there, also when krg-listener has ended; another place has other addresses', async () => {
+  const other = scratchDirectory();
+  const next = new NativeSockets(nativeDirectory, scratch.path);
+  const root = await squat(sockets.address('shim', '3'), 0);
+  (await next.open('shim', '3')).close();
+  next.close();
+  (await next.open('shim', '3')).close();
+  next.close();
+  root.kill();
+  expect(new NativeSockets(nativeDirectory, other.path).address('shim', '3')).not.toBe(
+    next.address('shim', '3'),
+  );
+  other.remove();
+});
+
+const FLOOD_SCRIPT = `import socket, sys, threading
+def connect():
+    while True:
+        with socket.socket(socket.AF_UNIX) as s: s.connect(sys.argv[1])
+for _ in range(20): threading.Thread(target=connect, daemon=True).start()
+print(flush=True)
+sys.stdin.read()`;
+
+test('who connects to one socket all the time does not keep others from the next', async () => {
+  const end = (socket: Socket): void => void socket.destroy();
+  const paths = ['one', 'next'].map((name) => join(scratch.path, name));
+  const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));
+  const listener = new SocketListener(nativeDirectory, endpoints, console as never);
+  await listener.open();
+  const flooder = spawn('python3', ['-c', FLOOD_SCRIPT, paths[0] ?? ''], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
+  await once(flooder.stdout, 'data');
+  for (let attempt = 0; attempt < 20; attempt++) await once(connect(paths[1] ?? '').resume(), 'close');
+  flooder.kill();
+  listener.close();
+});

@@ -1,0 +1,407 @@
+// Connections and ports of programs that move when something is in the way: nobody reads, the peer resets, a move is
+// refused half-way, the host's end means ill.
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+import { constants } from 'node:os';
+import { basename } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { FRAME } from '../../agent/platform/native/frames';
+import {
+  startConnected,
+  takeOverSocket,
+  detachSocket,
+  lendSocket,
+  ProxiedNetwork,
+  Program,
+  runUserFiles,
+  UID,
+  TREE_PID,
+  type ConnectedProgram,
+} from '../helpers/netproxy';
+import { eventually } from '../helpers/eventually';
+import {
+  loopbackEndpoints,
+  serviceEndpoints,
+  MESSAGE,
+  RawNetwork,
+  encodeUint64,
+} from '../helpers/raw-network';
+import { SandboxEndpoint, encodeStrings } from '../helpers/sandbox';
+import { withTun } from '../helpers/tun';
+
+let nodes: [ProxiedNetwork, ProxiedNetwork];
+beforeAll(async () => {
+  nodes = [await ProxiedNetwork.open(), await ProxiedNetwork.open()];
+});
+afterAll(() => Promise.all(nodes.map((place) => place.close())));
+
+/** From home to the first place, and then from each to the other. `stop`: in every one. */
+async function migrateRepeatedly(
+  { program, addresses }: ConnectedProgram,
+  count: number,
+  atEachStop: (at: Program) => Promise<unknown>,
+): Promise<Program> {
+  const [firstNode] = nodes;
+  await lendSocket(program, firstNode);
+  let current = await takeOverSocket(program, firstNode, addresses);
+  firstNode.settle(true);
+  for (let move = 0; move < count; move++) {
+    const [from, to] = move % 2 === 0 ? nodes : [nodes[1], nodes[0]];
+    await atEachStop(current);
+    await detachSocket(current, from, to);
+    current = await takeOverSocket(current, to, addresses);
+    to.settle(true);
+    from.settle(false);
+  }
+  return current;
+}
+
+const BLOCK = Buffer.from(Array.from({ length: 251 * 4096 }, (_, at) => at % 251));
+
+withTun(
+  'what a program writes and nobody reads is kept over many moves',
+  async () => {
+    const connection = await startConnected();
+    const { peerSocket } = connection;
+    peerSocket.pause();
+    let written = 0;
+    const fillSendBuffer = async (writer: Program): Promise<void> => {
+      await writer.evaluate(`n = ${written}; block = bytes(range(251)) * 4096; it.settimeout(0.2)`);
+      await writer.evaluate(
+        "exec('try:\\n  while True: n += it.send(block[n % 251:])\\nexcept TimeoutError: pass')",
+      );
+      written = Number(await writer.evaluate('n'));
+    };
+    const last = await migrateRepeatedly(connection, 5, fillSendBuffer);
+    let received = 0;
+    let mismatches = 0;
+    peerSocket.on('data', (data: Buffer) => {
+      const begin = received % 251;
+      if (!data.equals(BLOCK.subarray(begin, begin + data.length))) mismatches++;
+      received += data.length;
+    });
+    const ended = once(peerSocket, 'end');
+    peerSocket.resume();
+    await last.evaluate('it.close()');
+    await ended;
+    expect([received, mismatches]).toEqual([written, 0]);
+    peerSocket.destroy();
+    last.end();
+  },
+  60_000,
+);
+
+withTun(
+  'what a program is sent and does not read is kept over many moves',
+  async () => {
+    const connection = await startConnected();
+    const { peerSocket } = connection;
+    let sent = 0;
+    let isStopped = false;
+    const pump = (): void => {
+      while (!isStopped) {
+        sent += BLOCK.length;
+        if (!peerSocket.write(BLOCK)) return void peerSocket.once('drain', pump);
+      }
+      peerSocket.end();
+    };
+    pump();
+    const last = await migrateRepeatedly(connection, 6, (at) => at.evaluate('__import__("time").sleep(0.2)'));
+    isStopped = true;
+    await last.evaluate('n = 0; wrong = 0; block = bytes(range(251)) * 4096');
+    const check = 'wrong += data != block[n % 251:n % 251 + len(data)]; n += len(data)';
+    await last.evaluate(`exec('while True:\\n  data = it.recv(65536)\\n  if not data: break\\n  ${check}')`);
+    expect(await last.evaluate('n, wrong')).toBe(`(${sent}, 0)`);
+    last.end();
+  },
+  60_000,
+);
+
+withTun('what came before a connection was reset is read', async () => {
+  const server = await Program.start();
+  await server.evaluate("s = socket.create_server(('127.0.0.1', 0))");
+  const port = await server.evaluate('s.getsockname()[1]');
+  const program = await Program.start(nodes[0]);
+  for (let calls = 0; calls < 20; calls++) {
+    await program.evaluate(
+      `it = socket.create_connection(('127.0.0.1', ${port})); it.sendall(b'a question')`,
+    );
+    await server.evaluate('other = s.accept()[0]; other.recv(1); other.sendall(bytes(50000)); other.close()');
+    expect(await program.evaluate('len(it.recv(50000, socket.MSG_WAITALL))')).toBe('50000');
+    expect(await program.evaluate('it.recv(1)')).toBe('Connection reset by peer');
+  }
+  program.end();
+  server.end();
+});
+
+withTun('a server that hears by several sockets loses nobody', async () => {
+  const [firstNode, secondNode] = nodes;
+  const listen = async (server: Program, port: string): Promise<string[]> => {
+    await server.evaluate('all = [socket.socket(), socket.socket()]');
+    await server.evaluate('for s in all: s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)');
+    await server.evaluate(`all[0].bind(('127.0.0.1', ${port})); all[1].bind(all[0].getsockname())`);
+    await server.evaluate('for s in all: s.listen()');
+    return [
+      `${server.pid}:${await server.evaluate('all[0].fileno()')}`,
+      `${server.pid}:${await server.evaluate('all[1].fileno()')}`,
+    ];
+  };
+  const first = await Program.start();
+  const sockets = await listen(first, '0');
+  const port = await first.evaluate('all[0].getsockname()[1]');
+  await runUserFiles('lend', firstNode.homeSockets, String(TREE_PID), ...sockets);
+  const second = await Program.start(firstNode);
+  const later = await listen(second, port);
+  firstNode.settle(true);
+  first.end();
+  await runUserFiles('leave', firstNode.remoteSockets, String(TREE_PID), ...later);
+  const callers = Array.from({ length: 20 }, () => connect(Number(port), '127.0.0.1'));
+  const answers = callers.map(async (caller) => String((await once(caller, 'data'))[0]));
+  await Promise.all(callers.map((caller) => once(caller, 'connect')));
+  await runUserFiles('pass', firstNode.homeSockets, secondNode.homeSockets, String(TREE_PID));
+  const third = await Program.start(secondNode);
+  await listen(third, port);
+  secondNode.settle(true);
+  firstNode.settle(false);
+  second.end();
+  const accept = 's = __import__("select").select(all, [], [])[0][0]; s.accept()[0].sendall(b"hello")';
+  for (let calls = 0; calls < callers.length; calls++) await third.evaluate(accept);
+  expect(new Set(await Promise.all(answers))).toEqual(new Set(['hello']));
+  for (const caller of callers) caller.destroy();
+  third.end();
+});
+
+withTun('a server can begin anew beside a connection that has moved', async () => {
+  const [firstNode] = nodes;
+  const first = await Program.start();
+  await first.evaluate("s = socket.create_server(('127.0.0.1', 0))");
+  const port = await first.evaluate('s.getsockname()[1]');
+  const caller = connect(Number(port), '127.0.0.1');
+  await once(caller, 'connect');
+  await first.evaluate('it = s.accept()[0]; s.close()');
+  await lendSocket(first, firstNode);
+  const second = await takeOverSocket(first, firstNode, [
+    `127.0.0.1:${port}`,
+    `127.0.0.1:${caller.localPort}`,
+  ]);
+  firstNode.settle(true);
+  expect(await second.evaluate(`socket.create_server(('127.0.0.1', ${port})).close()`)).toBe('None');
+  caller.destroy();
+  second.end();
+});
+
+withTun('a program that has just been settled can leave at once, however slow its home is', async () => {
+  const connection = await startConnected();
+  await lendSocket(connection.program, nodes[0]);
+  let last = await takeOverSocket(connection.program, nodes[0], connection.addresses);
+  for (let move = 0; move < 6; move++) {
+    const [from, to] = move % 2 === 0 ? nodes : [nodes[1], nodes[0]];
+    const homePids = from.home.pids().map(Number);
+    for (const pid of homePids) process.kill(pid, 'SIGSTOP');
+    from.settle(true);
+    const departure = detachSocket(last, from, to);
+    await new Promise((resolve) => setTimeout(resolve, 100)); // the host has asked its home by then
+    for (const pid of homePids) process.kill(pid, 'SIGCONT');
+    await departure;
+    last = await takeOverSocket(last, to, connection.addresses);
+    from.settle(false);
+  }
+  nodes[0].settle(true);
+  const received = once(connection.peerSocket, 'data');
+  await last.evaluate("it.sendall(b'still here')");
+  expect(String((await received)[0])).toBe('still here');
+  connection.peerSocket.destroy();
+  last.end();
+});
+
+withTun('a program that is refused half-way goes on at once', async () => {
+  const [firstNode] = nodes;
+  const { program, addresses, peerSocket } = await startConnected();
+  await lendSocket(program, firstNode);
+  const second = await takeOverSocket(program, firstNode, addresses);
+  firstNode.settle(true);
+  await second.evaluate('strange = socket.socket()');
+  const sockets = [await second.evaluate('it.fileno()'), await second.evaluate('strange.fileno()')];
+  const leaving = runUserFiles(
+    'leave',
+    firstNode.remoteSockets,
+    String(TREE_PID),
+    ...sockets.map((fd) => `${second.pid}:${fd}`),
+  );
+  await expect(leaving).rejects.toThrow('not connected any more');
+  const received = once(peerSocket, 'data');
+  await second.evaluate("it.sendall(b'still here')");
+  expect(String((await received)[0])).toBe('still here');
+  peerSocket.destroy();
+  second.end();
+});
+
+describe('a host that means ill', () => {
+  const token = randomBytes(32);
+  const sockets = `krg-test-raw-${randomBytes(8).toString('hex')}`.padEnd(107, '.');
+  let home: SandboxEndpoint;
+  let port: number;
+  let host: RawNetwork;
+  beforeEach(async () => {
+    home = await SandboxEndpoint.start('home', 'krg-netproxy');
+    const args = [`token=${token.toString('hex')}`, 'user=1234:1234:', `sockets=${sockets}`];
+    port = (
+      await home.request(FRAME.listen, encodeStrings('address=127.0.0.1', ...args), FRAME.listening)
+    ).readUInt16LE();
+    host = await RawNetwork.connect(port, token);
+    const linked = home.receive(FRAME.connected);
+    host.send(MESSAGE.hello, 0, encodeUint64(7));
+    await linked;
+  });
+  afterEach(() => {
+    host.socket.destroy();
+    home.kill(0); // else it would wait for another host
+  });
+
+  const begin = async (): Promise<Socket> => {
+    const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const accepted = once(server, 'connection') as Promise<[Socket]>;
+    host.send(MESSAGE.connect, 2, loopbackEndpoints((server.address() as AddressInfo).port));
+    const [far] = await accepted;
+    server.close();
+    return far.resume();
+  };
+
+  test('has nothing done for ever by sending nothing', async () => {
+    const far = await begin();
+    const ended = once(far, 'end');
+    host.send(MESSAGE.data, 2, encodeUint64(0));
+    host.send(MESSAGE.end, 2, encodeUint64(0));
+    await ended;
+    far.destroy();
+  });
+
+  test('is heard by the agent once for each connection', async () => {
+    host.socket.resume();
+    const closed = once(host.socket, 'close');
+    host.send(MESSAGE.hello, 0, encodeUint64(7));
+    await closed;
+  });
+
+  test('is heard no more while it does not hear the answers, and then again', async () => {
+    const [asked, answer] = [2_500_000, 9]; // of 17 bytes, about a connection that there is not
+    host.socket.pause();
+    const request = Buffer.from('0d000000050700000000000000000000' + '00', 'hex');
+    host.socket.write(Buffer.alloc(asked * request.length, request));
+    await eventually(
+      () => Promise.resolve(home.memoryMib()),
+      (mib) => mib > 8,
+    );
+    await pause(1000);
+    expect(home.memoryMib()).toBeLessThan(40);
+    let received = 0;
+    host.socket.on('data', (data: Buffer) => (received += data.length)).resume();
+    await eventually(
+      () => Promise.resolve(received),
+      (bytes) => bytes >= asked * answer,
+    );
+  });
+
+  test('has the kernel look for ports no more often, however often it asks', async () => {
+    const received: Buffer[] = [];
+    const requestCount = 5000;
+    host.socket.on('data', (data: Buffer) => received.push(data));
+    for (let asked = 0; asked < requestCount; asked++) host.send(MESSAGE.taken, 0, Buffer.alloc(0));
+    const opened = host.receive(MESSAGE.opened, [2]); // behind all answers
+    const far = await begin();
+    await opened;
+    far.destroy();
+    const receivedBytes = Buffer.concat(received);
+    let answers = 0;
+    for (let at = 0; at + 4 < receivedBytes.length; at += 4 + receivedBytes.readUInt32LE(at))
+      if (receivedBytes[at + 4] === MESSAGE.taken) answers++;
+    expect(answers).toBeGreaterThan(0);
+    expect(answers).toBeLessThan(requestCount / 10);
+  });
+
+  test('reaches nothing but services, however it writes their names', async () => {
+    const [open, closed] = ['/run/test-services-', '/run/krg-test-'].map((prefix) => mkdtempSync(prefix)) as [
+      string,
+      string,
+    ];
+    const servers = [open, closed].map((directory) => createServer().listen(`${directory}/it`));
+    await Promise.all(servers.map((server) => once(server, 'listening')));
+    for (const directory of [open, closed]) chmodSync(directory, 0o755);
+    for (const directory of [open, closed]) chmodSync(`${directory}/it`, 0o777);
+    symlinkSync(closed, `${open}/link`);
+    const names = [`${open}/it`, `${closed}/it`, `/run/./${basename(closed)}/it`, `${open}/link/it`];
+    names.forEach((name, at) =>
+      host.send(MESSAGE.connect, 2 * at + 2, serviceEndpoints(name.slice('/run/'.length))),
+    );
+    const answers = await host.receive(MESSAGE.opened, [2, 4, 6, 8]);
+    for (const server of servers) server.close();
+    for (const directory of [open, closed]) rmSync(directory, { recursive: true });
+    const { ENOENT } = constants.errno;
+    expect(answers.map((answer) => answer.readInt32LE(0))).toEqual([0, ENOENT, ENOENT, ENOENT]);
+  });
+
+  test('hears of services, not of what anybody could have made', async () => {
+    const [service, worldWritable] = ['/run/test-services-', '/run/test-anybody-'].map((prefix) =>
+      mkdtempSync(prefix),
+    ) as [string, string];
+    chmodSync(service, 0o755);
+    chmodSync(worldWritable, 0o1777);
+    const program = await Program.start();
+    const make = (name: string): string =>
+      `(s := socket.socket(socket.AF_UNIX), s.bind('${name}'), s.listen())[0]`;
+    await program.evaluate('os.umask(0)');
+    const line = `\\n0: 2 0 00010000 0001 01 1 ${service}/it`; // as /proc/net/unix has it
+    await program.evaluate(`len(all := [${make(`${worldWritable}/%d' % n + '`)} for n in range(300)])`);
+    await program.evaluate(`len(more := [${make(`\\0%d' % n + '${line}`)} for n in range(300)])`);
+    const server = createServer().listen(`${service}/it`);
+    await once(server, 'listening');
+    chmodSync(`${service}/it`, 0o777);
+    const received = host.receive(MESSAGE.services, [0]);
+    host.send(MESSAGE.services, 0, Buffer.alloc(0));
+    const names = String((await received)[0]).split('\0');
+    server.close();
+    program.end();
+    for (const directory of [service, worldWritable]) rmSync(directory, { recursive: true });
+    expect(names.filter((name) => name.startsWith('test-'))).toEqual([`${basename(service)}/it`]);
+  });
+
+  test('is connected with a busy service when that has room', async () => {
+    const directory = mkdtempSync('/run/test-services-');
+    chmodSync(directory, 0o755);
+    chownSync(directory, UID, UID);
+    const service = await Program.start();
+    await service.evaluate(
+      `os.umask(0); s = socket.socket(socket.AF_UNIX); s.bind('${directory}/it'); s.listen(0)`,
+    );
+    await service.evaluate('s.settimeout(2)');
+    const flows = [2, 4, 6, 8, 10];
+    const answers = host.receive(MESSAGE.opened, flows);
+    for (const flow of flows)
+      host.send(MESSAGE.connect, flow, serviceEndpoints(`${directory.slice('/run/'.length)}/it`));
+    await service.evaluate('len([s.accept() for _ in range(5)])');
+    expect((await answers).map((answer) => answer.readInt32LE(0))).toEqual([0, 0, 0, 0, 0]);
+    service.end();
+    rmSync(directory, { recursive: true });
+  });
+
+  test('does not have a connection begin anew that has ended', async () => {
+    const far = await begin();
+    const ended = once(far, 'end');
+    host.send(MESSAGE.end, 2, encodeUint64(0));
+    await ended;
+    const closed = once(far, 'close');
+    far.end('the rest');
+    await closed;
+    host.send(
+      MESSAGE.parted,
+      2,
+      Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]),
+    );
+    await expect(runUserFiles('pass', sockets, nodes[0].homeSockets, String(TREE_PID))).rejects.toThrow(
+      'cannot get its sockets',
+    );
+  });
+});

@@ -1,0 +1,210 @@
+// Sockets of programs that move: they stay at home, and the program has them wherever it comes, with all that it had not
+// read.
+import { randomBytes } from 'node:crypto';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import {
+  startConnected,
+  takeOverSocket,
+  detachSocket,
+  lendSocket,
+  ProxiedNetwork,
+  Program,
+  runUserFiles,
+} from '../helpers/netproxy';
+import { withTun } from '../helpers/tun';
+
+const CLOSE_DELAY_MS = 200; // the host has long told its home by then
+
+let nodes: [ProxiedNetwork, ProxiedNetwork];
+beforeAll(async () => {
+  nodes = [await ProxiedNetwork.open(), await ProxiedNetwork.open()];
+});
+afterAll(() => Promise.all(nodes.map((place) => place.close())));
+
+/** Whoever connects says "hello", and resolves with what he hears. */
+async function sendHello(port: number): Promise<string> {
+  const socket = connect(port, '127.0.0.1');
+  socket.write('hello');
+  const [data] = (await once(socket, 'data')) as [Buffer];
+  socket.destroy();
+  return String(data);
+}
+
+withTun.each(['127.0.0.1', '::1'])(
+  'a connection to %s goes on from place to place, with all that was unread',
+  async (address) => {
+    const { program: first, addresses, peerSocket } = await startConnected(address);
+    const heard: Buffer[] = [];
+    peerSocket.on('data', (data: Buffer) => heard.push(data));
+    const sent = randomBytes(1 << 20);
+    peerSocket.write(sent);
+    expect(await first.evaluate("it.sendall(b'one ')")).toBe('None');
+    expect(await first.evaluate('hashlib.md5(it.recv(100, socket.MSG_WAITALL)).hexdigest()')).not.toBe('');
+
+    const [firstNode, secondNode] = nodes;
+    await lendSocket(first, firstNode);
+    const second = await takeOverSocket(first, firstNode, addresses);
+    firstNode.settle(true);
+    await second.evaluate("it.sendall(b'two ')");
+    const read = (from: number, bytes: number): string => sent.subarray(from, from + bytes).toString('hex');
+    expect(await second.evaluate('it.recv(1000, socket.MSG_WAITALL).hex()')).toBe(read(100, 1000));
+
+    await detachSocket(second, firstNode, secondNode);
+    const third = await takeOverSocket(second, secondNode, addresses);
+    secondNode.settle(true);
+    firstNode.settle(false);
+    await third.evaluate("it.sendall(b'three')");
+    expect(await third.evaluate('it.recv(2000, socket.MSG_WAITALL).hex()')).toBe(read(1100, 2000));
+    const ended = once(peerSocket, 'end');
+    await third.evaluate('it.shutdown(socket.SHUT_WR)');
+    await ended;
+    expect(Buffer.concat(heard).toString()).toBe('one two three');
+    peerSocket.end('bye');
+    expect(await third.evaluate(`len(it.recv(${sent.length - 3100}, socket.MSG_WAITALL))`)).toBe(
+      String(sent.length - 3100),
+    );
+    expect(await third.evaluate('it.recv(9), it.recv(9)')).toBe("(b'bye', b'')");
+    third.end();
+  },
+);
+
+withTun('the end of what a program has left behind is heard by nobody', async () => {
+  const [firstNode, secondNode] = nodes;
+  const { program: first, addresses, peerSocket } = await startConnected();
+  await lendSocket(first, firstNode);
+  const second = await takeOverSocket(first, firstNode, addresses);
+  firstNode.settle(true);
+  await detachSocket(second, firstNode, secondNode);
+  const third = await takeOverSocket(second, secondNode, addresses); // the second ends, and closes its socket
+  secondNode.settle(true);
+  await new Promise((resolve) => setTimeout(resolve, CLOSE_DELAY_MS));
+  firstNode.settle(false);
+  const heard = once(peerSocket, 'data') as Promise<[Buffer]>;
+  await third.evaluate("it.sendall(b'still here')");
+  expect(String((await heard)[0])).toBe('still here');
+  peerSocket.destroy();
+  third.end();
+});
+
+withTun('who has called a server is answered where it is by then', async () => {
+  const [firstNode, secondNode] = nodes;
+  const listen = (port: string): string => `it = socket.create_server(('127.0.0.1', ${port}))`;
+  const answer = "it.setblocking(True); other = it.accept()[0]; other.sendall(other.recv(9) + b' from HERE')";
+  const first = await Program.start();
+  await first.evaluate(listen('0'));
+  const port = await first.evaluate('it.getsockname()[1]');
+  const early = [sendHello(Number(port)), sendHello(Number(port))];
+  await lendSocket(first, firstNode);
+  const second = await Program.start(firstNode);
+  await second.evaluate(listen(port));
+  firstNode.settle(true);
+  first.end();
+  await second.evaluate(answer.replace('HERE', 'one'));
+  const late = [sendHello(Number(port)), sendHello(Number(port))];
+  await detachSocket(second, firstNode, secondNode);
+  const third = await Program.start(secondNode);
+  await third.evaluate(listen(port));
+  secondNode.settle(true);
+  firstNode.settle(false);
+  second.end();
+  for (let calls = 1; calls < 4; calls++) await third.evaluate(answer.replace('HERE', 'two'));
+  const answers = await Promise.all([...early, ...late]);
+  expect(answers.sort()).toEqual(['hello from one', ...Array<string>(3).fill('hello from two')]);
+  third.end();
+});
+
+withTun('a program that does not move after all has lost nothing', async () => {
+  const [firstNode, secondNode] = nodes;
+  const { program: first, addresses, peerSocket } = await startConnected();
+  const heard: Buffer[] = [];
+  peerSocket.on('data', (data: Buffer) => heard.push(data));
+  peerSocket.write('abc');
+  const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
+    const next = await Program.start(place);
+    await next.evaluate('it = socket.socket()');
+    await runUserFiles('connect', `${next.pid}:${await next.evaluate('it.fileno()')}`, ...addresses);
+    place.settle(false);
+    next.end();
+    await last.evaluate("it.sendall(b'here ')");
+  };
+  await lendSocket(first, firstNode);
+  await abortMigration(first, firstNode);
+  expect(await first.evaluate('it.recv(2)')).toBe("b'ab'");
+  await lendSocket(first, firstNode);
+  const second = await takeOverSocket(first, firstNode, addresses);
+  firstNode.settle(true);
+  peerSocket.write('def');
+  await detachSocket(second, firstNode, secondNode);
+  await abortMigration(second, secondNode);
+  firstNode.settle(true);
+  expect(await second.evaluate('it.recv(4, socket.MSG_WAITALL)')).toBe("b'cdef'");
+  await detachSocket(second, firstNode);
+  firstNode.settle(true);
+  const ended = once(peerSocket, 'end');
+  await second.evaluate('it.shutdown(socket.SHUT_WR)');
+  await ended;
+  expect(Buffer.concat(heard).toString()).toBe('here here ');
+  peerSocket.end();
+  second.end();
+});
+
+withTun('a member of a multicast group stays', async () => {
+  const [firstNode] = nodes;
+  const program = await Program.start();
+  const handOver = (): Promise<unknown> => lendSocket(program, firstNode);
+  for (const [family, group] of [
+    [
+      'AF_INET',
+      "IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton('224.1.2.3') + bytes([127, 0, 0, 1])",
+    ],
+    [
+      'AF_INET6',
+      "IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, socket.inet_pton(10, 'ff02::1:2') + bytes([1, 0, 0, 0])",
+    ],
+  ]) {
+    await program.evaluate(`it = socket.socket(socket.${family}, socket.SOCK_DGRAM); it.bind(('', 0))`);
+    await program.evaluate(`it.setsockopt(socket.${group})`);
+    await expect(handOver()).rejects.toThrow('it is a member of a multicast group');
+  }
+  program.end();
+});
+
+withTun('datagrams find a program wherever it is', async () => {
+  const [firstNode, secondNode] = nodes;
+  const client = createSocket('udp4').bind(0, '127.0.0.1');
+  await once(client, 'listening');
+  const bind = (port: string): string =>
+    `it = socket.socket(type=socket.SOCK_DGRAM); it.bind(('127.0.0.1', ${port}))`;
+  const answer = 'data, who = it.recvfrom(99); it.sendto(data + b" heard", who)';
+  const heard = async (program: Program): Promise<string> => {
+    const message = once(client, 'message') as Promise<[Buffer]>;
+    await program.evaluate(answer);
+    return String((await message)[0]);
+  };
+  const sendAndEcho = (program: Program, port: string): Promise<string> => {
+    client.send('hello', Number(port), '127.0.0.1');
+    return heard(program);
+  };
+  const first = await Program.start();
+  await first.evaluate(bind('0'));
+  const port = await first.evaluate('it.getsockname()[1]');
+  client.send('early', Number(port), '127.0.0.1');
+  await lendSocket(first, firstNode);
+  const second = await Program.start(firstNode);
+  await second.evaluate(bind(port));
+  firstNode.settle(true);
+  first.end();
+  expect(await heard(second)).toBe('early heard');
+  expect(await sendAndEcho(second, port)).toBe('hello heard');
+  await detachSocket(second, firstNode, secondNode);
+  const third = await Program.start(secondNode);
+  await third.evaluate(bind(port));
+  secondNode.settle(true);
+  firstNode.settle(false);
+  second.end();
+  expect(await sendAndEcho(third, port)).toBe('hello heard');
+  third.end();
+  client.close();
+});

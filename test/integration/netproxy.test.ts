@@ -1,0 +1,267 @@
+// What programs notice of the network of a room, which is their home's: their connections are made there, and their
+// ports heard there. The home is this machine, and all traffic its own loopback's.
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { readdirSync, readFileSync } from 'node:fs';
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
+import { FRAME } from '../../agent/platform/native/frames';
+import { eventually } from '../helpers/eventually';
+import { collectOutput, SandboxEndpoint, encodeStrings, TcpProxy } from '../helpers/sandbox';
+import { withTun } from '../helpers/tun';
+
+const UID = 1234; // nobody else's here
+const SETPRIV_ARGS = ['--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
+const HOME_ADDRESS = '127.77.7.7'; // which the programs believe to be their home's
+
+let home: SandboxEndpoint;
+let remote: SandboxEndpoint;
+let wire: TcpProxy;
+let holder: ChildProcess;
+
+beforeAll(async () => {
+  const token = `token=${randomBytes(32).toString('hex')}`;
+  home = await SandboxEndpoint.start('home', 'krg-netproxy');
+  const listenArgs = encodeStrings('address=127.0.0.1', token, `user=${UID}:${UID}:`);
+  wire = await TcpProxy.to((await home.request(FRAME.listen, listenArgs, FRAME.listening)).readUInt16LE());
+  holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
+  await once(holder.stdout ?? holder, 'data');
+  remote = await SandboxEndpoint.start('host', 'krg-netproxy');
+  const sandboxArgs = [`room=${holder.pid}`, `own=${HOME_ADDRESS}`, 'own=fd00::7'];
+  const linked = remote.receive(FRAME.connected);
+  await remote.request(
+    FRAME.connect,
+    encodeStrings('host=127.0.0.1', `port=${wire.port}`, token, ...sandboxArgs),
+    FRAME.sandbox,
+  );
+  await linked;
+});
+afterAll(async () => {
+  wire.close();
+  await Promise.all([remote.end(), home.end()]);
+  holder.kill('SIGKILL');
+});
+
+/** Starts Python in the room, as its user. */
+function startInSandbox(script: string, ...args: readonly (string | number)[]): ChildProcess {
+  const python = ['/usr/bin/python3', '-c', `import os, socket, sys\n${script}`, ...args.map(String)];
+  return spawn('nsenter', ['--target', String(holder.pid), '--net', 'setpriv', ...SETPRIV_ARGS, ...python], {
+    cwd: '/',
+  });
+}
+const runInSandbox = (script: string, ...args: readonly (string | number)[]): Promise<string> =>
+  collectOutput(startInSandbox(script, ...args));
+
+async function serve(address: string, onConnection: (socket: Socket) => void): Promise<[Server, number]> {
+  const server = createServer({ allowHalfOpen: true }, onConnection).listen(0, address);
+  await once(server, 'listening');
+  return [server, (server.address() as AddressInfo).port];
+}
+
+/** In MB. */
+function homeRssMib(): number {
+  const sizes = home
+    .pids()
+    .map((pid) => /^VmRSS:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+  return sizes.reduce((sum, size) => sum + Number(size) / 1024, 0);
+}
+
+const CLIENT_SCRIPT = `
+made = socket.create_connection((sys.argv[1], int(sys.argv[2])), 20)
+print(made.getsockname()[1], made.recv(99).decode())`;
+
+withTun.each(['127.0.0.1', '::1'])(
+  "programs reach the home's own services at %s, from the port that they believe in",
+  async (address) => {
+    const [server, port] = await serve(address, (socket) => socket.end(String(socket.remotePort)));
+    expect(await runInSandbox(CLIENT_SCRIPT, address, port)).toMatch(/^(\d+) \1\n$/);
+    server.close();
+  },
+);
+
+withTun('what the home cannot reach a program hears as it would there', async () => {
+  const attempt = `
+for place in (('127.0.0.1', 1), ('::1', 1), ('127.0.0.1', 9)):
+    made = socket.socket(socket.AF_INET6 if ':' in place[0] else socket.AF_INET, socket.SOCK_DGRAM if place[1] == 9 else socket.SOCK_STREAM)
+    made.settimeout(20)
+    try:
+        made.connect(place); made.send(b'x'); made.recv(1)
+    except OSError as error: print(error.strerror)`;
+  expect(await runInSandbox(attempt)).toBe('Connection refused\n'.repeat(3));
+});
+
+withTun(
+  'bytes arrive whole and once both ways, though the link breaks',
+  async () => {
+    const [server, port] = await serve('127.0.0.1', (socket) => {
+      const sum = createHash('sha256');
+      socket.on('data', (data) => sum.update(data)).on('end', () => socket.end(sum.digest('hex')));
+    });
+    const send = `
+import hashlib, time
+made = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 60); sum = hashlib.sha256()
+for i in range(160):
+    data = os.urandom(65536) * 4; sum.update(data); made.sendall(data)
+    if i % 40 == 0: print('sent', flush=True); time.sleep(0.2)
+made.shutdown(socket.SHUT_WR)
+print(made.recv(99, socket.MSG_WAITALL).decode() == sum.hexdigest(), made.recv(9))`;
+    const sender = startInSandbox(send, port);
+    sender.stdout?.on('data', (said: Buffer) => String(said).includes('sent') && wire.disconnect(true));
+    expect((await collectOutput(sender)).split('\n').at(-2)).toBe("True b''");
+    server.close();
+  },
+  90_000,
+);
+
+withTun(
+  'a link that breaks again and again costs the home no memory',
+  async () => {
+    const data = Buffer.alloc(1 << 20);
+    const [server, port] = await serve('127.0.0.1', (socket) => {
+      const writeNext = (): void => void socket.write(data, (error) => error ?? writeNext());
+      socket.on('error', () => undefined);
+      writeNext();
+    });
+    const read = `
+import time
+made = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 60)
+for _ in range(60): made.recv(1 << 21, socket.MSG_WAITALL); print('read', flush=True); time.sleep(0.02)`;
+    const before = homeRssMib();
+    const reader = startInSandbox(read, port);
+    let disconnects = 0;
+    reader.stdout?.on('data', () => {
+      disconnects += 1;
+      wire.disconnect(true);
+    });
+    await once(reader, 'close');
+    expect(disconnects).toBeGreaterThan(30);
+    expect(homeRssMib() - before).toBeLessThan(4);
+    server.close();
+  },
+  90_000,
+);
+
+withTun('datagrams go both ways, and to who asks first', async () => {
+  const server = createSocket('udp4').bind(0, '127.0.0.1');
+  await once(server, 'listening');
+  server.on('message', (data, { port }) => server.send(`${data.length} from ${port}`, port, '127.0.0.1'));
+  const request = `
+made = socket.socket(type=socket.SOCK_DGRAM); made.settimeout(0.5); said = ''
+while said == '': # one may be lost, as the link may still be broken
+    made.sendto(b'x' * 5000, ('127.0.0.1', int(sys.argv[1])))
+    try: said = made.recv(99).decode()
+    except TimeoutError: pass
+made.settimeout(20)
+print(said, flush=True)
+data, who = made.recvfrom(99); made.sendto(data + b' yourself', who)`;
+  const program = startInSandbox(request, server.address().port);
+  const [said] = (await once(program.stdout ?? program, 'data')) as [Buffer];
+  expect(String(said)).toMatch(/^5000 from \d+/);
+  const port = String(said).trim().split(' ').at(-1);
+  const client = createSocket('udp4');
+  client.send('hello', Number(port), '127.0.0.1');
+  expect(String(((await once(client, 'message')) as [Buffer])[0])).toBe('hello yourself');
+  client.close();
+  server.close();
+});
+
+withTun("a datagram is answered, though its port is somebody else's at home", async () => {
+  const [portOwner, server] = [
+    createSocket('udp4').bind(0, '0.0.0.0'),
+    createSocket('udp4').bind(0, '127.0.0.1'),
+  ];
+  await Promise.all([once(portOwner, 'listening'), once(server, 'listening')]);
+  server.on('message', (_, { port }) => server.send('heard', port, '127.0.0.1'));
+  const request = `
+made = socket.socket(type=socket.SOCK_DGRAM); made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+made.bind(('0.0.0.0', int(sys.argv[2]))); made.settimeout(20)
+made.sendto(b'x', ('127.0.0.1', int(sys.argv[1]))); print(made.recv(99).decode())`;
+  expect(await runInSandbox(request, server.address().port, portOwner.address().port)).toBe('heard\n');
+  portOwner.close();
+  server.close();
+});
+
+withTun('a program hears at its home, where nobody else can have its port', async () => {
+  const listen = `
+made = socket.create_server(('0.0.0.0', 0)); print(made.getsockname()[1], flush=True)
+for _ in range(3):
+    other, who = made.accept(); other.sendall(f'{who[0]} {who[1]}'.encode()); other.close()`;
+  const program = startInSandbox(listen);
+  const closed = once(program, 'close');
+  const port = Number(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]);
+  const request = async (): Promise<string | undefined> => {
+    const socket = connect(port, '127.0.0.1');
+    return Promise.race([once(socket, 'data'), once(socket, 'error').then(() => undefined)]).then(
+      (heard) => heard && `${String(heard[0])} ${socket.localPort}`,
+      () => undefined,
+    );
+  };
+  expect(await eventually(request, (heard) => heard !== undefined)).toMatch(/^127\.0\.0\.1 (\d+) \1$/);
+  const portOwner = createServer().listen(port, '0.0.0.0');
+  expect(((await once(portOwner, 'error')) as [NodeJS.ErrnoException])[0].code).toBe('EADDRINUSE');
+  expect(await runInSandbox(CLIENT_SCRIPT, '127.0.0.1', port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
+  expect(await runInSandbox(CLIENT_SCRIPT, HOME_ADDRESS, port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
+  await closed;
+  await eventually(request, (heard) => heard === undefined);
+});
+
+withTun("a program cannot have a port that is somebody else's at home", async () => {
+  const listen = 'socket.create_server((sys.argv[1], int(sys.argv[2]))); print("heard")';
+  const attempt = (address: string, port: number): Promise<string> =>
+    runInSandbox(`try: ${listen}\nexcept OSError as error: print(error.errno == 98)`, address, port);
+  const [server, port] = await serve('127.0.0.1', (socket) => socket.end());
+  await eventually(
+    () => attempt('0.0.0.0', port),
+    (said) => said === 'True\n',
+  );
+  expect(await attempt('127.0.0.1', port)).toBe('True\n');
+  expect(await attempt(HOME_ADDRESS, port)).toBe('heard\n');
+  server.close();
+  await eventually(
+    () => attempt('0.0.0.0', port),
+    (said) => said === 'heard\n',
+  );
+});
+
+withTun(
+  'who calls a home that has no descriptor left is turned away, not left to wait',
+  async () => {
+    const program = startInSandbox(`
+made = socket.create_server(('127.0.0.1', 0)); print(made.getsockname()[1], flush=True); all = []
+while True: all.append(made.accept()[0]); all[-1].sendall(b'hello')`);
+    const port = Number(((await once(program.stdout ?? program, 'data')) as [Buffer])[0]);
+    const call = (): Promise<string> =>
+      new Promise((resolve) => {
+        const caller = connect(port, '127.0.0.1').on('error', () => undefined);
+        callers.push(caller);
+        caller.once('data', (said) => resolve(String(said))).once('close', () => resolve('turned away'));
+      });
+    const callers: Socket[] = [];
+    await eventually(call, (said) => said === 'hello');
+    const [pid = ''] = home.pids();
+    const open = readdirSync(`/proc/${pid}/fd`).map(Number);
+    const setFdLimit = (maxFds: number): unknown =>
+      execFileSync('setpriv', [...SETPRIV_ARGS, 'prlimit', '--pid', pid, `--nofile=${maxFds}:`]);
+    setFdLimit(Math.max(...open) + 3);
+    const answers = await Promise.all(Array.from({ length: open.length + 3 }, call));
+    setFdLimit(1000);
+    expect(new Set(answers)).toEqual(new Set(['hello', 'turned away']));
+    expect(await call()).toBe('hello');
+    for (const caller of callers) caller.destroy();
+    program.kill();
+    await eventually(
+      () => Promise.resolve(readdirSync(`/proc/${pid}/fd`).length),
+      (fdCount) => fdCount <= open.length,
+    );
+  },
+  20_000,
+);
+
+withTun('at home it has the rights of the user alone', () => {
+  for (const pid of home.pids()) {
+    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+    expect(status).toMatch(new RegExp(`^Uid:(\\t${UID}){4}$`, 'm'));
+    expect(status).toMatch(/^CapPrm:\t0+$/m);
+  }
+});

@@ -1,0 +1,64 @@
+// Files that a saved program had open to write to are there when it is begun again, whatever became of them.
+import { spawnSync } from 'node:child_process';
+import { chownSync, mkdirSync, readFileSync, renameSync, statSync, unlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+const USER = 51_000;
+const KRG_FILES = join(__dirname, '../../native/build/krg-user-files');
+const scratch = scratchDirectory();
+const checkpointDir = join(scratch.path, 'saved');
+const userDir = join(scratch.path, 'own');
+const [renamed, removed, modified] = ['renamed', 'removed', 'kept'].map((name) => join(userDir, name)) as [
+  string,
+  string,
+  string,
+];
+
+const runUserFiles = (...args: string[]): string => {
+  const { stderr } = spawnSync(KRG_FILES, [
+    args[0] ?? '',
+    `${USER}:${USER}:`,
+    checkpointDir,
+    ...args.slice(1),
+  ]);
+  return stderr.toString();
+};
+
+beforeAll(() => {
+  spawnSync('chmod', ['755', scratch.path]);
+  mkdirSync(checkpointDir, { mode: 0o700 });
+  mkdirSync(userDir);
+  chownSync(userDir, USER, USER);
+  for (const path of [renamed, removed, modified]) {
+    writeFileSync(path, `of ${path}`);
+    chownSync(path, USER, USER);
+  }
+});
+
+afterAll(() => scratch.remove());
+
+test('they are made again with what was in them, and what is there stays as it is', () => {
+  expect(runUserFiles('keep', renamed, removed, modified)).toBe('');
+  renameSync(renamed, join(userDir, 'another'));
+  unlinkSync(removed);
+  writeFileSync(modified, 'changed');
+  expect(runUserFiles('make', ...[renamed, removed, modified].map((path) => `${0o100640}:5:${path}`))).toBe(
+    '',
+  );
+  for (const path of [renamed, removed]) {
+    expect(readFileSync(path, 'utf8')).toBe(`of ${path}`);
+    expect(statSync(path)).toMatchObject({ uid: USER, mode: 0o100640 });
+  }
+  expect(readFileSync(modified, 'utf8')).toBe('changed');
+});
+
+test('a save is of no use when one is gone before it is copied, and root has no say', () => {
+  expect(runUserFiles('keep', join(userDir, 'gone'))).toMatch(/gone was there for a moment only/);
+  const rootFile = join(scratch.path, 'roots');
+  writeFileSync(rootFile, 'secret', { mode: 0o600 });
+  expect(runUserFiles('keep', rootFile)).toBe('');
+  expect(readFileSync(join(checkpointDir, 'open-0'), 'utf8')).toBe('');
+  runUserFiles('make', `${0o100644}:0:${join(scratch.path, 'new')}`);
+  expect(() => statSync(join(scratch.path, 'new'))).toThrow('ENOENT');
+});

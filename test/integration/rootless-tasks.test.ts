@@ -1,0 +1,130 @@
+// Tasks in a cluster of agents without root, as an ordinary user runs them.
+import { readdirSync, readlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expectAllLines } from '../helpers/task-lines';
+import { startRootlessCluster, writeReadableFile, type RootlessNode } from '../helpers/rootless-cluster';
+
+const LINES = join(__dirname, '../fixtures/lines.mjs');
+const HEAVY = join(__dirname, '../fixtures/tasks/heavy.ts');
+
+let cluster: Awaited<ReturnType<typeof startRootlessCluster>>;
+let [n1, n2]: RootlessNode[] = [];
+
+beforeAll(async () => {
+  cluster = await startRootlessCluster(2);
+  [n1, n2] = cluster.nodes;
+}, 120_000);
+afterAll(() => cluster.stop());
+
+const eventually = async (description: string, condition: () => Promise<boolean>): Promise<void> => {
+  const end = performance.now() + 60_000;
+  while (!(await condition())) if (performance.now() > end) throw new Error(`${description}: never`);
+};
+// Beside its standard streams it opens one socket, that to the agent.
+const hasConnected = (pid: number): boolean =>
+  readdirSync(`/proc/${pid}/fd`).some(
+    (fd) => Number(fd) > 2 && linkOf(`/proc/${pid}/fd/${fd}`).startsWith('socket:'),
+  );
+const linkOf = (path: string): string => {
+  try {
+    return readlinkSync(path);
+  } catch {
+    return ''; // closed meanwhile
+  }
+};
+const psColumns = async (pid: number, keys: string): Promise<string> =>
+  (await n1!.output('krgps', '--no-headers', '-p', String(pid), '-o', keys)).trim().replace(/ +/g, ' ');
+test('a task moves there and back, and its output is whole', async () => {
+  const end = join(cluster.directory, 'end-1');
+  const task = n1!.spawn('krgrun', '--task', LINES, end);
+  await task.waitForOutput(/line 3\n/);
+  const pid = task.child.pid!;
+  expect(await n1!.output('migrate', String(pid), 'n2')).toBe('');
+  expect(await psColumns(pid, 'node,home,nmigs,comm')).toBe('n2 n1 1 lines.mjs');
+  expect(await n2!.output('krgps', '-o', 'node=,home=')).toMatch(/^n2 +n1$/);
+  const count = task.stdout.split('\n').length;
+  await task.waitForOutput(new RegExp(`line ${count + 2}\n`));
+  await n1!.output('migrate', String(pid), 'home');
+  expect(await psColumns(pid, 'node,nmigs')).toBe('n1 2');
+  writeReadableFile(cluster.directory, 'end-1', '');
+  expect(await task.result()).toMatchObject({ code: 0, stderr: '' });
+  expectAllLines(task.stdout);
+});
+
+test('a large state is whole after moves for which most of it went ahead', async () => {
+  const task = n1!.spawn('krgrun', '--task', HEAVY, join(cluster.directory, 'end-heavy'));
+  const pid = task.child.pid!;
+  await eventually('it runs', async () => (await n1!.run('krgps', '-p', String(pid))).code === 0);
+  for (const node of ['n2', 'n1', 'n2']) await n1!.output('migrate', String(pid), node);
+  expect(await psColumns(pid, 'node,nmigs')).toBe('n2 3');
+  writeReadableFile(cluster.directory, 'end-heavy', '');
+  expect(await task.result()).toMatchObject({ code: 0, stdout: 'whole\n', stderr: '' });
+});
+
+test('it ends as its krgrun is told to, and is listed nowhere any more', async () => {
+  const task = n1!.spawn('krgrun', '--node', 'n2', '--task', LINES, join(cluster.directory, 'never'));
+  await task.waitForOutput(/line 3\n/);
+  expect(await psColumns(task.child.pid!, 'node')).toBe('n2');
+  const shownPid = (await n2!.output('krgps', '-o', 'pid=')).trim();
+  const waiter = n2!.spawn('krgwait', shownPid);
+  await eventually('krgwait asks', () => Promise.resolve(hasConnected(waiter.child.pid!)));
+  await n2!.output('krgkill', shownPid);
+  expect(await waiter.result()).toMatchObject({ code: 143, stderr: '' });
+  expect(await task.result()).toMatchObject({ signal: 'SIGTERM', stderr: '' });
+  expect(await n1!.output('krgps', '--no-headers')).toBe('');
+});
+
+test('a node that dies costs a task with checkpoints nothing that anybody sees', async () => {
+  const task = n1!.spawn(
+    'krgrun',
+    '--node',
+    'n2',
+    '--checkpoint-every',
+    '100ms',
+    '--task',
+    LINES,
+    join(cluster.directory, 'end-3'),
+  );
+  await task.waitForOutput(/line 9\n/);
+  await n2!.stop();
+  await eventually('the task is at home', async () => (await psColumns(task.child.pid!, 'node')) === 'n1');
+  const count = task.stdout.split('\n').length;
+  await task.waitForOutput(new RegExp(`line ${count + 9}\n`));
+  writeReadableFile(cluster.directory, 'end-3', '');
+  expect(await task.result()).toMatchObject({ code: 0 });
+  expectAllLines(task.stdout);
+  await n2!.start();
+});
+
+test('the scheduler is asked and set as anywhere', async () => {
+  const task = n1!.spawn('krgrun', '--best', '--task', LINES, join(cluster.directory, 'end-4'));
+  await task.waitForOutput(/line 3\n/);
+  const pid = (await n2!.output('krgps', '-o', 'pid=')).trim();
+  await eventually('its node has looked at it twice', async () =>
+    /\(lines\.mjs\) was born on n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
+  );
+  await n2!.output('krgadm', 'scheduler', 'set', 'policy=none');
+  expect(await n1!.output('krgadm', 'scheduler', 'show')).toMatch(/policy +none/);
+  expect(await n1!.output('krgadm', 'nodes')).toMatch(/^1:online\n2:online$/);
+  writeReadableFile(cluster.directory, 'end-4', '');
+  expect(await task.result()).toMatchObject({ code: 0 });
+});
+
+test('what is wrong is said in a sentence', async () => {
+  expect(await n1!.run('krgrun', '--task', 'nothing.ts')).toMatchObject({
+    code: 2,
+    stderr: 'krgrun: there is no file nothing.ts\n',
+  });
+  expect(await n1!.run('krgrun', '--node', 'n7', '--task', LINES)).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('n7') as string,
+  });
+  expect(await n1!.run('migrate', '4242', 'n2')).toMatchObject({
+    code: 1,
+    stderr: 'migrate: there is no task 4242\n',
+  });
+  expect(await n1!.run('krgcapset', '--show')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('runs without root (krgd --user)') as string,
+  });
+});

@@ -1,0 +1,68 @@
+// Tasks whose checkpoints krgrun keeps on disk, when everything that krg runs is gone at once.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestProcess } from '../helpers/running';
+import { startRootlessCluster, writeReadableFile } from '../helpers/rootless-cluster';
+
+const LINES = join(__dirname, '../fixtures/lines.mjs');
+
+let cluster: Awaited<ReturnType<typeof startRootlessCluster>>;
+beforeAll(async () => {
+  cluster = await startRootlessCluster(2);
+}, 120_000);
+afterAll(() => cluster.stop());
+
+const lineNumbers = ({ stdout }: TestProcess): number[] =>
+  [...stdout.matchAll(/^line (\d+)$/gm)].map(([, number]) => Number(number));
+
+test('a task goes on from disk when krgrun and all agents were killed', async () => {
+  const [n1, n2] = cluster.nodes;
+  const checkpointDir = join(cluster.directory, 'kept');
+  const start = (...options: string[]): TestProcess =>
+    n1!.spawn(
+      'krgrun',
+      '--checkpoint-dir',
+      checkpointDir,
+      '--checkpoint-every',
+      '100ms',
+      ...options,
+      '--task',
+      LINES,
+      join(cluster.directory, 'end'),
+    );
+  // as a line of a crontab would have it: there is nothing yet
+  const first = start('--restart', '--node', 'n2');
+  await first.waitForOutput(/line 9\n/);
+  first.kill('SIGKILL');
+  await Promise.all([first.result(), n1!.stop(), n2!.stop()]);
+  await Promise.all([n1!.start(), n2!.start()]);
+
+  expect(await start().result()).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('go on from it with --restart') as string,
+  });
+  const key = readFileSync(join(checkpointDir, 'key'));
+  writeFileSync(join(checkpointDir, 'key'), Buffer.alloc(key.length));
+  expect(await start('--restart').result()).toMatchObject({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringContaining('was not written by this cluster') as string,
+  });
+  writeFileSync(join(checkpointDir, 'key'), key);
+
+  const second = start('--restart');
+  await second.waitForOutput(/line \d+\n[^]*line \d+\n/);
+  writeReadableFile(cluster.directory, 'end', '');
+  expect(await second.result()).toMatchObject({ code: 0, stderr: '' });
+  const [before, after] = [lineNumbers(first), lineNumbers(second)];
+  const firstLine = after[0] ?? 0;
+  expect(firstLine).toBeGreaterThan(1);
+  // nothing is missing; what was delivered in the last moment may come again
+  expect(firstLine).toBeLessThanOrEqual((before.at(-1) ?? 0) + 1);
+  expect(after).toEqual(after.map((_, index) => firstLine + index));
+  expect(second.stdout).toContain(`end after ${after.at(-1)}, `);
+  expect(await start().result()).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('end after 0') as string,
+  }); // what has returned leaves nothing behind
+});

@@ -1,0 +1,192 @@
+// The temporary files of a job are there again when it is begun again, and those of nobody else.
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+const KRG_FILES = join(__dirname, '../../native/build/krg-user-files');
+const scratch = scratchDirectory();
+chmodSync(scratch.path, 0o755);
+afterAll(() => scratch.remove());
+
+/** All that a script says in `tmp`, a disk of its own that is written as TMP. `known`: what the job has in its memory. */
+function runScript(script: string): string {
+  const prelude = `
+    mkdir -m 700 saved saved/temporary; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0
+    mount -t tmpfs -o size=40m,mode=1777 disk tmp; cd tmp
+    anna() { setpriv --reuid 51000 --regid 51000 --clear-groups sh -c "$1"; }
+    bob() { setpriv --reuid 51001 --regid 51001 --clear-groups sh -c "$1"; }
+    known() { printf "$top/tmp/%s\\0" "$@" > $top/images/pre-1/pages-1.img; }
+    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/temporary/files $since $top/tmp "$@"; }
+    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }
+    again() { restore 2> /dev/null; }`;
+  const cwd = mkdtempSync(join(scratch.path, 'node-'));
+  chmodSync(cwd, 0o755);
+  const { stdout } = spawnSync('unshare', ['-m', 'bash', '-c', `exec 2>&1\n${prelude}\n${script}`], {
+    cwd,
+    encoding: 'utf8',
+  });
+  return stdout.replaceAll(join(cwd, 'tmp'), 'TMP');
+}
+
+test('files, directories and links are as they were', () => {
+  const [before, after] = runScript(`
+    show() { find . -mindepth 1 -printf '%p %y %m %U %l\\n' -type f -printf '%T@\\n' -exec cksum {} \\; | sort; }
+    anna 'seq 99999 > cc.s; : > empty; mkdir -p build/a; echo b > "build/a/new
+line"; ln -s a build/link; mkfifo build/fifo; chmod 500 build/a cc.s'
+    known cc.s empty /build/a; save; show; rm -r *; echo =; again; show`).split('=\n');
+  expect(before).toContain('./build/link l');
+  expect(after).toBe(before);
+});
+
+test('what is there stays as it is, and a directory gets what it lacks', () => {
+  expect(
+    runScript(`
+      anna 'mkdir build; echo then | tee file build/one > build/two'; known file build; save
+      anna 'echo now | tee file > build/one; rm build/two'; again; cat file build/*`),
+  ).toBe('now\nnow\nthen\n');
+});
+
+test("what the job does not know, was handed or is older than it, and other users' stay away", () => {
+  expect(
+    runScript(`
+      anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
+      anna ': > own; : > lock; : > ow; : > ticket; echo changed > old'; bob ': > bobs'
+      known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket A=/var$PWD/own B=$PWD/own-old; rm *; restore; ls`),
+  ).toMatch(/^krg-user-files: 1 of its temporary files .*\nkrg-files: 2 .* not seen to know\nown\n$/);
+});
+
+test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where it knows %s', (knownName) => {
+  expect(
+    runScript(
+      `anna 'seq -f part-%g.txt 300 | xargs touch; : > partner-1'; known '${knownName}'; save; rm *; again; ls | wc -l`,
+    ),
+  ).toBe('300\n');
+});
+
+test('what was made for a job by its series gives way to the copy of one that knows it', () => {
+  expect(
+    runScript(`
+      anna 'echo early | tee out-1 > out-2'; save; mv $top/saved/temporary/files $top/early
+      anna 'echo late | tee out-1 > out-2'; save; mv $top/saved/temporary/files $top/late; rm *
+      as() { cp $top/$1 $top/saved/temporary/files; known $2; again; }
+      as early out-1; as late out-2; cat out-*`),
+  ).toBe('early\nlate\n');
+});
+
+test('a job neither gets nor waits for the files of other runs of its script', () => {
+  expect(
+    runScript(`
+      anna ': > work.65601; : > work.65602; : > part-1; truncate -s 17M part-2'; known work.65601 part-1
+      save 2> /dev/null; rm *; again; echo $? *`),
+  ).toBe('0 part-1 work.65601\n');
+});
+
+test('it is told of a directory that was too large, and is there', () => {
+  expect(runScript(`anna 'mkdir own; truncate -s 17M own/a'; known own; save; rm own/a; restore`)).toMatch(
+    /^krg-user-files: 1 .* too large to be copied\nkrg-files: 1 .* what it has removed there since stays away\n$/,
+  );
+});
+
+test('a journal comes back with its database alone', () => {
+  expect(
+    runScript(`
+      anna 'mkdir own; touch base base-journal own/base own/base-wal'; known base base-journal own; save
+      rm base-journal own/base-wal; again; echo base* own/*; rm -r *; again; echo base* own/*`),
+  ).toBe('base own/base\nbase base-journal own/base own/base-wal\n');
+});
+
+const IN_TMPDIR = `
+  anna 'mkdir -p a/b; echo secret > a/b/own'; known a/b/own a/b; save TMPDIR=$PWD/a/b/ PWD=$PWD/a; rm -r *`;
+
+test('its $TMPDIR is there again, with them', () => {
+  expect(runScript(`${IN_TMPDIR}; again; stat -c '%n %u %a' a a/b/own`)).toBe(
+    'a 51000 700\na/b/own 51000 644\n',
+  );
+});
+
+test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])(
+  'not where another user says: %s',
+  (attackerScript) => {
+    expect(runScript(`${IN_TMPDIR}; bob '${attackerScript}'; restore; grep -r secret .`)).toMatch(
+      /^krg-user-files: .* is another user's by now\n$/,
+    );
+  },
+);
+
+test('a $TMPDIR that is a link leads to nothing', () => {
+  expect(
+    runScript(`
+      anna 'mkdir hidden; ln -s hidden link'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
+      anna 'echo secret > hidden/own'; save TMPDIR=$PWD/link; grep -r secret $top/saved`),
+  ).toMatch(/^krg-user-files: .* there is a link on the way\n$/);
+});
+
+test('a job never goes on with a name that another user takes and drops', () => {
+  const racing =
+    'import os, contextlib\nwhile True:\n  with contextlib.suppress(OSError): os.symlink("x", "own"); os.unlink("own")';
+  expect(
+    runScript(`
+      anna 'mkdir own; : > own/file'; known own; save; rm -r own
+      setpriv --reuid 51001 /usr/bin/python3 -c '${racing}' & sleep 0.2
+      for try in $(seq 200); do again && { [ -e own/file ] || echo without; rm -rf own; }; done; kill $!`),
+  ).toBe('');
+});
+
+test('it is told when there are too many names to look at', () => {
+  expect(runScript(`bob 'seq 9000 | xargs touch'; save`)).toMatch(/^krg-user-files: TMP has too many names/);
+});
+
+test("another program's large file does not take the room of the job's", () => {
+  expect(
+    runScript(
+      `anna 'echo own > own; truncate -s 16360K large'; known own; save 2> /dev/null; rm *; again; cat own`,
+    ),
+  ).toBe('own\n');
+});
+
+test.each([
+  ['a file', ': > own', ': > own; chmod 666 own'],
+  ['a directory', 'mkdir own; echo secret > own/file', 'mkdir -m 777 own'],
+  ['a link', 'mkdir own; echo secret > own/file', 'mkdir -m 777 his; ln -s his own'],
+])('a job waits where another user has taken the name for %s', (_kind, jobScript, attackerScript) => {
+  expect(
+    runScript(
+      `anna '${jobScript}'; known own; save; rm -r *; bob '${attackerScript}'; restore; grep -r secret .`,
+    ),
+  ).toBe("krg-user-files: TMP/own, a temporary file of its, is another user's by now\n");
+});
+
+test('of a directory that is too large it has nothing, and waits for it', () => {
+  expect(
+    runScript(`
+      anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
+      save 2> /dev/null; rm -r *; restore; anna 'mkdir large'; again; find . -type f`),
+  ).toMatch(/^krg-user-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
+});
+
+test('a save is of use though a temporary file that was open is gone before it is copied', () => {
+  const keep = `${KRG_FILES} keep 51000:51000: $top/saved`;
+  expect(
+    runScript(`
+      anna 'mkdir cc; echo one > cc.s; echo two > cc/cc.s'; save; rm -r *
+      ${keep} $PWD/cc.s $PWD/cc/cc.s; cat $top/saved/open-*; ${keep} $PWD/cc/cc`),
+  ).toBe('one\ntwo\nkrg-files: TMP/cc/cc was there for a moment only\n');
+});
+
+test('a full disk leaves no half of a file', () => {
+  expect(
+    runScript(`
+      anna 'head -c 10M /dev/zero > own'; known own; save; rm own; head -c 35M /dev/zero > full
+      restore; ls -A; rm full; again; wc -c own`),
+  ).toMatch(/cannot be made again: No space left on device\nfull\n10485760 own\n$/);
+});
+
+test('no link is followed, no FIFO opened and no mount entered', () => {
+  expect(
+    runScript(`
+      anna 'mkfifo fifo; mkdir mounted; ln -s /etc link'; mount -t tmpfs -o uid=51000 other mounted
+      anna 'echo secret > mounted/file'; known fifo mounted link; save; echo $?
+      umount mounted; rm -r *; again; find . -mindepth 1 -printf '%p %y\\n' | sort`),
+  ).toBe('0\n./fifo p\n./link l\n');
+});

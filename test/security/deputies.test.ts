@@ -1,0 +1,82 @@
+// A user who wants to be the deputy of root's program, or speaks for it by way of his own: he gets nothing that
+// kill(2) and the modes of files do not give him.
+import { chmodSync, copyFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ATTACKER, asUser, startAsUser } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import { migrateTo, scratchDirectory, locateProcess } from '../helpers/migration';
+import { callAgent } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
+import { sharedLab } from '../helpers/shared-lab';
+
+const scratch = scratchDirectory();
+const attackScript = `${scratch.path}/false-deputy.py`;
+const setuid = `${scratch.path}/setuid`;
+let lab: Lab;
+
+beforeAll(async () => {
+  chmodSync(scratch.path, 0o755);
+  copyFileSync(join(__dirname, '../fixtures/false-deputy.py'), attackScript);
+  copyFileSync('/bin/sleep', setuid);
+  chmodSync(setuid, 0o4755);
+  lab = await sharedLab();
+});
+
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
+
+/** A program that says what is typed into it; `child`: one of its processes, which has nothing open. */
+async function start(uid: number): Promise<{ run: TestProcess; pid: number; child: number }> {
+  const script = `sleep 1000 <&- >&- 2>&- & until grep -q sleep /proc/$!/comm; do sleep 0.1; done
+    echo $$ $! there
+    while read -r line; do [ "$line" = go ] && { ${setuid} 1000 & echo $! began; } || echo "heard $line"; done`;
+  const setprivArgs = ['setpriv', '--reuid', String(uid), '--regid', String(uid), '--clear-groups'];
+  const run = lab.spawn('n1', [...setprivArgs, 'bash', '-c', script], { cwd: '/' });
+  const [, pid, child] = await run.waitForOutput(/^(\d+) (\d+) there$/m);
+  return { run, pid: Number(pid), child: Number(child) };
+}
+
+async function expectOnlyOwnInput(run: TestProcess): Promise<void> {
+  run.stdin.write('mine\n');
+  await run.waitForOutput(/^heard mine$/m);
+  expect(run.stdout.match(/^heard .*$/gm)).toEqual(['heard mine']);
+}
+
+test('who is at every address that he can know keeps no deputy from its own, and is told nothing', async () => {
+  const { run, pid } = await start(0);
+  const squatter = startAsUser(lab, 'n1', `exec python3 ${attackScript} squat ${pid}`);
+  await squatter.waitForOutput(/^waits$/m);
+  await migrateTo(lab, pid, 'n2');
+  await expectOnlyOwnInput(run);
+  await migrateTo(lab, pid, 'n1');
+  squatter.kill();
+});
+
+test('who has a deputy of his own speaks for that process alone: not for one of root that it started there', async () => {
+  const { run, pid, child } = await start(ATTACKER);
+  await migrateTo(lab, pid, 'n2');
+  run.stdin.write('go\n');
+  const root = Number((await run.waitForOutput(/^(\d+) began$/m))[1]);
+  for (const args of [`kill ${child} ${root}`, `kill ${pid} ${root}`, `type ${child}`])
+    expect(await asUser(lab, 'n1', `python3 ${attackScript} ${args}`)).toMatchObject({ stdout: 'said\n' });
+  await expectOnlyOwnInput(run);
+  expect(await locateProcess(lab, root)).toBe('n2');
+  const log = await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
+  expect(JSON.stringify(log)).toContain(`the deputy of ${child} spoke for others of ${pid} (bash)`);
+});
+
+test('who says that a file of root is appended to has no say in how it is written afterwards', async () => {
+  const log = `${scratch.path}/log`;
+  const flag = 'import fcntl; print("append", bool(fcntl.fcntl(8, fcntl.F_GETFL) & 1024))';
+  const script = `exec 8>${log}; sleep 1000 >&8 & echo $! there; wait; python3 -c '${flag}'`;
+  const run = lab.spawn('n1', ['bash', '-c', script]);
+  const pid = Number((await run.waitForOutput(/^(\d+) there$/m))[1]);
+  await migrateTo(lab, pid, 'n2');
+  const marker = startAsUser(lab, 'n1', `exec python3 ${attackScript} mark ${log}`);
+  await marker.waitForOutput(/^waits$/m);
+  await lab.output('n1', ['kill', String(pid)]);
+  await run.waitForOutput(/^append False$/m);
+  marker.kill();
+});

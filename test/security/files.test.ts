@@ -1,0 +1,236 @@
+// A user who points names elsewhere, holds very many files, or one that nobody answers for: he reaches nobody's
+// files on another node, and holds up nobody.
+import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
+import { ATTACKER, setprivFor, startAsUser } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import { compileFixture, eventually, scratchDirectory, tryMigrate } from '../helpers/migration';
+import { callAgent } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
+import { sharedLab } from '../helpers/shared-lab';
+import { refusalLike, refusalText } from '../helpers/refusal-matchers';
+import { formatRefusal } from '../../proto/errors';
+
+const scratch = scratchDirectory();
+const MAX_RESPONSE_MS = 1000; // a node that is silent for some seconds is taken for dead
+let lab: Lab;
+
+beforeAll(async () => {
+  chmodSync(scratch.path, 0o755);
+  lab = await sharedLab();
+});
+afterAll(async () => {
+  await lab.stop();
+  scratch.remove();
+});
+
+/** Starts Python as the attacker on n1; resolves when it has printed its PID, as it has to. */
+async function startPython(script: string): Promise<{ run: TestProcess; pid: number }> {
+  const file = `${scratch.path}/${Math.random()}.py`;
+  writeFileSync(file, `import os, time\n${script}\nprint(os.getpid(), flush=True)\ntime.sleep(60)\n`);
+  const run = startAsUser(lab, 'n1', `exec python3 ${file}`);
+  return { run, pid: Number((await run.waitForOutput(/^(\d+)$/m))[1]) };
+}
+
+// The timeout has no code yet when it is thrown as an exception (agent/platform/native/user-files.ts).
+const FILE_SYSTEM_TIMEOUT = /\[file-system-timeout\]$|file system of .* does not answer$/;
+
+async function migrationRefusal(pid: number): Promise<string> {
+  const result = await tryMigrate(lab, pid, 'n2');
+  return result.ok ? '' : formatRefusal(result.error);
+}
+
+async function checkpointRefusal(pid: number): Promise<string> {
+  const result = await callAgent(lab, 'n1', (agent) => agent.checkpoint({ pid, directory: '', kill: false }));
+  return result.ok ? '' : formatRefusal(result.error);
+}
+
+/** The longest that n1 took to say which nodes there are, while `work` went on. */
+async function slowestResponseMs(work: Promise<unknown>): Promise<number> {
+  let isDone = false;
+  let slowestMs = 0;
+  const finished = work.finally(() => (isDone = true));
+  while (!isDone) {
+    const startMs = performance.now();
+    expect((await callAgent(lab, 'n1', (agent) => agent.nodes())).ok).toBe(true);
+    slowestMs = Math.max(slowestMs, performance.now() - startMs);
+  }
+  await finished;
+  return slowestMs;
+}
+
+const blockedReasonOf = async (pid: number): Promise<string | undefined> => {
+  const list = await callAgent(lab, 'n1', (agent) =>
+    agent.listProcesses({ pids: [pid], withReasons: true, node: 1 }),
+  );
+  return list.ok ? list.value.processes[0]?.cantmove : list.error.message;
+};
+
+test("root's file on another node stays root's, though his own has its name, size, mode and number", async () => {
+  const rootFile = '/dev/shm/victim';
+  const inode = await lab.output('n1', [
+    'bash',
+    '-c',
+    `for i in $(seq 300); do : > /dev/shm/next; rm /dev/shm/next; done; umask 077; echo secret > ${rootFile}; stat -c %i ${rootFile}`,
+  ]);
+  const script = `import os, time
+while True:
+  fd = os.open('${rootFile}.t', os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+  if os.fstat(fd).st_ino >= ${inode}: break
+  os.close(fd); os.unlink('${rootFile}.t')
+os.write(fd, b'mine..\\n')
+os.rename('${rootFile}.t', '${rootFile}')
+print(os.getpid(), flush=True)
+time.sleep(60)`;
+  // with the files of his home he would find his own
+  const run = startAsUser(lab, 'n1', `exec krgrun --node n2 --files node /usr/bin/python3 -c "${script}"`);
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await tryMigrate(lab, pid, 'n1')).toMatchObject({
+    error: refusalLike('file-owner-differs', 'n1', pid, rootFile, '0:0', `${ATTACKER}:${ATTACKER}`),
+  });
+  run.kill('SIGKILL');
+  expect(await lab.output('n1', ['cat', rootFile])).toBe('secret');
+});
+
+test("root's files that he has open, and may not open, are no more to him on another node", async () => {
+  const [shared, attackerDir] = [`${scratch.path}/shared`, `${scratch.path}/own`];
+  mkdirSync(shared);
+  chmodSync(shared, 0o1777);
+  mkdirSync(attackerDir);
+  writeFileSync(`${attackerDir}/log`, 'secret', { mode: 0o600 });
+  chownSync(attackerDir, ATTACKER, ATTACKER);
+  // his own removed file was called what root's is called now
+  const script = `exec 5<>${shared}/x; rm ${shared}/x; echo gone; read; exec /usr/bin/python3 -c '
+import os
+known = os.open("${shared}/x", os.O_PATH)
+print(os.getpid(), flush=True)
+input()
+again = lambda: os.open(f"/proc/self/fd/{known}", os.O_RDONLY | os.O_NONBLOCK)
+for read in (lambda: os.read(known, 9), lambda: os.read(again(), 9)):
+  try: print("has", read())
+  except OSError as error: print(error.strerror)
+print(os.pread(5, 9, 0))'`;
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
+  await run.waitForOutput(/gone/);
+  writeFileSync(`${shared}/x`, 'secret', { mode: 0o600 });
+  run.stdin.write('\n');
+  const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await migrationRefusal(pid)).toBe('');
+  run.stdin.end('\n');
+  expect((await run.result()).stdout).toMatch(
+    /Bad file descriptor\n(has b''|Resource temporarily unavailable)\nb''\n$/, // an empty pipe
+  );
+  // root's in his directory, where he could exchange it
+  const opened = [
+    'bash',
+    '-c',
+    `exec ${setprivFor(ATTACKER).join(' ')} bash -c 'echo $$; read' 5<>${attackerDir}/log`,
+  ];
+  const other = lab.spawn('n1', opened, { cwd: '/' });
+  const otherPid = Number((await other.waitForOutput(/^(\d+)$/m))[1]);
+  expect(await migrationRefusal(otherPid)).toMatch(
+    refusalText('restricted-read-write-file', `${attackerDir}/log`),
+  );
+  other.stdin.end('\n');
+});
+
+test('a file system that does not answer, and thousands of descriptors, keep a program where it is and hold up nobody', async () => {
+  const fusePath = `${scratch.path}/far`;
+  writeFileSync(fusePath, '');
+  const server = lab.spawn('n1', [compileFixture('silent-fs', scratch.path), fusePath]);
+  await server.waitForOutput(/^(ready)$/m);
+  const hung = await startPython(`far = open('${fusePath}')`);
+  const many = await startPython(`for _ in range(9000): os.dup(0)`);
+  // the time that it sleeps stands in that file by now
+  const asleep = await startPython(`
+import ctypes, threading
+libc = ctypes.CDLL(None)
+libc.mmap.restype = ctypes.c_void_p
+page = ctypes.c_void_p(libc.mmap(None, 4096, 3, 0x22, -1, 0))
+ctypes.c_int64.from_address(page.value).value = 600
+threading.Thread(target=lambda: libc.nanosleep(page, None), daemon=True).start()
+time.sleep(0.2)
+far = os.open('${fusePath}', os.O_RDONLY)
+libc.mmap(page, 4096, 1, 0x12, far, 0)
+os.close(far)`);
+  expect(await blockedReasonOf(hung.pid)).toBe('');
+  await lab.output('n1', ['pkill', '-STOP', '-x', 'silent-fs']);
+  const hungReason = blockedReasonOf(hung.pid);
+  const requests = Array.from({ length: 20 }, () => blockedReasonOf(many.pid));
+  const slowestMs = await slowestResponseMs(
+    Promise.all([
+      expect(hungReason).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+      ...requests.map((answer) => expect(answer).resolves.toMatch(refusalText('too-many-descriptors', 8192))),
+      expect(migrationRefusal(hung.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+      expect(checkpointRefusal(asleep.pid)).resolves.toMatch(FILE_SYSTEM_TIMEOUT),
+    ]),
+  );
+  expect(slowestMs).toBeLessThan(MAX_RESPONSE_MS);
+  await lab.output('n1', ['pkill', '-KILL', '-x', 'silent-fs']);
+  for (const { run } of [hung, many, asleep]) run.kill('SIGKILL');
+  await lab.output('n1', ['umount', '--lazy', fusePath]);
+});
+
+test('a number that is somebody else on another node does not go there', async () => {
+  const bob = `bob:x:${ATTACKER}:${ATTACKER}::/:/bin/sh`;
+  await lab.output('n2', [
+    'sh',
+    '-c',
+    `cp /etc/passwd /etc/kept; sed -i /:${ATTACKER}:/d /etc/passwd; echo ${bob} >>/etc/passwd`,
+  ]);
+  const { run, pid } = await startPython('');
+  expect(await migrationRefusal(pid)).toMatch(refusalText('uid-mismatch', 'n2', pid, ATTACKER, 'bob'));
+  await lab.output('n2', ['mv', '/etc/kept', '/etc/passwd']);
+  expect(await migrationRefusal(pid)).toBe('');
+  run.kill('SIGKILL');
+});
+
+test('a program whose memory is locked for ever holds up nobody who looks at the processes', async () => {
+  const fusePath = `${scratch.path}/slow`;
+  writeFileSync(fusePath, '');
+  const server = lab.spawn('n1', [
+    'bash',
+    '-c',
+    `echo $$; exec "$@"`,
+    '-',
+    compileFixture('silent-fs', scratch.path),
+    fusePath,
+  ]);
+  const [, serverPid = ''] = await server.waitForOutput(/^(\d+)\nready$/m);
+  const locked = [
+    'bash',
+    '-c',
+    `echo $$; exec "$@"`,
+    '-',
+    compileFixture('locked-memory', scratch.path),
+    fusePath,
+  ];
+  const run = lab.spawn('n1', [...setprivFor(ATTACKER), ...locked], { cwd: '/' });
+  const pid = Number((await run.waitForOutput(/^(\d+)\nready$/m))[1]);
+  await lab.output('n1', ['kill', '-STOP', serverPid]);
+  try {
+    run.stdin.write('\n');
+    const readArgs = async (): Promise<string[] | undefined> => {
+      const list = await callAgent(lab, 'n1', (agent) =>
+        agent.listProcesses({ pids: [], withReasons: false, node: 1 }),
+      );
+      return list.ok
+        ? list.value.processes.find((process) => process.pid === pid)?.args
+        : [list.error.message];
+    };
+    const waitUntilArgsHidden = async (): Promise<void> => {
+      while ((await readArgs())?.length !== 0) continue;
+    };
+    const slowestMs = await slowestResponseMs(waitUntilArgsHidden());
+    expect(slowestMs).toBeLessThan(MAX_RESPONSE_MS);
+  } finally {
+    await lab.output('n1', ['kill', '-KILL', serverPid]); // whoever runs ps on this machine waits, too
+  }
+  await lab.output('n1', ['umount', '--lazy', fusePath]);
+  // Nothing of the same user's is looked at for a while.
+  const next = await startPython('');
+  await eventually(
+    () => migrationRefusal(next.pid),
+    (message) => message === '',
+  );
+  next.run.kill('SIGKILL');
+});

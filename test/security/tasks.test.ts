@@ -1,0 +1,96 @@
+// What a user may have tasks do, and what they may do themselves: no more than he, and nothing to the agent.
+import { join } from 'node:path';
+import { asUser, ATTACKER, startAsUser } from '../helpers/attacker';
+import type { Lab } from '../helpers/lab';
+import { migrateTo } from '../helpers/migration';
+import { callAgent } from '../helpers/node-client';
+import type { TestProcess } from '../helpers/running';
+import { sharedLab } from '../helpers/shared-lab';
+
+const LAUNCH = join(__dirname, '../fixtures/launch-tasks.cjs');
+const ROOT_ONLY_DIR = '/run/krg-hostile'; // of each node
+/** As a program that asks sees itself: its directory and all that limits it. */
+const REPORT_SCRIPT = `const { execFileSync } = require('child_process');
+  const ring = 'import ctypes; print(ctypes.CDLL(None).syscall(250, 0, -3, 0))'; // KEYCTL_GET_KEYRING_ID, session
+  const sh = (...words) => execFileSync(words[0], words.slice(1), { encoding: 'utf8' }).trim();
+  return JSON.stringify({
+    cwd: process.cwd(), limits: sh('bash', '-c', 'ulimit -u; ulimit -n; ulimit -t'), nice: sh('nice'),
+    groups: sh('id', '-G'), ring: sh('python3', '-c', ring) });`;
+
+interface TaskResult {
+  readonly output: string;
+  readonly end: string;
+  readonly text: string;
+}
+let lab: Lab;
+
+beforeAll(async () => {
+  lab = await sharedLab();
+});
+afterAll(() => lab.stop());
+
+const agentPid = (): Promise<string> =>
+  lab.output('n1', ['pgrep', '-of', '^/[^ ]*node .*dist/agent/main.js']);
+
+async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskResult[]> {
+  const { stdout, stderr } = await asUser(lab, 'n1', `${shellPrefix} exec node ${LAUNCH}`, {
+    stdin: JSON.stringify(cases),
+  });
+  expect(stderr).toBe('');
+  return JSON.parse(stdout) as TaskResult[];
+}
+
+test('a task has the limits, the priority and the directories of its user, on every node', async () => {
+  for (const node of ['n1', 'n2'])
+    await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);
+  const nodes = ['n1', 'n1', 'n2'];
+  const results = await launch(
+    nodes.map((node) => ({ body: REPORT_SCRIPT, start: { node, directory: `${ROOT_ONLY_DIR}/open` } })),
+    'ulimit -u 300; ulimit -n 256; ulimit -t 60; renice -n 7 $$ >/dev/null;',
+  );
+  const reports = results.map(({ output }) => JSON.parse(output) as { ring: string });
+  for (const report of reports)
+    expect(report).toMatchObject({ cwd: '/', limits: '300\n256\n60', nice: '7', groups: String(ATTACKER) });
+  expect(reports[0]?.ring).not.toBe(reports[1]?.ring); // nobody's but its own
+});
+
+test('a program that is born or restored elsewhere has a session keyring of its own', async () => {
+  const keyringCommand = `python3 -c 'import ctypes, time
+while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sleep(0.05)'`;
+  const start = async (placementOption: string): Promise<{ run: TestProcess; ring: string }> => {
+    const run = startAsUser(lab, 'n1', `echo $$ >&2; exec krgrun ${placementOption} ${keyringCommand}`);
+    await run.waitForOutput(/^\d+\n/);
+    return { run, ring: run.stdout.split('\n')[0] ?? '' };
+  };
+  const [{ run, ring }, launched] = [await start('--home'), await start('--node n2')];
+  expect(launched.ring).not.toBe(ring);
+  await migrateTo(lab, Number.parseInt(run.stderr, 10), 'n2');
+  await run.waitForOutput(new RegExp(`^(?!${ring}$)\\d+\n`, 'm'));
+  run.kill();
+  launched.run.kill();
+});
+
+test('no task ends the agent, whatever is said of it or by it', async () => {
+  const pid = await agentPid();
+  const start = { node: 'n1' };
+  const results = await launch([
+    { start: { ...start, environment: { A: 'a\0b' } } },
+    { start: { ...start, environment: { A: 'a'.repeat(131_072) } } },
+    { start: { ...start, directory: '/etc/passwd' }, body: 'return process.cwd()' },
+    { start, body: "process.kill(0, 'SIGKILL')" },
+    { start, body: "await new Promise((resolve) => setTimeout(resolve, 300)); return 'first'", again: true },
+  ]);
+  expect(results).toMatchObject([
+    { end: 'error', text: 'Launch: start.environment has a zero in it' },
+    { end: 'refused', text: expect.stringContaining('E2BIG') as string },
+    { end: 'done', output: '/\n' },
+    { end: expect.stringMatching(/^(failed|refused)$/) as string }, // as it has begun by then or not
+    { end: 'refused', text: expect.stringMatching(/^\d+ has a task already$/) as string },
+    { end: 'done', output: 'first\n' },
+  ]);
+  expect(await agentPid()).toBe(pid);
+  const listed = await callAgent(lab, 'n1', (agent) =>
+    agent.listProcesses({ pids: [], withReasons: false, node: 0 }),
+  );
+  expect(listed.ok && listed.value.processes.filter(({ comm }) => comm === 't.js')).toEqual([]);
+});

@@ -1,0 +1,153 @@
+// Thousands of moves by the product's own hand-off decisions, with everything failing at every step. The
+// checker is always on (handoff/checker.ts), and when all is calm nothing is left of any move.
+import { runFaultScenario, type FaultScenario, type ScenarioResult } from './protocol/fault-scenario';
+import { NO_FAULTS } from './protocol/timeline';
+
+const BASELINE: FaultScenario = {
+  seed: 1,
+  nodes: 4,
+  programs: 12,
+  durationMs: 60_000,
+  migrationIntervalMs: 100,
+  faultRates: NO_FAULTS,
+  partitionIntervalMs: Infinity,
+  maxPartitionMs: 0,
+  lifecycleIntervalMs: 2_000,
+};
+const LOSSY_NETWORK = { loss: 0.02, duplication: 0.05, lag: 0.02 };
+const PARTITIONS = { partitionIntervalMs: 3_000, maxPartitionMs: 15_000 };
+
+/** What an agent does or says in a move: it must have died before each. */
+const STEPS = [
+  'describe',
+  'reply to describe',
+  'prepare',
+  'reply to prepare',
+  'dump',
+  'freeze',
+  'images',
+  'reply to images',
+  'restore',
+  'reply to restore',
+  'persist',
+  'commit',
+  'go',
+  'run',
+  'reply to go',
+  'discard',
+  'reply to discard',
+  'become-deputy',
+  'abort',
+  'reply to abort',
+  'thaw',
+  'reply to thaw',
+  'where',
+  'reply to where',
+];
+
+function runSeeds(count: number, overrides: Partial<FaultScenario>): ScenarioResult[] {
+  return Array.from({ length: count }, (_unused, index) =>
+    runFaultScenario({ ...BASELINE, ...overrides, seed: index + 1 }),
+  );
+}
+
+function total(results: readonly ScenarioResult[], key: Exclude<keyof ScenarioResult, 'notes'>): number {
+  return results.reduce((sum, result) => sum + result[key], 0);
+}
+
+function countersOf(results: readonly ScenarioResult[]): ReadonlyMap<string, number> {
+  const notes = new Map<string, number>();
+  for (const result of results)
+    for (const [name, count] of result.notes) notes.set(name, (notes.get(name) ?? 0) + count);
+  return notes;
+}
+
+test('in fair weather moves are made', () => {
+  const results = runSeeds(4, {});
+  expect(total(results, 'lost')).toBe(0);
+  expect(total(results, 'excused')).toBe(0);
+  expect(total(results, 'commits')).toBeGreaterThan(1000);
+});
+
+test('a network that loses, doubles, delays and is cut one way', () => {
+  const results = runSeeds(25, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK }, ...PARTITIONS });
+  expect(total(results, 'excused')).toBe(0);
+  expect(total(results, 'commits')).toBeGreaterThan(1000);
+});
+
+test('words of earlier attempts that come seconds late, and twice', () => {
+  const delayedFaults = { ...NO_FAULTS, duplication: 0.2, lag: 0.15, workFails: 0.15 };
+  const results = runSeeds(40, {
+    faultRates: delayedFaults,
+    programs: 3,
+    migrationIntervalMs: 60,
+    lifecycleIntervalMs: 4_000,
+    config: {
+      rpcTimeoutMs: 500,
+      resumeRetryMs: 100,
+      dumpTimeoutMs: 2_000,
+      restoreTimeoutMs: 2_000,
+      imagesTimeoutMs: 1_000,
+    },
+  });
+  expect(total(results, 'excused')).toBe(0);
+  expect(total(results, 'commits')).toBeGreaterThan(500);
+});
+
+test('work that fails at every step', () => {
+  const results = runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
+  for (const work of ['freeze', 'dump', 'restore', 'commit', 'become-deputy'])
+    expect(countersOf(results).get(`${work} fails`)).toBeGreaterThan(10);
+  expect(total(results, 'excused')).toBe(0);
+});
+
+test('agents that die before anything they do or say', () => {
+  const results = runSeeds(50, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.01 } });
+  const notes = countersOf(results);
+  for (const step of STEPS)
+    expect([step, (notes.get(`agent before ${step}`) ?? 0) > 0]).toEqual([step, true]);
+  expect(total(results, 'excused')).toBe(0);
+});
+
+test('nodes that lose power before anything they do or say', () => {
+  const results = runSeeds(90, {
+    faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, powerFails: 0.005 },
+    lifecycleIntervalMs: 500,
+  });
+  const notes = countersOf(results);
+  for (const step of STEPS)
+    expect([step, (notes.get(`power before ${step}`) ?? 0) > 0]).toEqual([step, true]);
+  expect(total(results, 'excused')).toBeGreaterThan(0);
+});
+
+test('all of it at once', () => {
+  const results = runSeeds(60, {
+    faultRates: { ...LOSSY_NETWORK, workFails: 0.02, agentDies: 0.004, powerFails: 0.001 },
+    ...PARTITIONS,
+    lifecycleIntervalMs: 1_000,
+    config: { pausedRecheckAfterMs: -1 },
+  });
+  expect(total(results, 'commits')).toBeGreaterThan(1000);
+});
+
+test('cuts that outlast the patience of home and host', () => {
+  const results = runSeeds(30, {
+    faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.002 },
+    partitionIntervalMs: 4_000,
+    maxPartitionMs: 60_000,
+    config: { homeTimeoutMs: 20_000, remoteTimeoutMs: 20_000 },
+  });
+  for (const limit of ['stands still', 'host-lost'])
+    expect(countersOf(results).get(limit)).toBeGreaterThan(10);
+  expect(total(results, 'commits')).toBeGreaterThan(500);
+});
+
+test('the same seed is the same storm', () => {
+  const scenario: FaultScenario = {
+    ...BASELINE,
+    seed: 77,
+    faultRates: { ...LOSSY_NETWORK, workFails: 0.02, agentDies: 0.004, powerFails: 0.001 },
+    ...PARTITIONS,
+  };
+  expect(runFaultScenario(scenario)).toEqual(runFaultScenario(scenario));
+});

@@ -1,0 +1,314 @@
+// The target in the model of a hand-off, which reserves, restores, holds, lets run or takes back, and the
+// host of a body that runs. What the home's answers mean is target-copy.ts and doubt.ts, as in the agent.
+import type { RefusalKind } from '../../../../proto/errors';
+import { decideGuest, decidePaused } from '../../../../agent/migration/protocol/in-doubt';
+import type { EndReason, ProtocolReply, ProtocolRequest } from './messages';
+import type { GuestCopy, Draft, PendingCopy, ProtocolState } from './state';
+import {
+  matchesPending,
+  decideResume,
+  decideJoin,
+  decidePrepare,
+  type PendingRef,
+} from '../../../../agent/migration/protocol/target-copy';
+import type { HomeAnswer, TreeRef } from '../../../../agent/migration/protocol/types';
+
+function refOf(pending: PendingCopy | undefined): PendingRef | undefined {
+  return pending === undefined
+    ? undefined
+    : { ...pending.tree, isPaused: pending.stage === 'held', isRolledBack: false };
+}
+
+function findPending(draft: Draft, tree: TreeRef): PendingCopy | undefined {
+  const pending = draft.state.pending.get(tree.pid);
+  return matchesPending(refOf(pending), tree) ? pending : undefined;
+}
+
+/** Prepare. `refusal`: what else speaks against it. */
+export function onPrepare(
+  draft: Draft,
+  home: number,
+  request: ProtocolRequest,
+  refusal: { readonly code: RefusalKind; readonly reason: string } | undefined,
+): void {
+  const { tree, peer: source = 0 } = request;
+  const { state, now } = draft;
+  if (refusal !== undefined) return draft.reply(home, request, { ok: false, ...refusal });
+  const earlier = state.pending.get(tree.pid);
+  if (decidePrepare(earlier?.tree, tree) === 'stale')
+    return draft.reply(home, request, {
+      ok: false,
+      code: 'busy',
+      reason: `${tree.pid} is on its way already`,
+    });
+  if (earlier !== undefined) abortArrival(draft, earlier);
+  if (state.guests.has(tree.pid))
+    return draft.reply(home, request, { ok: false, code: 'busy', reason: `its PID ${tree.pid} is taken` });
+  draft.set('pending', tree.pid, {
+    tree,
+    home,
+    source,
+    stage: 'prepared',
+    restoreId: 0,
+    nextPollMs: now + state.config.inDoubtPollMs,
+    queryId: 0,
+    silentSinceMs: undefined,
+  });
+  draft.reply(home, request);
+}
+
+/** The images have come: it is restored at once, before its home asks for that. */
+export function onImages(draft: Draft, source: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
+  if (pending === undefined)
+    return draft.reply(source, request, {
+      ok: false,
+      code: 'failed',
+      reason: `no images of ${request.tree.pid} are expected`,
+    });
+  if (pending.stage === 'prepared') {
+    draft.emit({ kind: 'restore', tree: pending.tree, peer: source });
+    draft.set('pending', pending.tree.pid, { ...pending, stage: 'restoring' });
+  }
+  draft.reply(source, request);
+}
+
+/** It is restored and held, or that failed. */
+export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: string): void {
+  const pending = findPending(draft, tree);
+  if (pending?.stage !== 'restoring') return;
+  const { home, restoreId } = pending;
+  if (ok)
+    // before its home may count on it
+    draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: { tree, home, isPaused: true } });
+  if (restoreId !== 0)
+    draft.reply(
+      home,
+      { kind: 'restore', id: restoreId, tree },
+      ok ? {} : { ok: false, code: 'failed', reason },
+    );
+  if (!ok) return abortArrival(draft, pending);
+  draft.set('pending', tree.pid, { ...pending, stage: 'held', restoreId: 0, silentSinceMs: undefined });
+}
+
+/** Restore: answered when it is held. Asked again, whether it still is. */
+export function onRestore(draft: Draft, home: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
+  if (pending === undefined || pending.stage === 'prepared')
+    return draft.reply(home, request, {
+      ok: false,
+      code: 'failed',
+      reason: `${request.tree.pid} is not held`,
+    });
+  draft.set('pending', request.tree.pid, { ...pending, silentSinceMs: undefined, restoreId: request.id });
+  if (pending.stage === 'held') draft.reply(home, request);
+}
+
+/** Abort. */
+export function onAbort(draft: Draft, home: number, request: ProtocolRequest): void {
+  const pending = findPending(draft, request.tree);
+  if (pending !== undefined) abortArrival(draft, pending);
+  draft.reply(home, request);
+}
+
+/** Go, or what is as good. False: it is not held here. */
+export function resume(draft: Draft, tree: TreeRef): boolean {
+  const pending = draft.state.pending.get(tree.pid);
+  const verdict = decideResume(draft.state.guests.get(tree.pid)?.tree.generation, refOf(pending), tree);
+  if (verdict !== 'go' || pending === undefined) return verdict === 'runs';
+  const record = { tree: pending.tree, home: pending.home, isPaused: false };
+  draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record });
+  draft.emit({ kind: 'run', tree: pending.tree });
+  draft.set('pending', tree.pid, undefined);
+  draft.set('guests', tree.pid, newGuest(draft, record.tree, record.home));
+  return true;
+}
+
+/** A body as it is when it begins, or is found by an agent that begins. */
+export function newGuest(draft: Draft, tree: TreeRef, home: number, hasExited = false): GuestCopy {
+  const {
+    now,
+    awakeMs,
+    state: { config },
+  } = draft;
+  return {
+    tree,
+    home,
+    isPaused: false,
+    hasExited,
+    joinedMs: awakeMs,
+    nextPollMs: hasExited ? now : now + config.detachedTimeoutMs,
+    queryId: 0,
+    silentSinceMs: undefined,
+  };
+}
+
+// One that stands still asks at once whether it may go on.
+function pollDelayOf({ isSuspended }: GuestCopy, { config }: ProtocolState): number {
+  return isSuspended === true ? 0 : config.detachedTimeoutMs;
+}
+
+/** Join: news of the last commit, and that its home is there. */
+export function onJoin(draft: Draft, home: number, request: ProtocolRequest): void {
+  const { tree } = request;
+  const { state, now, awakeMs } = draft;
+  const verdict = decideJoin(
+    state.frozen.get(tree.pid)?.tree.generation,
+    decideResume(state.guests.get(tree.pid)?.tree.generation, refOf(state.pending.get(tree.pid)), tree),
+    tree,
+  );
+  const frozen = state.frozen.get(tree.pid);
+  if (verdict === 'frozen' && frozen?.isInDoubt === true)
+    draft.set('frozen', tree.pid, { ...frozen, nextPollMs: now });
+  if (verdict === 'join') resume(draft, tree);
+  const guest = draft.state.guests.get(tree.pid);
+  if (verdict === 'join' && guest !== undefined && !guest.hasExited)
+    draft.set('guests', tree.pid, {
+      ...guest,
+      joinedMs: awakeMs,
+      nextPollMs: now + pollDelayOf(guest, state),
+    });
+  draft.reply(
+    home,
+    request,
+    verdict === 'join'
+      ? {}
+      : { ok: false, code: verdict === 'gone' ? 'not-found' : 'busy', reason: `${tree.pid}: ${verdict}` },
+  );
+}
+
+/** End: what stood for the body at home is gone. */
+export function onEnd(draft: Draft, home: number, request: ProtocolRequest): void {
+  const guest = draft.state.guests.get(request.tree.pid);
+  if (guest?.tree.generation === request.tree.generation) endGuest(draft, guest, 'ended-at-home');
+  draft.reply(home, request);
+}
+
+/** A body has ended by itself: its home is told until it answers. */
+export function onExited(draft: Draft, pid: number): void {
+  const guest = draft.state.guests.get(pid);
+  if (guest === undefined || guest.hasExited) return;
+  draft.set('guests', pid, { ...guest, hasExited: true, nextPollMs: draft.now });
+  guestTick(draft);
+}
+
+/** The home has heard of the end. */
+export function onExitedReply(draft: Draft, reply: ProtocolReply): void {
+  const guest = draft.state.guests.get(reply.pid);
+  if (guest?.queryId === reply.id && guest.hasExited) endGuest(draft, guest, 'ended-at-home');
+}
+
+/** What held a unit, or ran it, died under it. */
+export function onDied(draft: Draft, pid: number, generation: number): void {
+  const pending = draft.state.pending.get(pid);
+  const guest = draft.state.guests.get(pid);
+  if (pending?.tree.generation === generation) abortArrival(draft, pending);
+  if (guest?.tree.generation === generation) removeGuest(draft, guest);
+}
+
+/** The home's answer, or its silence, to a unit that is not running yet. */
+export function onPendingAnswer(draft: Draft, pending: PendingCopy, answer: HomeAnswer | undefined): void {
+  const {
+    self,
+    awakeMs,
+    state: { config },
+  } = draft;
+  const { tree, stage } = pending;
+  const silentSinceMs = answer === undefined ? (pending.silentSinceMs ?? awakeMs) : undefined;
+  const verdict = decidePaused(
+    { node: self, generation: tree.generation, isPaused: stage === 'held' },
+    answer,
+    awakeMs - (silentSinceMs ?? awakeMs),
+    config.homeTimeoutMs,
+  );
+  if (verdict === 'go') resume(draft, tree);
+  else if (verdict === 'abort') abortArrival(draft, pending);
+  else draft.set('pending', tree.pid, { ...pending, silentSinceMs, queryId: 0 });
+}
+
+/** The same to a body that nobody joins. */
+export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer | undefined): void {
+  const {
+    self,
+    awakeMs,
+    state: { config, frozen },
+  } = draft;
+  const { pid, generation } = guest.tree;
+  const verdict = decideGuest(
+    { node: self, generation, isFrozen: frozen.get(pid)?.tree.generation === generation },
+    answer,
+    awakeMs - guest.joinedMs,
+    config.homeTimeoutMs,
+  );
+  if (verdict === 'end-silent') endGuest(draft, guest, 'home-lost');
+  else if (verdict === 'end-unknown') endGuest(draft, guest, 'unknown-at-home');
+  else {
+    const isSuspended = verdict === 'wait' ? guest.isSuspended === true : verdict === 'stand-still';
+    if (isSuspended !== (guest.isSuspended === true)) {
+      const { tree, home } = guest;
+      draft.emit({
+        kind: 'persist',
+        store: 'guests',
+        pid,
+        record: { tree, home, isPaused: false, isSuspended },
+      });
+      draft.emit({ kind: isSuspended ? 'stand-still' : 'thaw', tree });
+    }
+    draft.set('guests', pid, { ...guest, isSuspended, queryId: 0 });
+  }
+}
+
+/** What time does to units on their way. */
+export function targetTick(draft: Draft): void {
+  const {
+    now,
+    state: { config },
+  } = draft;
+  for (const [pid, pending] of draft.state.pending) {
+    if (pending.nextPollMs > now) continue;
+    if (pending.queryId !== 0) onPendingAnswer(draft, pending, undefined);
+    const current = draft.state.pending.get(pid);
+    if (current !== undefined)
+      draft.set('pending', pid, {
+        ...current,
+        queryId: draft.request(current.home, 'where', current.tree),
+        nextPollMs: now + config.inDoubtPollMs,
+      });
+  }
+}
+
+/** What time does to guests: who is alone asks, who has ended says so. */
+export function guestTick(draft: Draft): void {
+  const {
+    now,
+    state: { config },
+  } = draft;
+  for (const [pid, guest] of draft.state.guests) {
+    if (guest.nextPollMs > now) continue;
+    if (guest.queryId !== 0 && !guest.hasExited) onGuestAnswer(draft, guest, undefined);
+    const current = draft.state.guests.get(pid);
+    if (current !== undefined)
+      draft.set('guests', pid, {
+        ...current,
+        queryId: draft.request(current.home, current.hasExited ? 'exited' : 'where', current.tree),
+        nextPollMs: now + config.inDoubtPollMs,
+      });
+  }
+}
+
+// Nothing of it ever ran.
+function abortArrival(draft: Draft, { tree, stage }: PendingCopy): void {
+  draft.emit({ kind: 'discard', tree, endReason: 'given-up' });
+  if (stage === 'held') draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: undefined });
+  draft.set('pending', tree.pid, undefined);
+}
+
+function endGuest(draft: Draft, guest: GuestCopy, endReason: EndReason): void {
+  draft.emit({ kind: 'discard', tree: guest.tree, endReason });
+  removeGuest(draft, guest);
+}
+
+function removeGuest(draft: Draft, { tree: { pid } }: GuestCopy): void {
+  draft.emit({ kind: 'persist', store: 'guests', pid, record: undefined });
+  draft.set('guests', pid, undefined);
+}

@@ -1,0 +1,307 @@
+// One node for hand-offs under faults: a kernel with copies of programs, a disk, and an agent that runs the
+// product's own machine and can die just before any effect.
+import type {
+  ProtocolEffect,
+  ProtocolEvent,
+  ProtocolMessage,
+  HomeRecord,
+  KernelCopy,
+  Work,
+} from './model/messages';
+import { protocolStep, startProtocol, type ProtocolStep } from './model/step';
+import type { ProtocolConfig, ProtocolState } from './model/state';
+import type { TreeRef } from '../../../agent/migration/protocol/types';
+import type { InvariantChecker } from './checker';
+import { NodeDisk } from './node-disk';
+import type { Network, Timeline, FaultRates } from './timeline';
+
+/** What the nodes have in common. */
+export interface Environment {
+  readonly time: Timeline;
+  readonly network: Network;
+  readonly checker: InvariantChecker;
+  readonly config: ProtocolConfig;
+  readonly rng: () => number;
+  readonly faultRates: () => FaultRates;
+  readonly node: (id: number) => SimulatedNode;
+  /** What it died before, or what failed; counted. */
+  readonly count: (name: string) => void;
+}
+
+const MAX_AGENT_RESTART_MS = 3_000;
+const BOOT_MS = 30_000;
+const WORK_MS: Readonly<Record<Work, number>> = {
+  freeze: 20,
+  dump: 200,
+  restore: 300,
+  'become-deputy': 10,
+  commit: 5,
+};
+
+// Wishes and the pings between home and host are no part of a move: who dies there dies elsewhere as well.
+function isOutsideMigration(effect: ProtocolEffect): boolean {
+  if (effect.kind !== 'send') return effect.kind === 'moved';
+  const { message } = effect;
+  return ['migrate', 'join'].includes(message.kind === 'reply' ? message.to : message.kind);
+}
+
+export class SimulatedNode {
+  readonly kernel = new Map<string, KernelCopy>();
+  state: ProtocolState | undefined;
+  private readonly disk: NodeDisk;
+  private epoch = 0;
+  private hasPower = true;
+  private dueMs = Infinity;
+
+  constructor(
+    readonly id: number,
+    private readonly environment: Environment,
+  ) {
+    this.disk = new NodeDisk(() => environment.time.now);
+  }
+
+  startProcess(pid: number): void {
+    this.put({ pid, generation: 0, state: 'running' });
+  }
+
+  private key({ pid, generation }: Pick<TreeRef, 'pid' | 'generation'>): string {
+    return `${pid}.${generation}`;
+  }
+
+  private copy(tree: Pick<TreeRef, 'pid' | 'generation'>): KernelCopy | undefined {
+    return this.kernel.get(this.key(tree));
+  }
+
+  private put(copy: KernelCopy): true {
+    this.kernel.set(this.key(copy), copy);
+    this.environment.checker.checkCopies(copy.pid);
+    return true;
+  }
+
+  private drop(tree: Pick<TreeRef, 'pid' | 'generation'>): void {
+    if (this.kernel.delete(this.key(tree))) this.environment.checker.checkCopies(tree.pid);
+  }
+
+  /** The agent starts, with what it finds. */
+  start(): void {
+    if (!this.hasPower || this.state !== undefined) return;
+    this.epoch++;
+    this.applyStep(
+      startProtocol(
+        this.id,
+        this.environment.config,
+        this.epoch,
+        this.disk,
+        [...this.kernel.values()],
+        this.environment.time.now,
+      ),
+    );
+  }
+
+  handle(event: ProtocolEvent): void {
+    if (this.state !== undefined) this.applyStep(protocolStep(this.state, event, this.environment.time.now));
+  }
+
+  private applyStep({ state, effects, nextDueMs }: ProtocolStep): void {
+    this.state = state;
+    for (const effect of effects) {
+      if (this.crashesBefore(effect)) return;
+      this.trace(effect);
+      this.applyEffect(effect);
+    }
+    this.scheduleTick(nextDueMs);
+  }
+
+  private trace(effect: ProtocolEffect): void {
+    const {
+      checker,
+      time: { now },
+    } = this.environment;
+    const pid =
+      'pid' in effect
+        ? effect.pid
+        : 'tree' in effect
+          ? effect.tree.pid
+          : effect.message.kind === 'reply'
+            ? effect.message.pid
+            : effect.message.tree.pid;
+    checker.addTrace(pid, () => `${now.toFixed(2)} node ${this.id}: ${JSON.stringify(effect)}`);
+  }
+
+  private scheduleTick(dueMs: number): void {
+    const { time } = this.environment;
+    this.dueMs = dueMs;
+    if (dueMs === Infinity) return;
+    const { epoch } = this;
+    time.after(Math.max(0, dueMs - time.now) + 0.001, () => {
+      if (this.dueMs === dueMs && this.epoch === epoch) this.handle({ kind: 'tick' });
+    });
+  }
+
+  private crashesBefore(effect: ProtocolEffect): boolean {
+    const { rng, faultRates, count } = this.environment;
+    if (isOutsideMigration(effect)) return false;
+    const draw = rng();
+    const { agentDies, powerFails } = faultRates();
+    if (draw >= agentDies + powerFails) return false;
+    const name =
+      effect.kind === 'send'
+        ? `${effect.message.kind}${effect.message.kind === 'reply' ? ` to ${effect.message.to}` : ''}`
+        : effect.kind;
+    count(`${draw < agentDies ? 'agent' : 'power'} before ${name}`);
+    if (draw < agentDies) this.killAgent();
+    else this.losePower();
+    return true;
+  }
+
+  /** As by kill -9: kernel and disk stay. */
+  killAgent(): void {
+    if (this.state === undefined) return;
+    this.state = undefined;
+    this.environment.time.after(100 + MAX_AGENT_RESTART_MS * this.environment.rng(), () => this.start());
+  }
+
+  /** Kernel gone; of the disk what was fsynced and some of the rest, or nothing when it is kept in memory. */
+  losePower(): void {
+    const { rng, checker, time } = this.environment;
+    if (!this.hasPower) return;
+    this.hasPower = false;
+    this.state = undefined;
+    const copies = [...this.kernel.values()];
+    checker.recordPowerLoss(this.id, copies);
+    for (const copy of copies) this.drop(copy);
+    this.disk.losePower(rng);
+    time.after(BOOT_MS * rng(), () => {
+      this.hasPower = true;
+      this.start();
+    });
+  }
+
+  private applyEffect(effect: ProtocolEffect): void {
+    switch (effect.kind) {
+      case 'send':
+        return this.send(effect.to, effect.message);
+      case 'persist':
+        return this.persist(effect);
+      case 'thaw':
+        return void this.transition(effect.tree, 'frozen', 'running');
+      case 'run':
+        return void this.transition(effect.tree, 'held', 'running');
+      case 'stand-still':
+        this.environment.count('stands still');
+        return void this.transition(effect.tree, 'running', 'frozen');
+      case 'discard':
+        if (effect.endReason === 'home-lost')
+          this.recordTimeout(effect.tree.pid, 'home-lost', this.environment.config.homeTimeoutMs);
+        return this.drop(effect.tree);
+      case 'end-deputy':
+        return this.endDeputy(effect.pid, effect.endReason);
+      case 'moved':
+        return this.environment.count(effect.ok ? 'moved' : 'not moved');
+      case 'commit':
+        return this.commit(effect.tree, effect.record);
+      default:
+        return this.work(effect.kind, effect.tree);
+    }
+  }
+
+  private send(to: number, message: ProtocolMessage): void {
+    const { network, node } = this.environment;
+    network.send(this.id, to, () => node(to).handle({ kind: 'message', from: this.id, message }));
+  }
+
+  private persist(effect: Extract<ProtocolEffect, { kind: 'persist' }>): void {
+    const store = this.disk[effect.store] as Map<number, unknown>;
+    if (effect.record === undefined) store.delete(effect.pid);
+    else store.set(effect.pid, effect.record);
+  }
+
+  // Whether it is so now.
+  private transition(tree: TreeRef, from: KernelCopy['state'], to: KernelCopy['state']): boolean {
+    const copy = this.copy(tree);
+    return copy?.state === to || (copy?.state === from && this.put({ ...copy, state: to }));
+  }
+
+  private endDeputy(pid: number, reason: string): void {
+    if (reason === 'host-lost') this.recordTimeout(pid, reason, this.environment.config.remoteTimeoutMs);
+    this.environment.checker.recordLoss(pid, reason);
+    this.drop({ pid, generation: 0 });
+  }
+
+  private commit(tree: TreeRef, record: HomeRecord): void {
+    const { time, checker } = this.environment;
+    const ok = !this.failsRandomly('commit');
+    if (ok) {
+      this.disk.homes.set(tree.pid, record);
+      checker.recordCommit(tree.pid, record);
+    }
+    const { epoch } = this;
+    time.after(WORK_MS.commit * this.environment.rng(), () => this.reportDone('commit', tree, ok, epoch));
+  }
+
+  private failsRandomly(work: Work): boolean {
+    const { rng, faultRates, count } = this.environment;
+    if (rng() >= faultRates().workFails) return false;
+    count(`${work} fails`);
+    return true;
+  }
+
+  // What is under way when its agent dies is as it was, or as it would have been.
+  private work(work: Exclude<Work, 'commit'>, tree: TreeRef): void {
+    const { time, rng } = this.environment;
+    const { epoch } = this;
+    const willFail = this.failsRandomly(work);
+    time.after(WORK_MS[work] * rng(), () => {
+      if (!this.hasPower || (this.epoch !== epoch && rng() < 0.5)) return;
+      const ok = !willFail && this.completeWork(work, tree, this.epoch === epoch);
+      this.reportDone(work, tree, ok, epoch);
+    });
+  }
+
+  private reportDone(work: Work, tree: TreeRef, ok: boolean, epoch: number): void {
+    if (this.epoch === epoch && this.hasPower)
+      this.handle({ kind: 'done', work, tree, ok, ...(ok ? {} : { reason: `${work} failed` }) });
+  }
+
+  // A freeze or an injection is the agent's own; a CRIU whose unit was given up was killed.
+  private completeWork(work: Exclude<Work, 'commit'>, tree: TreeRef, isSameAgent: boolean): boolean {
+    const state = this.copy(tree)?.state;
+    if (work === 'dump') return state === 'frozen';
+    if (!isSameAgent) return false;
+    if (work === 'restore')
+      return (
+        state === undefined &&
+        this.state?.pending.get(tree.pid)?.tree.migrationId === tree.migrationId &&
+        this.put({ ...tree, state: 'held' })
+      );
+    return work === 'freeze'
+      ? this.transition(tree, 'running', 'frozen')
+      : this.transition(tree, 'frozen', 'deputy');
+  }
+
+  // A partition that outlasts the patience of home and host costs the program, if they have any.
+  private recordTimeout(pid: number, reason: string, timeoutMs: number): void {
+    this.environment.count(reason);
+    if (timeoutMs < Infinity) this.environment.checker.excuseLoss(pid, reason);
+  }
+
+  /** The running copy ends by itself. */
+  exit(pid: number): void {
+    const copy = [...this.kernel.values()].find(
+      (candidate) => candidate.pid === pid && candidate.state === 'running',
+    );
+    if (copy === undefined) return;
+    this.environment.checker.ended(pid, 'exited');
+    if (copy.generation === 0) return this.drop(copy);
+    this.put({ ...copy, state: 'exited' });
+    this.handle({ kind: 'exited', pid });
+  }
+
+  /** `kill -9` at home: of the original, its frozen copy, or its deputy. */
+  killAtHome(pid: number): void {
+    if (!this.hasPower || this.copy({ pid, generation: 0 }) === undefined) return;
+    this.environment.checker.ended(pid, 'killed');
+    this.drop({ pid, generation: 0 });
+    this.handle({ kind: 'killed-at-home', pid });
+  }
+}

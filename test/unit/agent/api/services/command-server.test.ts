@@ -1,0 +1,126 @@
+// Commands that the agent runs for whoever types them, over a real connection, with canned answers behind it.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { ServiceDefinition } from '@grpc/grpc-js';
+import { unary } from '../../../../../agent/cluster/rpc/handlers';
+import { CommandServer } from '../../../../../agent/api/services/command-server';
+import { guardRootOnly } from '../../../../../agent/api/services/local-authorization';
+import type { LocalHandlers, ProcessList } from '../../../../../proto';
+import { sampleNode } from '../../../cli/standalone/samples';
+import { methodsOf } from '../../../../helpers/peer-server';
+
+const directory = mkdtempSync(join(tmpdir(), 'krg-command-'));
+const path = join(directory, 'command.sock');
+let uid = 1000;
+let calls: string[] = [];
+let processes: ProcessList['processes'] = [];
+let server: Server;
+
+const handlers = {
+  Nodes: unary(() => ({ nodes: [sampleNode({ id: 1, name: 'alpha' })] })),
+  ListProcesses: unary(() => ({ processes })),
+  Scheduler: unary(() => void calls.push('Scheduler')),
+  Control: unary(() => {
+    calls.push('Control');
+    return { results: [{ errno: 1 }] };
+  }),
+} as unknown as LocalHandlers;
+
+beforeAll(async () => {
+  const commands = new CommandServer(
+    ({ uid }) => [
+      {
+        service: methodsOf('Local') as unknown as ServiceDefinition,
+        createPeerHandlers: guardRootOnly(handlers, uid),
+      },
+    ],
+    path,
+  );
+  server = createServer((socket) => commands.serve(socket, { uid, gid: uid, pid: 0 }));
+  await new Promise<void>((resolve) => {
+    server.listen(path, resolve);
+  });
+});
+beforeEach(() => {
+  calls = [];
+});
+afterAll(() => {
+  server.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** What the agent says to these words: a line for each message but those that only say that it is alive. */
+async function runCommand(...args: readonly string[]): Promise<readonly string[]> {
+  const socket = connect(path);
+  const text = ['80', '24', '1', ...args].map((arg) => `${arg}\0`).join('');
+  const length = Buffer.alloc(4);
+  length.writeUInt32LE(Buffer.byteLength(text));
+  socket.write(Buffer.concat([length, Buffer.from(text)]));
+  const messages: string[] = [];
+  let received = Buffer.concat(await socket.toArray());
+  for (; received.length > 0; received = received.subarray(4 + received.readUInt32LE()))
+    messages.push(received.toString('utf8', 4, 4 + received.readUInt32LE()));
+  return messages.filter((message) => message !== 'a');
+}
+
+test('it prints what the command prints, and ends with its status', async () => {
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+  expect(await runCommand('krgkill', 'abc')).toEqual([
+    'ekrgkill: "abc" is not a PID; write a number such as 65601\n',
+    's2',
+  ]);
+  expect(await runCommand('krgkill', '7')).toEqual(['ekrgkill: (7): Operation not permitted\n', 's1']);
+});
+
+test('a short list is printed as ps does', async () => {
+  processes = [{ pid: 1 }, { pid: 2 }];
+  expect(await runCommand('krgps', '-o', 'pid')).toEqual(['oPID\n  1\n  2\n', 's0']);
+});
+
+test('a user is refused what is about nodes', async () => {
+  expect(await runCommand('krgadm', 'scheduler', 'set', 'policy=none')).toEqual([
+    'ekrgadm: only root may change how the nodes decide\n',
+    's1',
+  ]);
+  expect(calls).toEqual([]);
+});
+
+test.each([
+  ['another word of krgadm', ['krgadm', 'init']],
+  ['what only looks like a command', ['constructor']],
+  ['no command', []],
+  ['the version, which may be newer than the agent', ['migrate', '--version']],
+  ['columns of ps', ['krgps', '-o', 'pid,pcpu']],
+  ['users by name', ['krgrenice', '5', '-u', 'root']],
+  ['more words than an agent reads', ['krgkill', ...Array<string>(200).fill('65601')]],
+  ['the own process group, before anybody is signalled', ['krgkill', '7', '0']],
+])('left to a process of its own: %s', async (_label, args) => {
+  expect(await runCommand(...args)).toEqual(['x']);
+  expect(calls).toEqual([]);
+});
+
+test('a list that would keep the agent busy is for a process of his own', async () => {
+  uid = 1001;
+  processes = Array.from({ length: 20_000 }, (_, pid) => ({
+    pid: pid + 1,
+    args: ['a long command line'.repeat(3)],
+  }));
+  expect(await runCommand('krgps', '-o', 'pid')).toEqual(['x']);
+});
+
+test('so is everything else for a while of a user who asks for lists all the time', async () => {
+  uid = 1002;
+  processes = Array.from({ length: 2000 }, (_, pid) => ({
+    pid: pid + 1,
+    args: ['a long command line'.repeat(3)],
+  }));
+  const outputs: string[] = [];
+  for (let count = 0; count < 12; count += 1) outputs.push(...(await runCommand('krgps', '-o', 'pid')));
+  expect(outputs.at(0)).toMatch(/^o +PID\n/);
+  expect(outputs.at(-1)).toBe('x');
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['x']);
+  uid = 1000;
+  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+});

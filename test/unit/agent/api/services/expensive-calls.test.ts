@@ -1,0 +1,94 @@
+// What one user has worked out at the same time.
+import type { ServiceBinding } from '../../../../../agent/cluster/rpc/handlers';
+import { limitExpensiveCalls } from '../../../../../agent/api/services/expensive-calls';
+
+type Handler = (call: object, callback: (error: object | null, reply?: object) => void) => void;
+
+const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** A service whose lists take a moment. */
+function createSlowService(): {
+  offer: ServiceBinding;
+  counts: { running: number; maxRunning: number; started: number; serialized: number };
+} {
+  const counts = { running: 0, maxRunning: 0, started: 0, serialized: 0 };
+  const handle: Handler = (_call, callback) => {
+    counts.started += 1;
+    counts.maxRunning = Math.max(counts.maxRunning, (counts.running += 1));
+    setTimeout(() => {
+      counts.running -= 1;
+      callback(null, {});
+    }, 5);
+  };
+  const responseSerialize = (): Buffer => {
+    counts.serialized += 1;
+    return Buffer.alloc(1);
+  };
+  const offer = {
+    service: { History: { responseSerialize } },
+    createPeerHandlers: { History: handle },
+  } as unknown as ServiceBinding;
+  return { offer, counts };
+}
+
+/** Asks all of this at once; resolves with the answers. */
+function callConcurrently(
+  { createPeerHandlers }: ServiceBinding,
+  requests: readonly object[],
+  cancelled = false,
+): Promise<object[]> {
+  const handle = createPeerHandlers['History'] as unknown as Handler;
+  return Promise.all(
+    requests.map(
+      (request) =>
+        new Promise<object>((resolve) =>
+          handle({ request, cancelled }, (_error, reply = {}) => resolve(reply)),
+        ),
+    ),
+  );
+}
+
+test('different questions of a user are worked out a few at a time, and another one does not wait for them', async () => {
+  const { offer, counts } = createSlowService();
+  const pending = callConcurrently(
+    limitExpensiveCalls(offer, 1),
+    Array.from({ length: 40 }, (_, pid) => ({ pid })),
+  );
+  await callConcurrently(limitExpensiveCalls(offer, 2), [{ pid: 1 }]);
+  expect(counts.started).toBeLessThan(30);
+  expect(await pending).toHaveLength(40);
+  expect(counts).toMatchObject({ maxRunning: 9, started: 41 });
+});
+
+test('the same question is worked out and written for all who ask it at once', async () => {
+  const { offer, counts } = createSlowService();
+  const limited = limitExpensiveCalls(offer, 1);
+  const replies = await callConcurrently(limited, Array(100).fill({ pid: 1 }));
+  expect(counts.started).toBeLessThan(20);
+  for (const reply of replies) limited.service['History']?.responseSerialize(reply);
+  expect(counts.serialized).toBe(counts.started);
+});
+
+test('what nobody waits for any more is not worked out', async () => {
+  const { offer, counts } = createSlowService();
+  void callConcurrently(limitExpensiveCalls(offer, 1), [{ pid: 1 }], true);
+  await sleep(20);
+  expect(counts.started).toBe(0);
+});
+
+test('a handler that throws fails its own question, and the next ones are answered', async () => {
+  const handle: Handler = () => {
+    throw new Error('it is broken');
+  };
+  const service = { History: { responseSerialize: () => Buffer.alloc(0) } };
+  const limited = limitExpensiveCalls(
+    { service, createPeerHandlers: { History: handle } } as unknown as ServiceBinding,
+    1,
+  );
+  expect(
+    await callConcurrently(
+      limited,
+      Array.from({ length: 20 }, (_, pid) => ({ pid })),
+    ),
+  ).toHaveLength(20);
+});

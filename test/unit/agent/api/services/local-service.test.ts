@@ -1,0 +1,126 @@
+// What the tools may ask of the agent, by the user who runs them: over a real connection, with nothing behind
+// the service.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
+import { connect, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { MAX_OPEN_CALLS } from '../../../../../agent/cluster/rpc/open-calls';
+import {
+  LocalService,
+  localServiceFactory,
+  type LocalServiceDeps,
+} from '../../../../../agent/api/services/local-service';
+import { callUnary, recordingProxy, methodsOf, type RpcStatus } from '../../../../helpers/peer-server';
+
+const [PERMISSION_DENIED, RESOURCE_EXHAUSTED] = [7, 8];
+const ROOT_ONLY = {
+  Balance: 'only root may switch automatic migration on or off',
+  Drain: 'only root may empty a node',
+  CreateToken: 'only root may let machines join',
+  ListTokens: 'only root may see the tokens for joining',
+  RevokeToken: 'only root may revoke a token',
+  PendingJoins: 'only root may let machines join',
+  Remove: 'only root may remove a node',
+  Power: 'only root may switch the cluster off',
+  Netboot: 'only root may have machines boot from here',
+};
+/** Calls that anybody may make, as long as a request asks for nothing that is root's. */
+const PARTLY_ROOT_ONLY = {
+  Scheduler: 'only root may change how the nodes decide',
+  Checkpoint: 'only root may say where on disk a program is saved',
+  Checkpoints: 'only root may say where saved programs are looked for',
+  RemoveCheckpoints: 'only root may say where saved programs are looked for',
+  Restart: 'only root may say where saved programs are looked for',
+};
+const METHODS = Object.keys(methodsOf('Local')).sort();
+const directory = mkdtempSync(join(tmpdir(), 'krg-local-'));
+let uid: number;
+let reachedHandlers: string[];
+let service: LocalService, server: Server, session: ClientHttp2Session;
+
+beforeAll(async () => {
+  service = new LocalService(
+    localServiceFactory(recordingProxy((path) => void reachedHandlers.push(path)) as LocalServiceDeps),
+  );
+  server = createServer((socket) => service.serve(socket, { uid, gid: uid, pid: 0 }));
+  await new Promise<void>((resolve) => {
+    server.listen(join(directory, 'krgd.sock'), resolve);
+  });
+});
+beforeEach(() => {
+  reachedHandlers = [];
+});
+afterEach(() => session.destroy());
+afterAll(() => {
+  service.close();
+  server.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** Asks everything there is, each call once, and returns what was refused, with the reasons. */
+async function deniedMethodsFor(caller: number, request: object): Promise<Record<string, string>> {
+  uid = caller;
+  session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
+  const replies = Object.entries(methodsOf('Local')).map(async ([method, { requestSerialize }]) => {
+    const reply = await callUnary(session, `/krg.Local/${method}`, requestSerialize(request));
+    return [method, reply] as const;
+  });
+  const isRefused = ([, { status }]: readonly [string, RpcStatus]): boolean => status === PERMISSION_DENIED;
+  const refused = (await Promise.all(replies)).filter(isRefused);
+  return Object.fromEntries(refused.map(([method, { details }]) => [method, details]));
+}
+
+test('a user is refused what is about nodes, and nothing of the agent is reached by it', async () => {
+  const refused = await deniedMethodsFor(1000, {
+    settings: [{ name: 'policy', value: 'none' }],
+    directory: '/etc',
+  });
+  expect(refused).toEqual({ ...ROOT_ONLY, ...PARTLY_ROOT_ONLY });
+  expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(refused).length);
+});
+
+test('he may look at how the nodes decide, and save his program where it is usual', async () => {
+  expect(await deniedMethodsFor(1000, {})).toEqual(ROOT_ONLY);
+  expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(ROOT_ONLY).length);
+});
+
+test('a user has so many calls open at a time, over all his connections', async () => {
+  uid = 1000;
+  const openSession = (): ClientHttp2Session =>
+    connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
+  const startHangingCall = (clientSession: ClientHttp2Session): void => {
+    const headers = { ':method': 'POST', ':path': '/krg.Local/Why', 'content-type': 'application/grpc' };
+    clientSession
+      .request(headers)
+      .on('error', () => undefined)
+      .write(Buffer.from([0, 0, 15, 0, 0])); // of a message that does not come
+  };
+  const [first, second] = [openSession(), openSession()];
+  for (let count = 0; count < MAX_OPEN_CALLS; count += 1) startHangingCall(count % 2 === 0 ? first : second);
+  const whyRequest = methodsOf('Local')['Why']!.requestSerialize({ pid: 1 });
+  session = openSession();
+  while ((await callUnary(session, '/krg.Local/Why', whyRequest)).status !== RESOURCE_EXHAUSTED);
+  first.destroy();
+  while ((await callUnary(session, '/krg.Local/Why', whyRequest)).status === RESOURCE_EXHAUSTED);
+  second.destroy();
+});
+
+test('root may ask for everything', async () => {
+  expect(
+    await deniedMethodsFor(0, { settings: [{ name: 'policy', value: 'none' }], directory: '/etc' }),
+  ).toEqual({});
+  expect(reachedHandlers).toHaveLength(METHODS.length);
+});
+
+test('nobody fills the memory of the agent with questions', async () => {
+  uid = 1001;
+  session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
+  const large = methodsOf('Local')['Control']?.requestSerialize({ action: 'a'.repeat(131_000), targets: [] });
+  const refusals: string[] = [];
+  for (let count = 0; count < 80; count++) {
+    const { status, details } = await callUnary(session, '/krg.Local/Act', large as Buffer);
+    if (status === RESOURCE_EXHAUSTED) refusals.push(details);
+  }
+  expect(new Set(refusals)).toEqual(new Set(['user 1001 asks too much at once; try again later']));
+});

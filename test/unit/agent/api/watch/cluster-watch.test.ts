@@ -1,0 +1,162 @@
+// Who watches here, and which nodes are heard for him.
+import { EventEmitter } from 'node:events';
+import { Duplex } from 'node:stream';
+import { pino } from 'pino';
+import { ClusterWatch } from '../../../../../agent/api/watch/cluster-watch';
+import { NodeWatch } from '../../../../../agent/api/watch/node-watch';
+import type { WatchStream } from '../../../../../agent/api/watch/subscribers';
+import type { ClusterChange } from '../../../../../proto';
+import { Journal } from '../../../../../agent/platform/daemon/log';
+import { eventually } from '../../../../helpers/eventually';
+
+const log = pino({ level: 'silent' });
+const OTHER = { id: 2, name: 'n2', address: '', port: 1 };
+const SELF = { id: 1, name: 'n1', address: '', port: 1 };
+const EMPTY_CHANGE = {
+  ...{ isSnapshot: true, timeMs: 0, nodes: [], removedNodes: [], processes: [], removedPids: [], idle: [] },
+  ...{ entries: [], migrations: [], migrationsChanged: false, viewer: null },
+};
+
+/** A node's stream, as its client has it. */
+class FakeNodeStream extends EventEmitter {
+  isCancelled = false;
+  ackCount = 0;
+  write(): void {
+    this.ackCount += 1;
+  }
+  cancel(): void {
+    this.isCancelled = true;
+  }
+}
+
+/** A caller who takes everything at once, or nothing. */
+class FakeWatcher extends Duplex {
+  readonly received: ClusterChange[] = [];
+  error: { details: string } | undefined;
+  acknowledges = true;
+  constructor() {
+    super({ objectMode: true, read: () => undefined });
+  }
+  override write(change: unknown): boolean {
+    this.received.push(change as ClusterChange);
+    if (this.acknowledges) this.push({});
+    return true;
+  }
+}
+
+function createTwoNodeCluster(): {
+  watch: ClusterWatch;
+  streams: FakeNodeStream[];
+  startWatching: (uid: number) => FakeWatcher;
+} {
+  const streams: FakeNodeStream[] = [];
+  const peers = {
+    ...{ self: SELF, members: [SELF, OTHER], otherMembers: [OTHER] },
+    client: () => ({ watch: () => streams[streams.push(new FakeNodeStream()) - 1] }),
+  };
+  const agent = {
+    peers,
+    log,
+    journal: new Journal(1, log),
+    gossip: { failureDetector: { isReachable: () => true } },
+  };
+  const processes = { samples: 0, scan: () => ({ processes: [], idle: 3 }), activeMigrations: () => [] };
+  const watch = new ClusterWatch(
+    agent as never,
+    { nodes: () => [SELF, OTHER] },
+    new NodeWatch(agent as never, processes),
+  );
+  const startWatching = (uid: number): FakeWatcher => {
+    const watcher = new FakeWatcher();
+    watcher.on('error', (error: { details: string }) => (watcher.error = error));
+    watch.serve(watcher as unknown as WatchStream, { uid });
+    return watcher;
+  };
+  return { watch, streams, startWatching };
+}
+
+const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
+
+test('all who watch share one stream from each node, and a user watches so many times', async () => {
+  const { streams, startWatching } = createTwoNodeCluster();
+  const first = startWatching(0);
+  streams[0]?.emit('data', { ...EMPTY_CHANGE, idle: [{ node: 9, processes: 5 }] });
+  const users = Array.from({ length: 17 }, () => startWatching(1000));
+  await sleep(50);
+  expect(streams).toHaveLength(1);
+  expect(first.received[0]).toMatchObject({ isSnapshot: true, viewer: { uid: 0, node: 1 } });
+  expect(first.received[0]?.idle).toEqual([
+    { node: 1, processes: 3 },
+    { node: 2, processes: 5 },
+  ]);
+  expect(users.map(({ error }) => error?.details).filter(Boolean)).toEqual([
+    'user 1000 watches the cluster 16 times here, the most at a time',
+  ]);
+  users[0]?.emit('cancelled');
+  await sleep(10);
+  expect(startWatching(1000).error).toBeUndefined();
+});
+
+test('what is on its way to a caller is one change, and the next one the newest', async () => {
+  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const watcher = startWatching(0);
+  watcher.acknowledges = false;
+  const stop = watch.start();
+  const idle = (processes: number): void =>
+    void streams[0]?.emit('data', { ...EMPTY_CHANGE, isSnapshot: false, idle: [{ node: 2, processes }] });
+  idle(1);
+  await sleep(20);
+  for (let count = 2; count < 20; count++) idle(count);
+  await sleep(1200);
+  expect(streams[0]?.ackCount).toBe(19);
+  expect(watcher.received).toHaveLength(1);
+  watcher.push({});
+  await sleep(200);
+  stop();
+  expect(watcher.received).toHaveLength(2);
+  expect(watcher.received[1]?.idle).toEqual([{ node: 2, processes: 19 }]);
+});
+
+test('who hears nothing new hears that the agent lives', async () => {
+  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const watcher = startWatching(0);
+  const stop = watch.start();
+  streams[0]?.emit('data', EMPTY_CHANGE);
+  await eventually(
+    () => Promise.resolve(watcher.received.length),
+    (count) => count > 1,
+  );
+  stop();
+  expect(watcher.received[1]).toMatchObject({ isSnapshot: false, nodes: [], processes: [] });
+});
+
+test.each([
+  ['nonsense', [{ ...EMPTY_CHANGE, removedPids: [2 ** 31] }]],
+  ['lists without end', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
+  ['changes without end', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
+])('a node that tells %s is not heard for a while', async (_label, changes) => {
+  const { watch, streams, startWatching } = createTwoNodeCluster();
+  const stop = watch.start();
+  startWatching(0);
+  for (const change of changes) streams[0]?.emit('data', change);
+  expect(streams[0]?.isCancelled).toBe(true);
+  await sleep(1200);
+  stop();
+  expect(streams).toHaveLength(1);
+});
+
+test('what a node tells is kept within bounds, whatever it tells', async () => {
+  const { streams, startWatching } = createTwoNodeCluster();
+  const watcher = startWatching(0);
+  const long = 'x'.repeat(100_000);
+  const process = { pid: 2 << 16, node: 2, nmigs: 0, comm: 'awk', demand: 1 };
+  const processes = [process, { ...process, pid: process.pid + 1, cantmove: long }];
+  const entries = [
+    { timeMs: 1, node: 2, kind: 'note', text: 'short' },
+    { timeMs: 2, node: 2, kind: 'note', text: long },
+  ];
+  streams[0]?.emit('data', { ...EMPTY_CHANGE, processes, entries });
+  await sleep(50);
+  expect(watcher.received[0]?.processes).toEqual([process]);
+  expect(watcher.received[0]?.entries).toEqual([entries[0]]);
+});

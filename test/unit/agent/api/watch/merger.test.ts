@@ -1,0 +1,108 @@
+// Who runs where, when nodes tell one after the other.
+import { UpdateMerger } from '../../../../../agent/api/watch/merger';
+import type { ClusterUpdate } from '../../../../../agent/api/watch/versioned-store';
+import type { LogEntry, Process } from '../../../../../proto';
+
+const PID = (1 << 16) + 100;
+const EMPTY_CHANGE: ClusterUpdate = {
+  ...{ isSnapshot: false, timeMs: 0, nodes: [], removedNodes: [], processes: [], removedPids: [], idle: [] },
+  ...{ entries: [], migrations: [], migrationsChanged: false },
+};
+const MIGRATION_ENTRY: LogEntry = {
+  ...{ node: 1, timeMs: 5, kind: 'migration', text: 'moved' },
+  migration: { pid: PID, source: 1, target: 2 },
+};
+
+const processOn = (node: number, nmigs: number, overrides: Partial<Process> = {}): Process => ({
+  ...{ pid: PID, node, home: 1, nmigs, demand: 1 },
+  ...overrides,
+});
+const nodesOf = (merger: UpdateMerger): Record<number, number | undefined> =>
+  Object.fromEntries(merger.store.listedProcesses().map(([pid, { node }]) => [pid, node]));
+
+function createTwoNodeCluster(): UpdateMerger {
+  const merger = new UpdateMerger();
+  merger.setNodes([{ id: 1 }, { id: 2 }], 0);
+  merger.applyUpdate(
+    1,
+    {
+      ...EMPTY_CHANGE,
+      isSnapshot: true,
+      processes: [processOn(1, 0), processOn(1, 0, { pid: PID + 1, ppid: PID })],
+    },
+    0,
+  );
+  return merger;
+}
+
+test('a program that moves is somewhere at every moment, with what it has started', () => {
+  const merger = createTwoNodeCluster();
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, entries: [MIGRATION_ENTRY] }, 1000);
+  expect(nodesOf(merger)).toEqual({ [PID]: 2, [PID + 1]: 2 });
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, removedPids: [PID, PID + 1] }, 1500);
+  expect(nodesOf(merger)).toEqual({ [PID]: 2, [PID + 1]: 2 });
+  // the node has it, and has not measured it yet
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1, { demand: 0 })] }, 1600);
+  expect(merger.store.listedProcesses()[0]?.[1].demand).toBe(1);
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1, { demand: 0.9 })] }, 2600);
+  expect(merger.store.listedProcesses()[0]?.[1].demand).toBe(0.9);
+  merger.setNodes([{ id: 1 }, { id: 2 }], 6000);
+  expect(nodesOf(merger)).toEqual({ [PID]: 2 }); // what it had started has ended
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, removedPids: [PID] }, 7000);
+  expect(nodesOf(merger)).toEqual({});
+});
+
+test('of two nodes that tell of it the one it has moved to last is right, in any order', () => {
+  const merger = createTwoNodeCluster();
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1)] }, 100);
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, processes: [processOn(1, 0, { demand: 0.5 })] }, 200);
+  expect(nodesOf(merger)).toMatchObject({ [PID]: 2 });
+});
+
+test('a silent node stands as it was; one that begins anew says what is, and nothing twice', () => {
+  const merger = createTwoNodeCluster();
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, entries: [{ node: 1, timeMs: 9, text: 'one' }] }, 0);
+  merger.setNodes([{ id: 1, state: 'dead' }, { id: 2 }], 60_000);
+  expect(nodesOf(merger)).toEqual({ [PID]: 1, [PID + 1]: 1 });
+  const entries = [{ node: 1, timeMs: 9, text: 'one' }, MIGRATION_ENTRY];
+  merger.applyUpdate(1, { ...EMPTY_CHANGE, isSnapshot: true, processes: [processOn(1, 0)], entries }, 70_000);
+  expect(nodesOf(merger)).toEqual({ [PID]: 1 }); // what was written down before it began tells no news
+  expect(merger.store.changesSince(0).entries).toHaveLength(2);
+  merger.setNodes([{ id: 2 }], 80_000);
+  expect(nodesOf(merger)).toEqual({});
+  expect(merger.store.changesSince(1).removedNodes).toEqual([1]);
+});
+
+test('a node moves nobody of another home, and tells no more than a machine has', () => {
+  const merger = createTwoNodeCluster();
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, entries: [{ ...MIGRATION_ENTRY, node: 2 }] }, 0);
+  expect(nodesOf(merger)).toMatchObject({ [PID]: 1 });
+  const manyProcesses = Array.from({ length: 30_000 }, (_, index) =>
+    processOn(2, 9, { pid: (2 << 16) + index }),
+  );
+  merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: manyProcesses }, 0);
+  merger.applyUpdate(
+    2,
+    {
+      ...EMPTY_CHANGE,
+      processes: manyProcesses.map((entry) => ({ ...entry, pid: Number(entry.pid) + 30_000 })),
+    },
+    0,
+  );
+  expect(merger.store.listedProcesses()).toHaveLength(10_002);
+});
+
+test('of what all nodes have written down the newest is told first', () => {
+  const merger = createTwoNodeCluster();
+  for (const node of [1, 2]) {
+    const entries = Array.from({ length: 200 }, (_, processOn) => ({
+      node,
+      timeMs: 10 * processOn + node,
+      text: 'entry',
+    }));
+    merger.applyUpdate(node, { ...EMPTY_CHANGE, isSnapshot: true, entries }, 0);
+  }
+  const times = merger.store.changesSince(0).entries.map(({ timeMs }) => Number(timeMs));
+  expect([times.length, times[0], times.at(-1)]).toEqual([200, 1001, 1992]);
+  expect(times).toEqual([...times].sort((entry, otherEntry) => entry - otherEntry));
+});

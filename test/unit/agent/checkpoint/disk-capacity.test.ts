@@ -1,0 +1,33 @@
+// How much of the disk a user may fill with saved programs, and what he hears.
+import { computeDiskCapacity } from '../../../../agent/checkpoint/disk-capacity';
+
+const GIB = 2 ** 30;
+const disk = { totalBytes: 100 * GIB, freeBytes: 50 * GIB };
+
+test.each([
+  ['root', disk, undefined, 50, 'the disk has 50 GiB left'],
+  [
+    'a user with room',
+    disk,
+    { usedBytes: 4 * GIB, percent: 10 },
+    6,
+    'what its user has saved takes 4.0 GiB of the 10 GiB that it may (limits.saved_percent); checkpoint --remove makes room',
+  ],
+  [
+    'a user whose part was made smaller',
+    disk,
+    { usedBytes: 4 * GIB, percent: 1 },
+    0,
+    'what its user has saved takes 4.0 GiB of the 1.0 GiB that it may (limits.saved_percent); checkpoint --remove makes room',
+  ],
+  [
+    'a user who has saved nothing',
+    disk,
+    { usedBytes: 0, percent: 1 },
+    1,
+    'what its user has saved takes 0 B of the 1.0 GiB that it may (limits.saved_percent)',
+  ],
+  ['a full disk', { ...disk, freeBytes: GIB }, { usedBytes: 0, percent: 10 }, 1, 'the disk has 1.0 GiB left'],
+])('%s', (_label, diskUsage, quota, expectedGib, limitReason) => {
+  expect(computeDiskCapacity(diskUsage, quota)).toEqual({ maxBytes: expectedGib * GIB, limitReason });
+});

@@ -1,0 +1,30 @@
+// A job that cannot be begun again, though all was prepared for it.
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Manifest } from '../../../../../agent/checkpoint/store';
+import { reportedUserName } from '../../../../../agent/platform/linux/user-names';
+import { restartJob } from '../../../../../agent/checkpoint/jobs/auto-restart';
+import { ok } from '../../../../../proto';
+
+let tempDir: string;
+beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-jobs-'))));
+afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
+
+test('no copy of its images is left when nobody can say which files it had open', async () => {
+  const images = join(tempDir, '.v1.restart-x', 'images');
+  const prepare = (): Promise<unknown> => {
+    mkdirSync(images, { recursive: true });
+    return Promise.resolve(ok({ images, args: [] }));
+  };
+  const user = { uid: 4711, gid: 4711, groups: [] };
+  const found = { manifest: { pid: 65_700, user, userName: reportedUserName(4711) } as unknown as Manifest };
+  const restarted = restartJob(
+    {} as never,
+    { prepare } as never,
+    { ...found, directory: join(tempDir, 'v1') },
+    { appended: [], listOtherJobsFiles: jest.fn(), diedByMs: 0 },
+  );
+  await expect(restarted).rejects.toThrow('files.img');
+  expect(readdirSync(tempDir)).toEqual([]);
+});

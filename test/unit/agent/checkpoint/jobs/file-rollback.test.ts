@@ -1,0 +1,115 @@
+// Which files of a job are copied when it is saved, and which of them are put back.
+import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  JobFileSnapshotter,
+  type JobFileNames,
+  readFileSnapshot,
+  type ReadWriteSnapshot,
+} from '../../../../../agent/checkpoint/read-write-files';
+import { excludeSharedFiles } from '../../../../../agent/checkpoint/jobs/file-rollback';
+import { scratchDirectory } from '../../../../helpers/scratch';
+
+const openFiles = (...rewritten: string[]): JobFileNames => ({ rewritten, variables: [] });
+const TEST_USER = { uid: 1000, gid: 1000, groups: [] };
+const FILE = { mode: 0o100600, sizeBytes: 4096, mayRead: true, mayWrite: true };
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+interface Scenario {
+  readonly existingFiles?: Readonly<Record<string, object>>;
+  readonly mostBytes?: number;
+  readonly mayWrite?: (path: string) => boolean;
+  readonly run?: () => Promise<void>;
+}
+
+/** What a save has of a job with /a/base open. */
+async function checkpointFiles({
+  existingFiles = { '/a/base': {} },
+  mostBytes: maxBytes = Infinity,
+  mayWrite,
+  run = () => Promise.resolve(),
+}: Scenario): Promise<ReadWriteSnapshot> {
+  const complete = join(mkdtempSync(join(scratch.path, 'save-')), '.v1');
+  mkdirSync(complete);
+  const find = async (_user: unknown, _root: string, names: string[]): Promise<unknown[]> =>
+    names.map((path) => existingFiles[path] && { ...FILE, path, ...existingFiles[path] });
+  const location = { version: 1, images: '', complete, directory: '' };
+  const capacity = { maxBytes, limitReason: 'it is full' };
+  const copies = new JobFileSnapshotter(
+    { files: { find, run } } as never,
+    location,
+    capacity,
+    async () => [],
+  );
+  await copies.takeSnapshot(TEST_USER, openFiles('/a/base'), mayWrite);
+  await copies.addToCheckpoint();
+  await expect(copies.takeSnapshot(TEST_USER, openFiles('/a/base'))).rejects.toThrow('not to be copied now');
+  return readFileSnapshot(complete);
+}
+
+test('journals beside a database are copied with it, or noted as not there', async () => {
+  expect(await checkpointFiles({ existingFiles: { '/a/base': {}, '/a/base-journal': {} } })).toMatchObject({
+    copied: [
+      { path: '/a/base', isOpen: true },
+      { path: '/a/base-journal', isOpen: false },
+    ],
+    absent: ['/a/base-wal'],
+    skipReason: '',
+  });
+});
+
+test.each<[string, Scenario]>([
+  ['none that its node could have open', { mayWrite: () => false }],
+  [
+    'no file that its user may read and write',
+    { existingFiles: { '/a/base': { path: '/home/anna/.profile' } } },
+  ],
+  ['no file that its user may read and write', { existingFiles: { '/a/base': { mayWrite: false } } }],
+  ['no room for copies: it is full', { mostBytes: 4095 }],
+  ['copying failed: no disk', { run: () => Promise.reject(new Error('no disk')) }],
+])('it is saved without copies: %s', async (why, scenario) => {
+  const { copied, skipReason } = await checkpointFiles(scenario);
+  expect(copied).toEqual([]);
+  expect(skipReason).toContain(why);
+});
+
+test('a file whose name no program could be told is not copied', async () => {
+  const location = {
+    version: 1,
+    images: '',
+    complete: mkdtempSync(join(scratch.path, 'odd-')),
+    directory: '',
+  };
+  const copies = new JobFileSnapshotter(
+    {} as never,
+    location,
+    { maxBytes: Infinity, limitReason: '' },
+    async () => [],
+  );
+  await copies.takeSnapshot(TEST_USER, openFiles('/a/\udcff'));
+  await copies.addToCheckpoint();
+  expect((await readFileSnapshot(location.complete)).skipReason).toContain('is no UTF-8');
+});
+
+test('nobody is asked anything for a job without such files', async () => {
+  const location = { version: 1, images: '', complete: join(scratch.path, 'none'), directory: '' };
+  const copies = new JobFileSnapshotter({} as never, location, { maxBytes: 0, limitReason: '' }, jest.fn());
+  await copies.takeSnapshot(TEST_USER, openFiles());
+  await copies.addToCheckpoint();
+  expect(existsSync(location.complete)).toBe(false);
+});
+
+test('a database that another job writes to is left with its journals, and the rest is put back', () => {
+  const copied = ['/theirs', '/theirs-shm', '/own'].map((path) => ({
+    path,
+    mode: 384,
+    sizeBytes: 1,
+    isOpen: true,
+  }));
+  const rewritten = { copied, absent: ['/theirs-journal', '/own-journal'], shared: [], skipReason: '' };
+  expect(excludeSharedFiles(rewritten, ['/theirs'])).toEqual({
+    args: ['back=-1:0:/own-journal', 'back=2:384:/own'],
+    shared: ['/theirs', '/theirs-shm'],
+  });
+});

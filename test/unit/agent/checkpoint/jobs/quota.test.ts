@@ -1,0 +1,48 @@
+// What a user's jobs may take of the disk.
+import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { MANIFEST_FORMAT } from '../../../../../agent/checkpoint/store';
+import { JobStore, type JobRecord } from '../../../../../agent/checkpoint/jobs/job-store';
+import { ensureQuota } from '../../../../../agent/checkpoint/jobs/quota';
+
+const USER = 51_000;
+const CHECKPOINT_BYTES = 1 << 17;
+let lib: string;
+beforeEach(() => (lib = mkdtempSync(join(tmpdir(), 'krg-ration-'))));
+afterEach(() => rmSync(lib, { recursive: true }));
+
+/** A save of a job that he has started, twice as large as his part of the disk. */
+function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
+  const record: JobRecord = {
+    ...{ id: 'boot.1.70000', pid: 70_000, comm: 'program', uid: USER, bootId: 'boot', startTicks: 1 },
+    ...{ costMs: 1, appended: {} },
+  };
+  const directory = join(lib, 'jobs', record.id, '70000', 'v1');
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(lib, 'jobs', record.id, 'job.json'), JSON.stringify(record));
+  writeFileSync(
+    join(directory, 'checkpoint.json'),
+    JSON.stringify({ format: MANIFEST_FORMAT, version: 1, user }),
+  );
+  writeFileSync(join(directory, 'pages-1.img'), Buffer.alloc(CHECKPOINT_BYTES, 1));
+  return new JobStore(join(lib, 'jobs'));
+}
+
+test.each([{ uid: USER }, null])(
+  'a save counts as that of who started it, with the rights of %p',
+  async (user) => {
+    const { blocks, bsize } = statfsSync(lib);
+    const limits = { saved_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
+    const agent = { config: { paths: { lib }, limits } } as Parameters<typeof ensureQuota>[0];
+    const store = writeCheckpoint(user);
+    expect(await ensureQuota(agent, store, { uid: USER }, 1)).toMatchObject({
+      ok: false,
+      error: { kind: 'no-room' },
+    });
+    expect(await ensureQuota(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
+      ok: true,
+      value: { capacity: { maxBytes: expect.any(Number) as number } }, // which is as much as it may take
+    });
+  },
+);

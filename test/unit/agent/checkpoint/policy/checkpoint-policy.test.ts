@@ -1,0 +1,83 @@
+// How often programs are saved, and which is next.
+import fc from 'fast-check';
+import {
+  meanTimeBetweenFailuresMs,
+  checkpointIntervalMs,
+} from '../../../../../agent/checkpoint/policy/checkpoint-interval';
+import { mayExtendChain } from '../../../../../agent/checkpoint/policy/incremental-chain';
+import {
+  pickNextJob,
+  scheduleAfter,
+  type CheckpointSchedule,
+} from '../../../../../agent/checkpoint/policy/checkpoint-schedule';
+
+const MINUTE = 60_000;
+const DAY = 24 * 60 * MINUTE;
+
+test('Young: what a save costs, and how long the node lives', () => {
+  expect(meanTimeBetweenFailuresMs({ upMs: 0, failures: 0 })).toBe(30 * DAY);
+  expect(meanTimeBetweenFailuresMs({ upMs: 30 * DAY, failures: 2 })).toBe(20 * DAY);
+  expect(checkpointIntervalMs(200, { upMs: 0, failures: 0 }) / MINUTE).toBeCloseTo(16.97, 2);
+});
+
+test.each([
+  ['a short freeze', 1, 0, 5],
+  ['all CPUs taken for 1.5 s', 1500, 0, 30],
+  ['a node that dies all the time', 1500, 1000, 5],
+])('%s: between 5 and 30 minutes', (_what, costMs, failures, minutes) => {
+  expect(checkpointIntervalMs(costMs, { upMs: 0, failures })).toBe(minutes * MINUTE);
+});
+
+test('what fails is tried later and later, and as before when it was saved', () => {
+  let plan = { dueMs: 0, failures: 0 };
+  const delays = [1, 2, 3, 4, 20].map(
+    () => (plan = scheduleAfter(plan, 'failed', 0, 10 * MINUTE)).dueMs / MINUTE,
+  );
+  expect(delays).toEqual([1, 2, 4, 8, 16]);
+  expect(scheduleAfter({ failures: 50 }, 'failed', 0, 10 * MINUTE).dueMs).toBe(6 * 60 * MINUTE);
+  expect(scheduleAfter(plan, 'busy', 0, 10 * MINUTE)).toEqual({ dueMs: 10_000, failures: 5 });
+  expect(scheduleAfter(plan, 'saved', 7, 10 * MINUTE)).toEqual({ dueMs: 7 + 10 * MINUTE, failures: 0 });
+});
+
+const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: CheckpointSchedule } => ({
+  record: { uid },
+  plan: { dueMs, failures: 0 },
+});
+
+test('whichever has waited longest is next, and none before its time', () => {
+  const times = fc.array(fc.integer({ min: 0, max: 100 }));
+  fc.assert(
+    fc.property(times, fc.nat(100), (dueTimes, now) => {
+      const jobs = dueTimes.map((dueMs) => jobOf(1, dueMs));
+      const next = pickNextJob(jobs, now, new Map())?.plan.dueMs;
+      const due = dueTimes.filter((dueMs) => dueMs <= now);
+      expect(next).toBe(due.length === 0 ? undefined : Math.min(...due));
+    }),
+  );
+});
+
+test('nobody waits for the thousand jobs of another user, or for the one that is being saved', () => {
+  const many = Array.from({ length: 1000 }, (_, index) => jobOf(1, index));
+  const last = jobOf(2, 5000);
+  expect(pickNextJob([...many, last], 6000, new Map([[1, 5999]]))).toBe(last);
+  expect(
+    pickNextJob(
+      [...many, last],
+      6000,
+      new Map([
+        [1, Infinity],
+        [2, 5999],
+      ]),
+    ),
+  ).toBe(last);
+  expect(pickNextJob(many, 6000, new Map([[1, Infinity]]))).toBeUndefined();
+});
+
+test.each([
+  ['on a whole one', [100], true],
+  ['on some that are small beside it', [100, 20, 20], true],
+  ['not on more than it is worth', [100, 20, 40], false],
+  ['not on eight', [100, 1, 1, 1, 1, 1, 1, 1], false],
+])('a save builds %s', (_what, parts, expected) => {
+  expect(mayExtendChain(parts)).toBe(expected);
+});

@@ -1,0 +1,137 @@
+// What a home keeps of a save that comes from a machine at which anybody may be root.
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Writer } from 'protobufjs/minimal';
+import { fetchRemoteCheckpoint, acceptCheckpoint } from '../../../../agent/checkpoint/remote-checkpoints';
+import { imageOf } from '../../../../agent/platform/criu/image-format';
+import { readManifest, writeManifest } from '../../../../agent/migration/common/tree-manifest';
+import type { AgentContext } from '../../../../agent/context';
+import type { CheckpointRequest__Output } from '../../../../proto';
+import { scratchDirectory } from '../../../helpers/scratch';
+
+jest.mock('../../../../agent/migration/target/receive-images', () => ({
+  listenForData: async () => ({
+    pages: { until: async () => undefined, end: () => undefined },
+    port: 1,
+    token: '',
+  }),
+}));
+
+const PID = (1 << 16) + 100;
+const UNTRUSTED_NODE = 3;
+const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
+const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9, shared: [] };
+const HOME_FACTS = { user: TEST_USER, fileServer: 7, ppid: 65_540, limits: LIMITS };
+// root opens terminals by their paths where it is begun again
+const REPORTED_DESCRIPTION = {
+  tree: { pid: PID, generation: 1, migrationId: 0 },
+  processes: [{ pid: PID, uid: TEST_USER.uid, comm: 'job' }],
+  terminals: { internal: [{ index: 3, path: '/dev/watchdog' }] },
+  user: TEST_USER,
+  files: [{ path: '/home/anna/.bashrc', use: 'written' }],
+  sandbox: { id: 'of somebody else', home: 2 },
+  ppid: 1,
+};
+const agent = {
+  peers: { self: { id: 1 }, isTrusted: (id: number) => id !== UNTRUSTED_NODE, name: String },
+  files: { find: async () => [{ uid: TEST_USER.uid }], findForRoot: async () => [] },
+  fileServers: { hidden: async () => [], createWriteCheck: async () => () => false },
+} as unknown as AgentContext;
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+async function storeCheckpointFrom(
+  node: number,
+  filesImage: Buffer = Buffer.alloc(8),
+  extraFiles: readonly string[] = [],
+  homeFacts: Parameters<typeof acceptCheckpoint>[2] = HOME_FACTS,
+): Promise<unknown> {
+  const tempDir = mkdtempSync(join(scratch.path, 'save-'));
+  const [images = '', complete = '', directory = ''] = ['images', 'complete', 'kept'].map((name) =>
+    join(tempDir, name),
+  );
+  mkdirSync(images, { recursive: true });
+  writeFileSync(join(images, 'files.img'), filesImage); // CRIU's
+  for (const name of extraFiles) writeFileSync(join(images, name), '');
+  writeManifest(images, REPORTED_DESCRIPTION, { mode: 'copy', lazy: [], precopyRounds: 0 }, undefined);
+  const request = { pid: PID, kill: false } as CheckpointRequest__Output;
+  const location = { version: 1, images, complete, directory };
+  const result = await acceptCheckpoint(agent, request, homeFacts, node, location, {
+    round: 0,
+    transferToken: '',
+  });
+  return result.ok ? readManifest(directory).description : result.error;
+}
+
+test('it is begun again as its home knows it, whatever the host has written', async () => {
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE)).toMatchObject({
+    user: TEST_USER,
+    limits: LIMITS,
+    ppid: HOME_FACTS.ppid,
+    terminals: { own: [] },
+    sandbox: null,
+    files: [],
+  });
+  expect(await storeCheckpointFrom(2)).toMatchObject({
+    ppid: 1,
+    limits: null,
+    terminals: { own: [{ index: 3 }] },
+  });
+});
+
+test('a host with files of its own names none that others are lent, or that are cut back', async () => {
+  expect(
+    await storeCheckpointFrom(UNTRUSTED_NODE, undefined, [], { ...HOME_FACTS, fileServer: undefined }),
+  ).toMatchObject({
+    files: [],
+  });
+});
+
+test('it does not count when its host has not had its files marked', async () => {
+  const endCheckpoint = jest.fn();
+  const remoteTree = { user: TEST_USER, record: { ...HOME_FACTS, pid: PID } };
+  const home = {
+    ...agent,
+    peers: { ...agent.peers, call: async () => ({ ok: true, value: { refusal: null } }) },
+    remoteTrees: {
+      get: () => remoteTree,
+      beginCheckpoint: jest.fn(),
+      endCheckpoint,
+      savepointCallbacks: new Map(),
+    },
+    failpoints: { trigger: async () => undefined },
+  } as unknown as AgentContext;
+  const request = { pid: PID, kill: false } as CheckpointRequest__Output;
+  const pathOf = (name: string): string => join(scratch.path, 'unmarked', name);
+  const location = {
+    version: 1,
+    images: pathOf('images'),
+    complete: pathOf('complete'),
+    directory: pathOf('kept'),
+  };
+  expect(
+    await fetchRemoteCheckpoint(home, UNTRUSTED_NODE, request, location, { maxBytes: 1, limitReason: '' }),
+  ).toMatchObject({
+    error: { message: expect.stringContaining('has not said when it stood still') as string },
+  });
+  expect(endCheckpoint).toHaveBeenCalledWith(PID, undefined, true);
+});
+
+test('no file is copied into it that its host could not have', async () => {
+  // file_entry with a reg_file_entry: flags, name
+  const file = Writer.create().uint32(16).uint32(1).uint32(50).string('/home/anna/.netrc').finish();
+  const message = Buffer.from(Writer.create().uint32(26).bytes(file).finish());
+  const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE, image)).toMatchObject({
+    sentence: '/home/anna/.netrc is none that its node could have open',
+  });
+});
+
+test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
+  'its host does not add what its home adds: %s',
+  async (name) => {
+    await expect(storeCheckpointFrom(UNTRUSTED_NODE, undefined, [name])).rejects.toThrow(
+      `${name} is none of CRIU's images`,
+    );
+  },
+);

@@ -1,0 +1,46 @@
+// Who may start his saved program again: whoever has all rights that it had.
+import { checkStatusMayRestart } from '../../../../agent/checkpoint/restart-permissions';
+
+const CHECKPOINT = {
+  pid: 65_602,
+  comm: 'sim',
+  user: { uid: 1000, gid: 1000, groups: [4], bounding: 0x3 },
+};
+const procStatus = (changes: Readonly<Record<string, string>> = {}): string =>
+  Object.entries({
+    Uid: '1000\t1000\t1000\t1000',
+    Gid: '1000\t1000\t1000\t1000',
+    Groups: '4 27 ',
+    CapInh: '0',
+    CapPrm: '0',
+    CapEff: '0',
+    CapBnd: '7',
+    CapAmb: '0',
+    NoNewPrivs: '0',
+    Seccomp: '0',
+    ...changes,
+  })
+    .map(([key, value]) => `${key}:\t${value}\n`)
+    .join('');
+
+test('his own, with what he has and more', () => {
+  expect(checkStatusMayRestart(CHECKPOINT, procStatus())).toBeUndefined();
+});
+
+test.each([
+  [{ Uid: '1001\t1001\t1001\t1001' }, /is not yours$/],
+  [{ Uid: '1000\t0\t0\t0' }, /is not yours$/],
+  [{ Groups: '27 ' }, /had group 4, which you have not/],
+  [{ CapBnd: '1' }, /had more capabilities within reach/],
+  [{ NoNewPrivs: '1' }, /under a filter or limit/],
+  [{ Seccomp: '2' }, /under a filter or limit/],
+])('not with %p', (changes, expectedReason) => {
+  expect(checkStatusMayRestart(CHECKPOINT, procStatus(changes))).toMatch(expectedReason);
+});
+
+test('not where root would have to open something, nor root’s', () => {
+  expect(
+    checkStatusMayRestart({ ...CHECKPOINT, rootOpened: [{ path: '/var/log/x' } as never] }, procStatus()),
+  ).toMatch(/had \/var\/log\/x open/);
+  expect(checkStatusMayRestart({ ...CHECKPOINT, user: null }, procStatus())).toMatch(/is not yours/);
+});

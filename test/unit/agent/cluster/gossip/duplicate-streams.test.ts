@@ -1,0 +1,130 @@
+// Two nodes that dial each other at once, over a network or on machines of any speed, come to one stream.
+import { EventEmitter } from 'node:events';
+import { connectivityState, type ServerDuplexStream } from '@grpc/grpc-js';
+import {
+  packageDefinition,
+  type GossipMessage,
+  type GossipMessage__Output,
+  type PeerClient,
+} from '../../../../../proto';
+import type { Peers } from '../../../../../agent/cluster/rpc/peers';
+import {
+  shouldKeepExisting,
+  type ExistingStream,
+} from '../../../../../agent/cluster/gossip/duplicate-streams';
+import { GossipStreams } from '../../../../../agent/cluster/gossip/streams';
+
+const { requestSerialize: encode, requestDeserialize: decode } = (
+  packageDefinition['krg.Peer'] as unknown as {
+    Gossip: {
+      requestSerialize: (message: GossipMessage) => Buffer;
+      requestDeserialize: (bytes: Buffer) => GossipMessage__Output;
+    };
+  }
+).Gossip;
+
+const dialing: ExistingStream = { open: false, epoch: 0, dial: 0 };
+const open: ExistingStream = { open: true, epoch: 7, dial: 3 };
+
+describe('which of two streams stays', () => {
+  test('of two that cross, both ends keep the one of the smaller id', () => {
+    expect(shouldKeepExisting(dialing, 1, 2, { epoch: 7, dial: 4 })).toBe(true);
+    expect(shouldKeepExisting(dialing, 2, 1, { epoch: 7, dial: 4 })).toBe(false);
+  });
+
+  test('an open one is replaced by one dialled later, and not by one that was long under way', () => {
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 4 })).toBe(false);
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 3 })).toBe(true);
+    expect(shouldKeepExisting(open, 2, 1, { epoch: 7, dial: 2 })).toBe(true);
+  });
+
+  test('one to an earlier run of the peer goes, and one from an earlier run does not come', () => {
+    expect(shouldKeepExisting(open, 1, 2, { epoch: 8, dial: 1 })).toBe(false);
+    expect(shouldKeepExisting(open, 2, 1, { epoch: 6, dial: 4 })).toBe(true);
+  });
+});
+
+/** One end of a call whose messages take `delayMs`. What the peer has not read when it is cancelled is lost. */
+class SlowCall extends EventEmitter {
+  readonly writableLength = 0;
+  peerEnd!: SlowCall;
+  private isCancelled = false;
+
+  constructor(
+    private readonly delayMs: number,
+    private readonly upAtMs: number,
+  ) {
+    super();
+  }
+
+  write(message: GossipMessage): void {
+    this.deliverLater(() => this.peerEnd.emit('data', decode(encode(message))));
+  }
+
+  end(): void {
+    this.deliverLater(() => this.peerEnd.emit(this.peerEnd instanceof SlowDial ? 'status' : 'end'));
+  }
+
+  protected cancelPeerEnd(): void {
+    this.isCancelled = true;
+    setTimeout(() => this.peerEnd.emit('cancelled'), this.delayMs / 2);
+  }
+
+  private deliverLater(deliver: () => void): void {
+    const waitMs = Math.max(0, this.upAtMs - performance.now()) + this.delayMs;
+    setTimeout(() => !this.isCancelled && deliver(), waitMs);
+  }
+}
+
+class SlowDial extends SlowCall {
+  cancel(): void {
+    this.cancelPeerEnd();
+  }
+}
+
+describe('two nodes that dial at once', () => {
+  beforeEach(() => jest.useFakeTimers());
+  afterEach(() => jest.useRealTimers());
+
+  // a connection takes two round trips, so the last one takes three seconds
+  test.each([1, 200, 400, 700])('keep one stream when a message takes %d ms', (delayMs) => {
+    const ids = [1, 2] as const;
+    const disruptions: string[] = [];
+    const nodes = new Map<number, GossipStreams>();
+    const dial = (from: number, to: number): PeerClient => {
+      const upAtMs = performance.now() + 4 * delayMs;
+      const [callerEnd, calleeEnd] = [new SlowDial(delayMs, upAtMs), new SlowCall(delayMs, upAtMs)];
+      [callerEnd.peerEnd, calleeEnd.peerEnd] = [calleeEnd, callerEnd];
+      const call = calleeEnd as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>;
+      setTimeout(() => nodes.get(to)?.accept(call, from), 4 * delayMs);
+      const stateNow = (): connectivityState =>
+        performance.now() < upAtMs ? connectivityState.CONNECTING : connectivityState.READY;
+      return {
+        gossip: () => callerEnd,
+        getChannel: () => ({ getConnectivityState: stateNow }),
+        close: () => undefined,
+      } as unknown as PeerClient;
+    };
+    for (const id of ids) {
+      const [peerEnd] = ids.filter((candidate) => candidate !== id);
+      const peers = {
+        self: { id },
+        otherMembers: [{ id: peerEnd }],
+        gossipClient: (to: number) => dial(id, to),
+      };
+      const streams = new GossipStreams(peers as unknown as Peers, 7);
+      streams.on('closed', () => disruptions.push(`n${id} closed`));
+      streams.on('reset', () => disruptions.push(`n${id} reset`));
+      streams.start();
+      streams.maintain(new Set(), performance.now());
+      nodes.set(id, streams);
+    }
+    jest.advanceTimersByTime(1000); // both have been there for a while, as when a machine has joined
+    for (let elapsedMs = 0; elapsedMs < 20_000; elapsedMs += 100) {
+      for (const id of ids)
+        nodes.get(id)?.maintain(new Set(ids.filter((candidate) => candidate !== id)), performance.now());
+      jest.advanceTimersByTime(100);
+    }
+    expect([disruptions, nodes.get(1)?.open, nodes.get(2)?.open]).toEqual([[], [2], [1]]);
+  });
+});

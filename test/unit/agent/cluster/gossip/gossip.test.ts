@@ -1,0 +1,346 @@
+// The pure parts of gossip: what goes over the wire, and what the journal says.
+import {
+  type LoadWindow__Output,
+  type NodeFacts__Output,
+  type ReserveReply,
+  type ReserveReply__Output,
+  packageDefinition,
+  type GossipMessage,
+  type GossipMessage__Output,
+} from '../../../../../proto';
+import { encodeBootId, decodeBootId } from '../../../../../agent/cluster/gossip/boot-id';
+import {
+  classifyProbe,
+  decodeSwimMessage,
+  encodeSwimMessage,
+} from '../../../../../agent/cluster/gossip/swim-messages';
+import { dropFutureEpochs } from '../../../../../agent/cluster/gossip/future-epochs';
+import { LoadReportStore } from '../../../../../agent/cluster/gossip/load-reports';
+import { FailureDetector, describeChange } from '../../../../../agent/cluster/gossip/failure-detector';
+import type { Journal } from '../../../../../agent/platform/daemon/log';
+import type { Peers } from '../../../../../agent/cluster/rpc/peers';
+import type { WireEntry } from '../../../../../scheduler/load-exchange/types';
+import type { MembershipMessage } from '../../../../../agent/cluster/swim/messages';
+
+interface Codec {
+  readonly requestSerialize: (message: GossipMessage) => Buffer;
+  readonly requestDeserialize: (bytes: Buffer) => GossipMessage__Output;
+}
+
+const { requestSerialize: encode, requestDeserialize: decode } = (
+  packageDefinition['krg.Peer'] as unknown as { Gossip: Codec }
+).Gossip;
+interface ReplyCodec {
+  readonly responseSerialize: (reply: ReserveReply) => Buffer;
+  readonly responseDeserialize: (bytes: Buffer) => ReserveReply__Output;
+}
+
+const { responseSerialize: encodeReply, responseDeserialize: decodeReply } = (
+  packageDefinition['krg.Peer'] as unknown as { Reserve: ReplyCodec }
+).Reserve;
+const BOOT_ID = '0f8fad5b-d9cb-469f-a165-70867728950e';
+
+describe('messages of the failure detector', () => {
+  const updates = [
+    {
+      nodeId: 3,
+      status: 'suspect' as const,
+      generation: 4,
+      bootEpoch: 1_795_000_000,
+      bootId: BOOT_ID,
+      by: 2,
+    },
+  ];
+  const messages: MembershipMessage[] = [
+    { kind: 'ping', seq: 9, updates },
+    { kind: 'ping', seq: 9, answered: true, updates },
+    { kind: 'ack', seq: 9, updates: [] },
+    { kind: 'ping-req', seq: 1, target: 3, updates },
+    { kind: 'nack', seq: 1, target: 3, updates: [] },
+    { kind: 'rumours', updates },
+    {
+      kind: 'sync',
+      wantsReply: true,
+      members: [...updates, { nodeId: 4, status: 'left', generation: 0, bootEpoch: 0, bootId: '', by: 4 }],
+    },
+  ];
+
+  test.each(messages.map((message) => [message.kind, message] as const))(
+    '%s arrives as it was sent',
+    (_, message) => {
+      expect(decode(encode({ swim: [encodeSwimMessage(message)] })).swim.map(decodeSwimMessage)).toEqual([
+        message,
+      ]);
+    },
+  );
+
+  test('a probe asks, its answer answers, and news do neither', () => {
+    const classified = messages.map((message) => [
+      message.kind,
+      classifyProbe({ swim: [encodeSwimMessage(message)] }),
+    ]);
+    expect(classified).toEqual([
+      ['ping', 'asks'],
+      ['ping', 'asks'],
+      ['ack', 'answers'],
+      ['ping-req', undefined],
+      ['nack', undefined],
+      ['rumours', undefined],
+      ['sync', undefined],
+    ]);
+    expect(classifyProbe({ window: { wantsReply: true, reports: [] } })).toBeUndefined();
+  });
+
+  test('nobody has the last word by an agent that would have been started after today', () => {
+    const [nowS, yearS] = [1_795_000_000, 31_536_000];
+    const messageWithEpoch = (epoch: number): GossipMessage__Output =>
+      decode(
+        encode({
+          swim: [
+            encodeSwimMessage({
+              kind: 'rumours',
+              updates: updates.map((original) => ({ ...original, bootEpoch: epoch })),
+            }),
+          ],
+          facts: [{ node: 3, epoch }],
+          window: { reports: [{ node: 3, epoch }] },
+        }),
+      );
+    const { swim, facts, window } = dropFutureEpochs(messageWithEpoch(nowS + yearS), nowS);
+    expect([swim[0]?.rumors, facts, window?.reports]).toEqual([[], [], []]);
+    expect(dropFutureEpochs(messageWithEpoch(nowS + 43_200), nowS)).toEqual(messageWithEpoch(nowS + 43_200)); // a clock in local time
+  });
+
+  test('what nobody knows is passed over', () => {
+    expect(
+      decodeSwimMessage({ kind: 99, seq: 0, target: 0, wantsReply: false, answered: false, rumors: [] }),
+    ).toBeUndefined();
+    expect(
+      decodeSwimMessage({ kind: 0, seq: 0, target: 0, wantsReply: false, answered: false, rumors: [] }),
+    ).toBeUndefined();
+  });
+
+  test('boot ids are 16 bytes', () => {
+    expect(encodeBootId(BOOT_ID)).toHaveLength(16);
+    expect(decodeBootId(encodeBootId(BOOT_ID))).toBe(BOOT_ID);
+    expect(decodeBootId(Buffer.from('short'))).toBe('');
+  });
+});
+
+describe('reports of load', () => {
+  const entry: WireEntry = {
+    nodeId: 1,
+    name: 'n1',
+    bootEpoch: 1_795_000_000,
+    seq: 86_400,
+    ageMs: 321,
+    cpus: 2.5,
+    speed: 1.25,
+    upperRunnable: 1.5,
+    runnable: 1.25,
+    reserved: 2,
+    exportAgeMs: 12_300,
+    freeMemoryBytes: 21_345 * 2 ** 20,
+    totalMemoryBytes: 24_000 * 2 ** 20,
+    degraded: true,
+    interactive: true,
+    admission: 'draining',
+  };
+  const ids = new Set([1, 2, 3]);
+  const nameOf = (id: number): string => `n${id}`;
+  const createSender = (seq = 1): LoadReportStore => {
+    const reports = new LoadReportStore((id) => ids.has(id), nameOf);
+    reports.updateSelf(
+      1,
+      {
+        report: { epoch: entry.bootEpoch, seq },
+        metrics: {
+          runnable: 1.25,
+          guests: 3,
+          remoteCount: 4,
+          balance: true,
+          usedPercent: 99,
+          guestPercent: 80,
+          unusedPercent: 12,
+        },
+        freeMemoryBytes: 0,
+        sampledAtMs: 0,
+      },
+      {
+        epoch: entry.bootEpoch,
+        cpus: entry.cpus,
+        speed: entry.speed,
+        memTotalMib: 24_000,
+        bootId: encodeBootId(BOOT_ID),
+        agentVersion: '1.2.3',
+        mac: Buffer.of(2, 0, 0, 0, 0, 1),
+        cpuFeatures: ['avx2', 'sse4_2'],
+      },
+    );
+    return reports;
+  };
+  const roundTrip = (message: GossipMessage): { facts: NodeFacts__Output[]; window: LoadWindow__Output } => {
+    const { facts, window } = decode(encode(message));
+    return { facts, window: window ?? { wantsReply: false, reports: [], rows: [], columns: 0 } };
+  };
+
+  test('arrive as they were sent, with what people see', () => {
+    const { facts, reports } = createSender().encodeUpdates([entry], new Map());
+    const { facts: receivedFacts, window } = roundTrip({ facts, window: { reports } });
+    const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
+    expect(receiver.decodeUpdates(receivedFacts, window, 2, 1000)).toEqual([entry]);
+    expect(receiver.get(1)).toMatchObject({
+      metrics: {
+        runnable: 1.25,
+        guests: 3,
+        remoteCount: 4,
+        balance: true,
+        usedPercent: 99,
+        guestPercent: 80,
+        unusedPercent: 12,
+      },
+      sampledAtMs: 679,
+    });
+  });
+
+  test('travel with an answer to a question for room, without the facts, which its asker has from the gossip', () => {
+    const { facts, reports } = createSender().encodeUpdates([entry], new Map());
+    const reply = decodeReply(
+      encodeReply({ granted: false, runnable: 2, code: 'busy', reason: 'full', updates: reports }),
+    );
+    const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
+    expect(receiver.decodeUpdates([], { reports: reply.updates }, 2, 1000)).toEqual([]);
+    receiver.decodeUpdates(roundTrip({ facts }).facts, { reports: [] }, 2, 1000);
+    expect(receiver.decodeUpdates([], { reports: reply.updates }, 2, 1000)).toEqual([entry]);
+  });
+
+  test('take at most 41 bytes, and facts are told once on each stream', () => {
+    const reports = createSender();
+    const sent = new Map<number, number>();
+    expect(reports.encodeUpdates([entry], sent).facts).toHaveLength(1);
+    const again = reports.encodeUpdates([entry], sent);
+    expect(again.facts).toHaveLength(0);
+    expect(encode({ window: { reports: again.reports } }).length).toBeLessThanOrEqual(41 + 4);
+    expect(reports.encodeUpdates([entry], new Map()).facts).toHaveLength(1);
+  });
+
+  test('facts that have changed are told again', () => {
+    const reports = createSender();
+    const sent = new Map<number, number>();
+    reports.encodeUpdates([entry], sent);
+    reports.updateSelf(
+      1,
+      {
+        report: { epoch: entry.bootEpoch, seq: 2 },
+        metrics: {
+          runnable: 0,
+          guests: 0,
+          remoteCount: 0,
+          balance: true,
+          usedPercent: 0,
+          guestPercent: 0,
+          unusedPercent: 0,
+        },
+        freeMemoryBytes: 0,
+        sampledAtMs: 0,
+      },
+      {
+        epoch: entry.bootEpoch,
+        cpus: 1,
+        speed: 1,
+        memTotalMib: 24_000,
+        bootId: encodeBootId(BOOT_ID),
+        agentVersion: '1.2.3',
+        mac: Buffer.of(2, 0, 0, 0, 0, 1),
+        cpuFeatures: ['avx2', 'sse4_2'],
+      },
+    );
+    expect(reports.encodeUpdates([entry], sent).facts).toMatchObject([{ cpus: 1, version: 2 }]);
+  });
+
+  test('an older report, one of ourselves and one of a stranger change nothing', () => {
+    const { facts, reports } = createSender().encodeUpdates([entry], new Map());
+    const { facts: receivedFacts, window } = roundTrip({ facts, window: { reports } });
+    const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
+    receiver.decodeUpdates(receivedFacts, window, 2, 1000);
+    const older = { ...window, reports: window.reports.map((report) => ({ ...report, seq: 5, guests: 77 })) };
+    receiver.decodeUpdates([], older, 2, 2000);
+    expect(receiver.get(1)?.metrics.guests).toBe(3);
+    expect(
+      new LoadReportStore((id) => ids.has(id), nameOf).decodeUpdates(receivedFacts, window, 1, 0),
+    ).toEqual([]);
+    expect(new LoadReportStore((id) => id === 2, nameOf).decodeUpdates(receivedFacts, window, 2, 0)).toEqual(
+      [],
+    );
+  });
+});
+
+describe('what the journal says', () => {
+  const nameOf = (id: number): string => `n${id}`;
+  const change = {
+    kind: 'changed',
+    nodeId: 3,
+    previous: 'suspect',
+    rebooted: false,
+    reason: 'node 2 says so of node 3',
+  } as const;
+
+  test.each([
+    [{ ...change, status: 'dead' as const }, 'n3 is taken for dead: n2 says so of n3'],
+    [{ ...change, status: 'alive' as const }, 'n3 is back, it was suspected'],
+    [{ ...change, status: 'alive' as const, previous: 'alive' as const }, 'the agent of n3 was started anew'],
+    [{ ...change, status: 'alive' as const, rebooted: true }, 'n3 was rebooted'],
+    [{ ...change, status: 'left' as const }, 'n3 has left'],
+  ])('%o', (effect, expectedMessage) => expect(describeChange(effect, nameOf)).toBe(expectedMessage));
+
+  function createDetector(): { detector: FailureDetector; sent: string[] } {
+    const members = [{ id: 1 }, { id: 3 }];
+    const peers = { self: { id: 1 }, members, otherMembers: [{ id: 3 }], name: nameOf, on: () => undefined };
+    const sent: string[] = [];
+    const journal = { add: (_kind: string, text: string) => sent.push(text) } as unknown as Journal;
+    const detector = new FailureDetector(peers as unknown as Peers, { epoch: 1, bootId: '' }, journal);
+    detector.start();
+    return { detector, sent };
+  }
+
+  test('of nodes that start one after another it says that they are there, and no more', () => {
+    const { detector, sent } = createDetector();
+    const receiveStatus = (status: 'alive' | 'dead' | 'suspect', generation: number): void =>
+      detector.step({
+        kind: 'message',
+        from: 3,
+        message: {
+          kind: 'rumours',
+          updates: [{ nodeId: 3, status, generation, bootId: '', bootEpoch: 1, by: 2 }],
+        },
+      });
+    receiveStatus('dead', 0);
+    expect(detector.statusOf(3)).toBe('dead');
+    detector.onConnected(3);
+    receiveStatus('alive', 1);
+    receiveStatus('suspect', 1);
+    expect(detector.statusOf(3)).toBe('suspect');
+    receiveStatus('alive', 2);
+    expect(sent).toEqual(['n3 is there']);
+    receiveStatus('dead', 2);
+    receiveStatus('alive', 3);
+    expect(sent.slice(1)).toEqual([
+      expect.stringMatching(/^n3 is taken for dead/),
+      'n3 is back, it was taken for dead',
+    ]);
+  });
+
+  test('a member that says all the time that it was started anew does not fill it', () => {
+    const { detector, sent } = createDetector();
+    detector.onConnected(3);
+    const update = { nodeId: 3, status: 'alive', generation: 0, bootId: '', by: 3 } as const;
+    for (let bootEpoch = 1; bootEpoch < 500; bootEpoch += 1)
+      detector.step({
+        kind: 'message',
+        from: 3,
+        message: { kind: 'rumours', updates: [{ ...update, bootEpoch }] },
+      });
+    expect(sent).toHaveLength(31);
+    expect(sent.at(-1)).toBe('the agent of n3 was started anew; for some minutes no more is said of that');
+  });
+});

@@ -1,0 +1,190 @@
+// Whom the authority takes in: each id once, whatever is lost or restarted in between; one machine for a
+// token that is for one.
+import { X509Certificate } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { RootAgentContext } from '../../../../../agent/root-context';
+import { Authority, type AdmissionClaim } from '../../../../../agent/cluster/membership/authority';
+import {
+  createAuthority,
+  issueNodeCertificate,
+  createSigningRequest,
+} from '../../../../../agent/cluster/rpc/certificates';
+import { Roster } from '../../../../../agent/cluster/rpc/roster';
+import { parseToken } from '../../../../../agent/cluster/membership/token-format';
+
+const now = new Date();
+let directory: string, lib: string, caPem: string, requests: string[];
+let count = 0;
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-authority-'));
+  const key = await createAuthority('a cluster', now);
+  caPem = key.certPem;
+  writeFileSync(join(directory, 'ca.pem'), key.certPem);
+  writeFileSync(join(directory, 'key.pem'), key.keyPem);
+  writeFileSync(
+    join(directory, 'cert.pem'),
+    (await issueNodeCertificate(key, { nodeId: 1, nodeName: 'n1', address: '10.0.0.1', port: 7700 }, now))
+      .certPem,
+  );
+  requests = await Promise.all([1, 2, 3].map(async () => (await createSigningRequest()).requestPem));
+});
+beforeEach(() => {
+  count += 1;
+  lib = join(directory, String(count));
+});
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+/** The authority of a node that has just been started, knowing what `kept` says. */
+function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster } {
+  const roster = new Roster(rosterDir, caPem);
+  const peers = {
+    get members() {
+      return [{ id: 1, name: 'n1', address: '10.0.0.1', port: 7700 }, ...roster.nodes];
+    },
+  };
+  const config = { tls: { ca: join(directory, 'ca.pem') }, paths: { lib } };
+  const agent = { config, peers, journal: { add: () => undefined } } as unknown as RootAgentContext;
+  return { authority: new Authority(agent, roster, join(directory, 'key.pem')), roster };
+}
+
+const createToken = (authority: Authority, once = false): string => {
+  const created = authority.tokens.create(1, once, now.getTime());
+  return parseToken(created.ok ? created.value : '')?.id ?? '';
+};
+const claim = (machine: number): AdmissionClaim => ({
+  tasks: false,
+  requestPem: requests[machine] ?? '',
+  name: `m${machine}`,
+  address: `10.0.1.${machine}`,
+  port: 7700,
+});
+const admitMachine = async (
+  authority: Authority,
+  token: string,
+  machine: number,
+  overrides: object = {},
+): Promise<number | string> => {
+  const admitted = await authority.admit(token, { ...claim(machine), ...overrides }, now);
+  return admitted.ok ? (admitted.value.id ?? 0) : admitted.error.message;
+};
+
+test('machines that ask at once get different ids, and one that asks again its own', async () => {
+  const { authority, roster } = startAuthority();
+  const token = createToken(authority);
+  expect(await Promise.all([0, 1, 2, 0].map((machine) => admitMachine(authority, token, machine)))).toEqual([
+    2, 3, 4, 2,
+  ]);
+  expect(roster.nodes.map(({ id, name }) => `${id} ${name}`)).toEqual(['2 m0', '3 m1', '4 m2']);
+  expect(authority.tokens.list(now.getTime())).toMatchObject([{ useCount: 3 }]);
+  expect(await admitMachine(startAuthority().authority, token, 1)).toBe(3);
+});
+
+test('an id whose certificate was lost is not given to anybody else', async () => {
+  const { authority } = startAuthority();
+  expect(await admitMachine(authority, createToken(authority), 0)).toBe(2);
+  // the roster is gone, and what was answered is not
+  const restarted = startAuthority(join(lib, 'nothing-kept')).authority;
+  expect(await admitMachine(restarted, createToken(restarted), 1)).toBe(3);
+});
+
+test('a removed node keeps its id to itself, and its machine gets another one', async () => {
+  const { authority, roster } = startAuthority();
+  const token = createToken(authority);
+  expect(await admitMachine(authority, token, 0)).toBe(2);
+  roster.remove(authority.createRemoval(2));
+  expect(await admitMachine(authority, token, 0)).toBe(3);
+});
+
+test('a token for one machine is for one, also after a restart', async () => {
+  const { authority } = startAuthority();
+  const token = createToken(authority, true);
+  expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 0)]).toEqual([2, 2]);
+  expect(await admitMachine(authority, token, 1)).toMatch(/^the token is not good/);
+  expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(/^the token is not good/);
+});
+
+test.each([
+  [{ name: 'n1' }, /^there is a node called n1 already/],
+  [{ name: '12' }, /is no name for a node/],
+  [{ name: 'a b' }, /is no name for a node/],
+  [{ address: '10.0.0.1' }, /^10\.0\.0\.1:7700 is that of n1/],
+  [{ address: 'x y' }, /is no address/],
+  [{ address: '::1' }, /is no address/],
+  [{ port: 0 }, /is no address/],
+  [{ requestPem: 'nonsense' }, /^the request for a certificate is none$/],
+])('%j is refused, and costs neither an id nor the token', async (overrides, expectedMessage) => {
+  const { authority } = startAuthority();
+  const token = createToken(authority, true);
+  expect(await admitMachine(authority, token, 0, overrides)).toMatch(expectedMessage);
+  expect(await admitMachine(authority, token, 1)).toBe(2);
+});
+
+test('who comes with a token of a user hosts his tasks and nothing else, also when his certificate is renewed', async () => {
+  const { authority, roster } = startAuthority();
+  const owner = { uid: 1000, gid: 100 };
+  const created = authority.tokens.create(1, false, now.getTime(), owner);
+  const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
+  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
+  expect(await admitMachine(authority, userToken, 0)).toMatch(
+    /^the token is for agents of user 1000 without root/,
+  );
+  expect(await admitMachine(authority, createToken(authority), 0, { tasks: true })).toMatch(
+    /^the token is for machines/,
+  );
+  expect(await admitMachine(authority, userToken, 0, { tasks: true })).toBe(2);
+  expect(roster.nodes).toMatchObject([{ id: 2, name: 'm0', owner }]);
+  const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
+  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-tasks-2-1000-100');
+  expect(roster.nodes).toMatchObject([{ id: 2, owner }]);
+  expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
+  expect(roster.nodes[1]?.owner).toBeUndefined();
+});
+
+test('who comes with a token for hosts is one, also when its certificate is renewed', async () => {
+  const { authority } = startAuthority();
+  const created = authority.tokens.create(1, false, now.getTime(), undefined, true);
+  const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
+  expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, untrusted: true }]);
+  expect(await admitMachine(authority, untrustedToken, 0, { tasks: true })).toMatch(
+    /^the token is for machines/,
+  );
+  expect(await admitMachine(authority, untrustedToken, 0)).toBe(2);
+  const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
+  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-host-2');
+  expect(await admitMachine(authority, createToken(authority), 2)).toBe(3);
+  expect(startAuthority().roster.nodes.map(({ id, isUntrusted }) => [id, isUntrusted])).toEqual([
+    [2, true],
+    [3, undefined],
+  ]);
+});
+
+test('one token brings in no more agents of a user than four, for each has an id for good', async () => {
+  const { authority, roster } = startAuthority();
+  const created = authority.tokens.create(1, false, now.getTime(), { uid: 1000, gid: 100 });
+  const token = parseToken(created.ok ? created.value : '')?.id ?? '';
+  const join = (machine: number): Promise<number | string> =>
+    admitMachine(authority, token, machine, {
+      rootless: true,
+      name: `x${roster.lastId}`,
+      port: 8000 + roster.lastId,
+    });
+  for (const id of [2, 3, 4, 5]) {
+    expect(await join(0)).toBe(id);
+    roster.remove(authority.createRemoval(id)); // his id is not given out again
+  }
+  expect(await join(0)).toMatch(/^the token is not good/);
+  expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
+});
+
+test('with all ids given out nobody is taken in', async () => {
+  const { authority } = startAuthority();
+  writeFileSync(join(lib, 'authority/ids/1.json'), '62');
+  const token = createToken(authority);
+  expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 1)]).toEqual([
+    63,
+    'all 63 ids of the cluster have been given out; each is given once',
+  ]);
+});

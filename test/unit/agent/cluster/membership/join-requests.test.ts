@@ -1,0 +1,352 @@
+// Machines that ask to join without a token, over the real port: who is let in as what, and whose clock is set.
+import { generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { PendingJoinsRequest__Output, ApprovalReply__Output, JoinClient } from '../../../../../proto';
+import {
+  createAuthority,
+  issueNodeCertificate,
+  createSigningRequest,
+  type KeyedCertificate,
+} from '../../../../../agent/cluster/rpc/certificates';
+import { fingerprintOf } from '../../../../../agent/cluster/rpc/member-certificate';
+import { Roster } from '../../../../../agent/cluster/rpc/roster';
+import { requestJoin } from '../../../../../agent/cluster/membership/request-join';
+import { JoinRequests } from '../../../../../agent/cluster/membership/join-requests';
+import { Authority } from '../../../../../agent/cluster/membership/authority';
+import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
+import { createJoinClient } from '../../../../../agent/cluster/membership/join-cluster';
+import { JoinServer } from '../../../../../agent/cluster/membership/join-server';
+import type { NodePaths } from '../../../../../agent/cluster/membership/node-files';
+import { signChallenge } from '../../../../../agent/cluster/membership/sealed-key';
+import { WaitingList } from '../../../../../agent/cluster/membership/waiting-list';
+import type { Config } from '../../../../../agent/platform/config/config';
+import type { Result } from '../../../../../proto/errors';
+import { freePort } from '../../../../helpers/peer-server';
+
+type JoinCall = Parameters<JoinRequests['serve']>[0];
+
+const JOIN_DISABLED_MESSAGE =
+  'machines may not ask to join this cluster now: on its first node, root types krgadm netboot allow';
+const YEAR_MS = 365 * 86_400_000;
+let directory: string, port: number;
+let ca: KeyedCertificate, caPem: string, authority: Authority;
+let agent: ClusterContext, joinRequests: JoinRequests, server: JoinServer;
+const alive = new Set<number>();
+let machines = 0;
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-asking-'));
+  port = await freePort();
+  const now = new Date();
+  ca = await createAuthority('ours', now);
+  caPem = ca.certPem;
+  const self = { id: 1, name: 'n1', address: '127.0.0.1', port: port - 1 };
+  const ownKeys = await issueNodeCertificate(ca, { ...self, nodeId: 1, nodeName: 'n1' }, now);
+  writeFileSync(join(directory, 'ca.pem'), caPem);
+  writeFileSync(join(directory, 'key.pem'), ca.keyPem);
+  const roster = new Roster(directory, caPem);
+  agent = {
+    config: { join: { announce: false }, paths: { lib: directory }, tls: { ca: join(directory, 'ca.pem') } },
+    peers: {
+      self,
+      name: (id: number) => `node ${id}`,
+      get members() {
+        return [self, ...roster.nodes];
+      },
+      findMember: (id: string) => ({ ok: true, value: { id: Number(id) } }),
+    },
+    gossip: { failureDetector: { statusOf: (id: number) => (alive.has(id) ? 'alive' : 'dead') } },
+    journal: { add: () => undefined },
+    log: { warn: () => undefined },
+  } as unknown as ClusterContext;
+  authority = new Authority(agent, roster, join(directory, 'key.pem'));
+  joinRequests = new JoinRequests(agent, authority, () => undefined);
+  const tls = {
+    ca: Buffer.from(caPem),
+    cert: Buffer.from(ownKeys.certPem),
+    key: Buffer.from(ownKeys.keyPem),
+  };
+  server = new JoinServer(agent, authority, joinRequests, tls, () => undefined);
+  await act('allow');
+  await server.syncPort();
+});
+afterAll(() => {
+  server.close();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** What root hears, or the node that a machine became. */
+async function act(action: string, approvalCode = '', remember = false): Promise<string | number> {
+  const request: PendingJoinsRequest__Output = {
+    action,
+    approvalCode,
+    machineCount: 0,
+    seconds: 0,
+    remember,
+  };
+  const result = await joinRequests.handle(request);
+  return result.ok ? (result.value.machines?.[0]?.id ?? 0) : result.error.message;
+}
+
+/** A machine that waits, by calls of its own. */
+interface JoinAttempt {
+  readonly first: ApprovalReply__Output;
+  /** Which node it became. */
+  readonly joined: Promise<number | undefined>;
+  readonly prove: (signature: Buffer) => Promise<void>;
+  readonly sign: (keyPair: KeyPairKeyObjectResult) => Buffer;
+}
+
+interface PendingJoin {
+  readonly number: string;
+  readonly completion: Promise<Result<Config['node']>>;
+}
+
+/** A machine with nothing on its disk asks. All are this one, so they have its card and firmware. */
+async function ask(
+  name: string,
+  setTime?: (timeMs: number) => void,
+  { at: targetPort = port, authority = fingerprintOf(caPem).toString('base64url') } = {},
+): Promise<PendingJoin> {
+  const at = join(directory, `machine-${(machines += 1)}`);
+  const files = Object.fromEntries(
+    ['config', 'ca', 'cert', 'key', 'joiningKey', 'authorityKey', 'lib'].map((file) => [
+      file,
+      join(at, file, file),
+    ]),
+  );
+  const paths = { ...files, isSystemWide: true } as unknown as NodePaths;
+  return new Promise((resolve) => {
+    const completion = requestJoin(
+      paths,
+      { host: '127.0.0.1', port: targetPort },
+      authority,
+      { name, port: 7700, address: '10.0.0.9' },
+      { showCode: (number) => resolve({ number, completion }), setTime },
+    );
+    void completion.then(({ ok }) => ok || resolve({ number: '', completion }));
+  });
+}
+
+test('who says that he is a node that is there is not let in; when that is gone he is it again', async () => {
+  const first = await ask('m1');
+  expect(await act('approve', first.number)).toBe(2);
+  expect(await first.completion).toMatchObject({
+    ok: true,
+    value: { id: 2, name: 'm1', address: '10.0.0.9' },
+  });
+  alive.add(2);
+  const again = await ask('m1');
+  expect(await act('approve', again.number)).toBe(
+    `m1 says that it is the machine of node 2, which is there: wait until that is down, or krgadm netboot deny ${again.number}`,
+  );
+  alive.delete(2);
+  expect(await act('approve', again.number)).toBe(2);
+  expect(await again.completion).toMatchObject({ ok: true, value: { id: 2 } });
+});
+
+/** One of many machines asks, each with a product of its own; returns the number on its screen. */
+async function submitRequest(productUuid: string, name: string, address: string): Promise<string> {
+  const { requestPem } = await createSigningRequest();
+  const call = { getPeer: () => '10.0.0.7:1', on: jest.fn(), write: jest.fn(), end: jest.fn() };
+  const request = { csr: requestPem, name, address, port: 7700, productUuid, mac: '02:00:00:00:00:01' };
+  joinRequests.serve({
+    ...call,
+    request: { ...request, model: '', sealedKey: '', publicKey: '' },
+  } as unknown as JoinCall);
+  const [[firstReply]] = call.write.mock.calls as [[{ readonly number: string }]];
+  return firstReply.number;
+}
+
+test('one address that asks without end gets no more ids than the door is open for', async () => {
+  const before = agent.peers.members.length;
+  await joinRequests.handle({
+    action: 'approve',
+    approvalCode: '',
+    machineCount: 5,
+    seconds: 60,
+    remember: false,
+  });
+  for (const burst of ['a', 'b']) {
+    await Promise.all(
+      Array.from({ length: 25 }, (_, index) => submitRequest(burst + index, burst + index, burst + index)),
+    );
+    await joinRequests.approvePending();
+  }
+  expect(agent.peers.members.length - before).toBe(5);
+  await act('deny');
+});
+
+test('machines that come back with the addresses of each other are the nodes that they were', async () => {
+  const joinAndApprove = async (product: string, address: string): Promise<string | number> =>
+    act('approve', await submitRequest(product, `pc-${product}`, address));
+  const [first, second] = [await joinAndApprove('x', '10.0.1.1'), await joinAndApprove('y', '10.0.1.2')];
+  expect([await joinAndApprove('x', '10.0.1.2'), await joinAndApprove('y', '10.0.1.1')]).toEqual([
+    first,
+    second,
+  ]);
+  alive.add(Number(await joinAndApprove('z', '10.0.1.3')));
+  expect(await joinAndApprove('w', '10.0.1.3')).toMatch(/^10\.0\.1\.3:7700 is that of pc-z/);
+});
+
+describe('one that is remembered', () => {
+  const [ownKeys, foreignKeys] = [generateKeyPairSync('ed25519'), generateKeyPairSync('ed25519')];
+  const publicKey = ownKeys.publicKey.export({ format: 'jwk' }).x ?? '';
+  const clients: JoinClient[] = [];
+  let id: number;
+  afterAll(() => clients.forEach((client) => client.close()));
+
+  /** Asks as that machine, whose name, card and firmware anybody can know. */
+  async function claimIdentity(sealedKey = 'sealed last'): Promise<JoinAttempt> {
+    const client = createJoinClient({ host: '127.0.0.1', port }, caPem, () => undefined);
+    clients.push(client);
+    const { requestPem } = await createSigningRequest();
+    const identity = {
+      name: 'krg-1',
+      address: '10.0.0.10',
+      port: 7700,
+      mac: '02:00:00:00:00:01',
+      productUuid: 'P',
+    };
+    const call = client.requestApproval({ ...identity, csr: requestPem, sealedKey, publicKey });
+    const [first] = (await once(call, 'data')) as [ApprovalReply__Output];
+    const joined = once(call, 'data').then(([last]) => (last as ApprovalReply__Output).joined?.id);
+    const prove = (signature: Buffer): Promise<void> =>
+      new Promise((resolve) =>
+        client.attest({ approvalCode: first.approvalCode, signature }, () => resolve()),
+      );
+    return { first, joined, prove, sign: (keyPair) => signChallenge(first, requestPem, keyPair.privateKey) };
+  }
+  const isWaiting = async ({ first: { approvalCode } }: JoinAttempt): Promise<boolean> => {
+    const listing = await joinRequests.handle({
+      action: '',
+      approvalCode: '',
+      machineCount: 0,
+      seconds: 0,
+      remember: false,
+    });
+    return (
+      listing.ok && listing.value.machines?.some((machine) => machine.approvalCode === approvalCode) === true
+    );
+  };
+
+  test('is let in by its key, and nobody by what can be known of it', async () => {
+    const machine = await claimIdentity('sealed');
+    expect(machine.first.sealedKey).toBe('');
+    id = Number(await act('approve', machine.first.approvalCode, true));
+
+    const [again, impostor] = [await claimIdentity('sealed anew'), await claimIdentity()];
+    expect(impostor.first.sealedKey).toBe('sealed');
+    for (const signature of [again.sign(ownKeys), impostor.sign(foreignKeys), Buffer.alloc(0)])
+      await impostor.prove(signature);
+    expect(await isWaiting(impostor)).toBe(true);
+    await again.prove(again.sign(ownKeys));
+    expect(await again.joined).toBe(id);
+    expect((await claimIdentity()).first.sealedKey).toBe('sealed anew');
+    await act('deny');
+  });
+
+  test('waits until the node that it was is down, and is a stranger once root has taken it back', async () => {
+    const rejoinEarly = async (): Promise<JoinAttempt> => {
+      alive.add(id);
+      const machine = await claimIdentity();
+      await machine.prove(machine.sign(ownKeys));
+      expect(await isWaiting(machine)).toBe(true);
+      alive.delete(id);
+      return machine;
+    };
+    const returning = await rejoinEarly();
+    await joinRequests.approvePending();
+    expect(await returning.joined).toBe(id);
+
+    const forgotten = await rejoinEarly();
+    await act('forget', String(id));
+    await joinRequests.approvePending();
+    expect(await isWaiting(forgotten)).toBe(true);
+    expect(await act('approve', forgotten.first.approvalCode, true)).toBe(id);
+
+    await act('deny', (await claimIdentity()).first.approvalCode); // of somebody who only says that he is it
+    expect((await claimIdentity()).first.sealedKey).toBe('sealed last');
+    await act('deny', (await rejoinEarly()).first.approvalCode);
+    expect((await claimIdentity()).first.sealedKey).toBe('');
+    await act('deny');
+  });
+});
+
+test('nothing is told to another cluster, nor to another node of the same', async () => {
+  expect(await (await ask('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
+    error: {
+      message: `127.0.0.1:${port} is not of the cluster that --authority names: nothing was told to it`,
+    },
+  });
+  const at = await freePort();
+  const self = { id: 2, name: 'n2', address: '127.0.0.1', port: at - 1 };
+  const ownKeys = await issueNodeCertificate(ca, { ...self, nodeId: 2, nodeName: 'n2' }, new Date());
+  const tls = {
+    ca: Buffer.from(caPem),
+    cert: Buffer.from(ownKeys.certPem),
+    key: Buffer.from(ownKeys.keyPem),
+  };
+  const serve = jest.fn();
+  const other = new JoinServer(
+    { ...agent, peers: { self } } as unknown as ClusterContext,
+    authority,
+    { isAllowed: true, serve } as unknown as JoinRequests,
+    tls,
+    () => undefined,
+  );
+  await other.syncPort();
+  expect(await (await ask('m4', undefined, { at })).completion).toMatchObject({
+    error: { message: expect.stringContaining('it is not the first node of the cluster') as string },
+  });
+  expect(serve).not.toHaveBeenCalled();
+  other.close();
+});
+
+test('a clock that is years behind is set by that of the cluster, if it may be', async () => {
+  const now = Date.now();
+  const setTimes: number[] = [];
+  const clock = jest.spyOn(Date, 'now').mockReturnValue(now - 3 * YEAR_MS);
+  try {
+    expect(await (await ask('m2')).completion).toMatchObject({
+      error: {
+        message: expect.stringMatching(
+          /^the clock of this machine says .* set it, or let --set-clock do it$/,
+        ) as string,
+      },
+    });
+    const machine = await ask('m2', (timeMs) => setTimes.push(timeMs));
+    await act('deny', machine.number);
+    expect(await machine.completion).toMatchObject({
+      error: { message: 'the cluster does not take this machine in' },
+    });
+  } finally {
+    clock.mockRestore();
+  }
+  expect(setTimes).toHaveLength(1);
+  expect(Math.abs((setTimes[0] ?? 0) - now)).toBeLessThan(60_000);
+});
+
+test('whether machines may ask survives a restart of the agent', async () => {
+  const restarted = (): boolean => new JoinRequests(agent, {} as Authority, () => undefined).isAllowed;
+  expect(restarted()).toBe(true);
+  const waiting = await ask('m3');
+  await act('forbid');
+  expect(restarted()).toBe(false);
+  expect(await waiting.completion).toMatchObject({ ok: false });
+  expect(await (await ask('m3')).completion).toMatchObject({ error: { message: JOIN_DISABLED_MESSAGE } });
+});
+
+test('each has a number of its own, and one address keeps no other out', () => {
+  let counter = 0;
+  const list = new WaitingList<{ address: string }>(() => (counter += 1) % 70); // numbers come up again
+  const paths = Array.from({ length: 59 }, (_, count) => list.add({ address: `a${count}` }));
+  expect(new Set(paths.map((place) => place?.number)).size).toBe(59);
+  list.add({ address: 'a7' });
+  expect(list.add({ address: 'new' })?.evicted).toEqual({ address: 'a7' });
+  expect(list.add({ address: 'newer' })).toBeUndefined();
+  expect(list.all).toHaveLength(60);
+});

@@ -1,0 +1,43 @@
+// What others answer to a machine that would boot: read from any bytes that anybody in the network sends.
+import { randomBytes } from 'node:crypto';
+import { discoverMessage, readOffer } from '../../../../../agent/cluster/netboot/dhcp-probe';
+
+const TRANSACTION_ID = 0xfedc0123;
+const isOurTransaction = (number: number): boolean => number === TRANSACTION_ID;
+
+function offer({ address = '0.0.0.0', file = '', options = [] as number[] }): Buffer {
+  const message = Buffer.alloc(240);
+  message[0] = 2;
+  message.writeUInt32BE(TRANSACTION_ID, 4);
+  message.set(address.split('.').map(Number), 16);
+  message.write(file, 108);
+  message.writeUInt32BE(0x63825363, 236);
+  return Buffer.concat([message, Buffer.of(53, 1, 2, 54, 4, 10, 0, 0, 1, ...options, 255)]);
+}
+
+test('it tells who gives addresses from who says what to boot', () => {
+  const server = '10.0.0.1';
+  expect(readOffer(offer({ address: '10.0.0.50' }), '10.0.0.3', isOurTransaction)).toEqual({
+    server,
+    givesAddress: true,
+    offersBootFile: false,
+  });
+  const bootOffer = { server, givesAddress: false, offersBootFile: true };
+  expect(readOffer(offer({ file: 'pxelinux.0' }), '', isOurTransaction)).toEqual(bootOffer);
+  expect(readOffer(offer({ options: [60, 9, ...Buffer.from('PXEClient')] }), '', isOurTransaction)).toEqual(
+    bootOffer,
+  );
+  expect(readOffer(offer({ options: [67, 1, 65] }), '', isOurTransaction)).toEqual(bootOffer);
+});
+
+test('questions, answers to others, and rubbish are no answers', () => {
+  expect(
+    readOffer(discoverMessage(TRANSACTION_ID, '02:00:00:00:00:01', 7), '', isOurTransaction),
+  ).toBeUndefined();
+  expect(readOffer(offer({}), '', () => false)).toBeUndefined();
+  const fullMessage = offer({ options: [60, 200, 1] }); // says that it is longer than it is
+  for (let size = 0; size <= fullMessage.length; size++)
+    readOffer(fullMessage.subarray(0, size), '', isOurTransaction);
+  for (let iteration = 0; iteration < 1000; iteration++)
+    readOffer(Buffer.concat([fullMessage.subarray(0, 240), randomBytes(60)]), '', isOurTransaction);
+});

@@ -1,0 +1,39 @@
+// Machines that boot from the network, when the agent that served them is started anew.
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { PendingJoinsReply } from '../../../../../proto';
+import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
+import { IMAGE_FILES } from '../../../../../agent/cluster/netboot/boot-files';
+import { Netboot } from '../../../../../agent/cluster/netboot/netboot';
+
+const PORT_REFUSAL = { kind: 'failed', message: 'cannot listen on port 7701, where machines join' };
+
+test.each<[string, PendingJoinsReply, string]>([
+  ['they could not ask to join', { refusal: PORT_REFUSAL }, PORT_REFUSAL.message],
+  [
+    'a loss of power has left an empty system',
+    {},
+    'there is no system yet that machines could boot: krgadm image makes it, in some minutes',
+  ],
+])('they are given nothing while %s, and it is said why', async (_label, joinReply, problem) => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-netboot-'));
+  writeFileSync(join(directory, 'netboot-interface'), 'eth0');
+  mkdirSync(join(directory, 'netboot/boot'), { recursive: true });
+  for (const name of IMAGE_FILES) writeFileSync(join(directory, 'netboot', name), '');
+  let resolveLine: (text: string) => void = () => undefined;
+  const journalLine = new Promise<string>((resolve) => (resolveLine = resolve));
+  const journal = { add: (_kind: string, text: string) => resolveLine(text) };
+  const run = join(directory, 'run');
+  const agent = { config: { paths: { lib: directory, run } }, journal } as unknown as ClusterContext;
+  const netboot = new Netboot(agent, () => Promise.resolve(joinReply));
+  netboot.resume();
+  const line = await journalLine;
+  const status = await netboot.handleRequest({ action: '', interface: '' });
+  const isWritten = existsSync(run);
+  await netboot.close();
+  rmSync(directory, { recursive: true });
+  expect(line).toBe(`machines on eth0 cannot boot from here: ${problem}`);
+  expect(status).toMatchObject({ on: true, refusal: null, problem });
+  expect(isWritten).toBe(false);
+});

@@ -1,0 +1,36 @@
+// In which order calls begin that came at once.
+import { EventEmitter } from 'node:events';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { UntypedServiceImplementation } from '@grpc/grpc-js';
+import { guardHandlers } from '../../../../../agent/cluster/rpc/handlers';
+import { enqueueFairly } from '../../../../../agent/cluster/rpc/fair-queue';
+
+test('one begins in each turn, and who asks for much does not come before others', async () => {
+  const started: string[] = [];
+  for (const call of ['a1', 'a2', 'a3', 'b1', 'c1', 'b2'])
+    enqueueFairly(call.slice(0, 1), () => void started.push(call));
+  expect(started).toEqual([]);
+  await turn();
+  expect(started).toEqual(['a1']);
+  for (let remaining = 5; remaining > 0; remaining--) await turn();
+  expect(started).toEqual(['a1', 'b1', 'c1', 'a2', 'b2', 'a3']);
+});
+
+// As when a hundred have asked for the same list: each gets it in bytes of its own.
+test('answers that are ready at once are given one by one', async () => {
+  const ready: (() => void)[] = [];
+  const delivered: number[] = [];
+  const queueCallback = (_call: unknown, callback: () => void): void => void ready.push(callback);
+  const createPeerHandlers = { List: queueCallback } as unknown as UntypedServiceImplementation;
+  const { List } = guardHandlers({ service: {}, createPeerHandlers }, 'a') as unknown as Record<
+    string,
+    typeof queueCallback
+  >;
+  for (const index of [1, 2, 3])
+    List?.(Object.assign(new EventEmitter(), { cancelled: false }), () => void delivered.push(index));
+  while (ready.length < 3) await turn();
+  for (const callback of ready) callback();
+  expect(delivered).toEqual([]);
+  await turn();
+  expect(delivered).toEqual([1]);
+});

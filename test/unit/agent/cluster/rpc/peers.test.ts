@@ -1,0 +1,40 @@
+// Calls to a node whose agent was away for a moment: over real TLS, to a server that begins late.
+import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
+import type { Config } from '../../../../../agent/platform/config/config';
+import { Peers } from '../../../../../agent/cluster/rpc/peers';
+import { callWithDeadline, type TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
+import type { NodeStatus__Output } from '../../../../../proto';
+import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
+
+test('a node that was heard is called at once, however long it could not be reached', async () => {
+  const [port, authority, now] = [await freePort(), await createAuthority('ours', new Date()), new Date()];
+  const tlsFilesOf = async (nodeId: number): Promise<TlsFiles> => {
+    const { certPem, keyPem } = await issueNodeCertificate(
+      authority,
+      { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1', port },
+      now,
+    );
+    return { ca: Buffer.from(authority.certPem), cert: Buffer.from(certPem), key: Buffer.from(keyPem) };
+  };
+  const lateNode = { id: 1, name: 'n1', address: '127.0.0.1', port };
+  const peers = new Peers(
+    { node: { ...lateNode, id: 2, name: 'n2' }, peers: [lateNode] } as unknown as Config,
+    await tlsFilesOf(2),
+  );
+  const callLog = async (): Promise<string> => {
+    const reply = await callWithDeadline<NodeStatus__Output>(
+      (options, done) => peers.client(1).log({ last: 1 }, options, done as never),
+      5000,
+      'n1',
+    );
+    return reply.ok ? 'answered' : reply.error.message;
+  };
+  const files = await tlsFilesOf(1);
+  expect(await callLog()).toBe('n1 cannot be reached');
+  const server = await serveStubAgent(port, files, {}, () => undefined);
+  peers.resetBackoff(1);
+  const reply = await callLog();
+  peers.close();
+  server.close();
+  expect(reply).toBe('n1 failed: reached');
+});

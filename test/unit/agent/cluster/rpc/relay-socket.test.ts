@@ -1,0 +1,145 @@
+// Relays between agents: who is let in, and what a silent one hears.
+import { once, type EventEmitter } from 'node:events';
+import { connect, type AddressInfo, type Socket } from 'node:net';
+import { createServer as createPlainServer } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
+import {
+  encodeFrame,
+  encodeRefused,
+  FRAME,
+  FrameReader,
+  readJoin,
+  readRefused,
+  type ReceivedFrame,
+} from '../../../../../agent/platform/native/frames';
+import { listenForPeers, type PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
+import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
+import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
+
+const now = new Date();
+const TREE_REF = { pid: 65602, generation: 3 };
+
+async function tlsOf(
+  authority: Awaited<ReturnType<typeof createAuthority>>,
+  nodeId: number,
+): Promise<TlsFiles> {
+  const { certPem, keyPem } = await issueNodeCertificate(
+    authority,
+    { nodeId, nodeName: `n${nodeId}`, address: '127.0.0.1' },
+    now,
+  );
+  return { ca: Buffer.from(authority.certPem), cert: Buffer.from(certPem), key: Buffer.from(keyPem) };
+}
+
+async function nextEvent(relay: RelaySocket, event: 'frame' | 'close'): Promise<ReceivedFrame> {
+  return (await once(relay as unknown as EventEmitter, event))[0] as ReceivedFrame;
+}
+
+describe('over TLS', () => {
+  const port = 20_000 + (process.pid % 20_000);
+  const kinds: string[] = [];
+  let home: TlsFiles, remote: TlsFiles, foreignTls: TlsFiles, listener: PeerListener;
+  let accepted: RelaySocket | undefined;
+
+  beforeAll(async () => {
+    const authority = await createAuthority('a cluster', now);
+    [home, remote] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
+    foreignTls = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: remote.ca };
+    listener = await listenForPeers('127.0.0.1', port, remote, undefined, {
+      call: () => kinds.push('call'),
+      relay: (socket) => {
+        kinds.push('relay');
+        accepted = new RelaySocket(socket);
+        accepted.on('frame', (frame) =>
+          accepted?.send(
+            FRAME.refused,
+            encodeRefused(true, `no ${readJoin(frame).pid}.${readJoin(frame).generation}`),
+          ),
+        );
+        accepted.on('frame', () => accepted?.finish());
+      },
+    });
+  });
+
+  afterAll(() => listener.close());
+
+  test('a home names the unit, and hears why it is refused before the relay closes', async () => {
+    const relay = RelaySocket.join({ id: 2, address: '127.0.0.1', port }, home, TREE_REF);
+    expect(readRefused(await nextEvent(relay, 'frame'))).toEqual({ permanent: true, message: 'no 65602.3' });
+    await nextEvent(relay, 'close');
+    expect(kinds).toEqual(['relay']);
+  });
+
+  test.each([
+    [
+      'whoever has no certificate of the cluster',
+      () => RelaySocket.join({ id: 2, address: '127.0.0.1', port }, foreignTls, TREE_REF),
+    ],
+    [
+      'a node that is not the one that was meant',
+      () => RelaySocket.join({ id: 7, address: '127.0.0.1', port }, home, TREE_REF),
+    ],
+  ])('%s is not joined', async (_label, join) => {
+    const frames: ReceivedFrame[] = [];
+    const relay = join();
+    relay.on('frame', (frame) => frames.push(frame));
+    await nextEvent(relay, 'close');
+    expect(frames).toEqual([]);
+  });
+});
+
+describe('a silent relay', () => {
+  let server: ReturnType<typeof createPlainServer>, peerSocket: Socket, relay: RelaySocket;
+
+  beforeEach(async () => {
+    jest.useFakeTimers({
+      doNotFake: [
+        'nextTick',
+        'setImmediate',
+        'clearImmediate',
+        'queueMicrotask',
+        'performance',
+        'Date',
+        'hrtime',
+      ],
+    });
+    server = createPlainServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const localSocket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+    [[peerSocket]] = (await Promise.all([
+      once(server, 'connection'),
+      once(localSocket, 'connect'),
+    ])) as unknown as [[Socket], unknown];
+    relay = new RelaySocket(localSocket as TLSSocket);
+  });
+
+  afterEach(() => {
+    jest.useRealTimers();
+    peerSocket.destroy();
+    relay.close();
+    server.close();
+  });
+
+  async function expectPing(): Promise<void> {
+    jest.advanceTimersByTime(5000);
+    expect(
+      new FrameReader().push((await once(peerSocket, 'data'))[0] as Buffer).map(({ type }) => type),
+    ).toEqual([FRAME.ping]);
+  }
+
+  test('is closed when a ping is not answered', async () => {
+    await expectPing();
+    jest.advanceTimersByTime(3000);
+    await nextEvent(relay, 'close');
+  });
+
+  test('stays when it is', async () => {
+    await expectPing();
+    peerSocket.write(encodeFrame(FRAME.pong));
+    await nextEvent(relay, 'frame');
+    jest.advanceTimersByTime(3000);
+    await expectPing();
+    expect(relay.closed).toBe(false);
+  });
+});

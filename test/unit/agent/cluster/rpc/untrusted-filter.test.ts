@@ -1,0 +1,162 @@
+// What machines believe of the agent of a user without root: what it says of itself and of his tasks.
+import { commonNameOf, memberOf } from '../../../../../agent/cluster/rpc/member-names';
+import {
+  filterChange,
+  filterHistory,
+  filterProcesses,
+  filterLoadReports,
+  filterMembershipMessage,
+  filterLog,
+} from '../../../../../agent/cluster/rpc/untrusted-filter';
+import { alias } from '../../../../../proto/pid';
+import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
+import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
+import { membershipStep } from '../../../../../agent/cluster/swim/failure-detector';
+import { createMembership, isDegraded, selfUpdate } from '../../../../../agent/cluster/swim/state';
+import { sampleEntry, sampleProcess } from '../../../cli/standalone/samples';
+
+const rootNode = { id: 2, name: 'n2', address: '10.0.0.2', port: 7700 };
+const rootlessNode = { ...rootNode, id: 5, name: 'laptop', owner: { uid: 1000, gid: 1000 } };
+
+test("of processes it lists the tasks whose home it is, which are its user's", () => {
+  const reported = [
+    { pid: alias(5, 77), home: 5, uid: 501 },
+    { pid: (5 << 16) + 9, home: 1, uid: 0 },
+    { pid: (1 << 16) + 9, home: 5, uid: 0 },
+    { pid: alias(2, 77), uid: 0 },
+  ].map(sampleProcess);
+  expect(filterProcesses(rootlessNode, reported, []).map(({ pid, home, uid }) => [pid, home, uid])).toEqual([
+    [alias(5, 77), 5, 1000],
+    [(5 << 16) + 9, 5, 1000],
+  ]);
+  expect(filterProcesses(rootNode, reported, [])).toEqual(reported);
+  // who asks where a process of another home is would believe the first answer
+  expect(filterProcesses(rootlessNode, reported, [(6 << 16) + 9])).toEqual([]);
+  expect(filterProcesses(rootlessNode, reported, [(5 << 16) + 9])).toHaveLength(1);
+});
+
+const EMPTY_CHANGE = {
+  ...{ isSnapshot: false, timeMs: 0, nodes: [], removedNodes: [], processes: [], removedPids: [], idle: [] },
+  ...{ entries: [], migrations: [], migrationsChanged: false, viewer: null },
+};
+
+test('whoever watches hears from a member of what runs there or has its home there', () => {
+  const processes = [
+    { pid: (2 << 16) + 9, node: 3 },
+    { pid: (1 << 16) + 9, node: 2 },
+    { pid: (1 << 16) + 10, node: 1 },
+  ].map(sampleProcess);
+  const migrations = [
+    { pid: (2 << 16) + 9, source: 2, target: 1 },
+    { pid: (1 << 16) + 9, source: 1, target: 2 },
+  ];
+  const change = { ...EMPTY_CHANGE, processes, migrations };
+  expect(filterChange(rootNode, change)).toEqual({
+    ...change,
+    processes: processes.slice(0, 2),
+    migrations: migrations.slice(0, 1),
+  });
+  expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations })).toEqual(EMPTY_CHANGE);
+  // what no node could say is not read
+  expect(
+    filterChange(rootNode, { ...EMPTY_CHANGE, removedPids: new Array<number>(70_000).fill(1) }),
+  ).toBeUndefined();
+  expect(
+    filterChange(rootNode, { ...EMPTY_CHANGE, processes: [sampleProcess({ demand: NaN })] }),
+  ).toBeUndefined();
+});
+
+test('what it remembers stands under its own name, and is of its own tasks', () => {
+  const span = {
+    comm: 'a',
+    home: 1,
+    uid: 0,
+    startMs: 0,
+    endMs: 0,
+    demandCenti: 1,
+    usedCenti: 1,
+    rssBytes: 1,
+  };
+  const spans = [
+    { ...span, pid: (5 << 16) + 9 },
+    { ...span, pid: (1 << 16) + 9 },
+  ];
+  const history = {
+    nodes: [1, 2].map((node) => ({ node, startMs: 0, intervalMs: 1, loadCenti: [], spans })),
+  };
+  expect(filterHistory(rootlessNode, history)).toMatchObject([
+    { node: 5, spans: [{ pid: (5 << 16) + 9, uid: 1000 }] },
+  ]);
+  expect(filterHistory(rootNode, history)).toMatchObject([{ node: 2, spans }]);
+});
+
+test('what it has written down stands under its own name', () => {
+  expect(filterLog(rootlessNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 5 })]);
+  expect(filterLog(rootNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 1 })]);
+});
+
+test('it takes nobody for dead but itself, and who hears it may object, within reason', () => {
+  const update = (nodeId: number, overrides: Partial<MemberUpdate> = {}): MemberUpdate => ({
+    nodeId,
+    status: 'dead',
+    generation: 1,
+    bootEpoch: 7,
+    bootId: '',
+    by: 5,
+    ...overrides,
+  });
+  const updates = [
+    update(5),
+    update(3),
+    update(1),
+    update(1, { bootEpoch: 8 }),
+    update(1, { generation: 2 ** 31 }),
+  ];
+  const self = { id: 1, epoch: 7 };
+  const refutable = update(1, { status: 'left' });
+  expect(filterMembershipMessage(5, self, { kind: 'ping', seq: 1, updates })).toEqual({
+    kind: 'ping',
+    seq: 1,
+    updates: [updates[0], refutable],
+  });
+  expect(filterMembershipMessage(5, self, { kind: 'sync', wantsReply: true, members: updates })).toEqual({
+    kind: 'sync',
+    wantsReply: true,
+    members: [updates[0], refutable],
+  });
+  const before = createMembership(DEFAULT_MEMBERSHIP, { nodeId: 1, bootEpoch: 7, bootId: 'x' }, 0);
+  const message = filterMembershipMessage(5, self, { kind: 'rumours', updates });
+  const { state } = membershipStep(before, { kind: 'message', from: 5, message }, 1, () => 0.5);
+  expect(selfUpdate(state)).toMatchObject({ status: 'alive', generation: 2 });
+  expect(isDegraded(state)).toBe(false); // else nothing would come to it while he likes
+});
+
+test('of loads it tells its own', () => {
+  const [ownReport, otherReport] = [{ node: 5 }, { node: 1 }] as never[];
+  expect(
+    filterLoadReports(5, {
+      facts: [ownReport!, otherReport!],
+      window: { wantsReply: true, reports: [otherReport!, ownReport!], rows: [], columns: 0 },
+    }),
+  ).toEqual({ facts: [ownReport], window: { wantsReply: true, reports: [ownReport], rows: [], columns: 0 } });
+  expect(filterLoadReports(5, { facts: [], window: null })).toEqual({ facts: [], window: null });
+});
+
+test.each([
+  ['krg-node-3', { id: 3 }],
+  ['krg-host-4', { id: 4, isUntrusted: true }],
+  ['krg-host-0', undefined],
+  ['krg-host-4-1000-100', undefined],
+  ['krg-tasks-5-1000-100', { id: 5, owner: { uid: 1000, gid: 100 } }],
+  ['krg-tasks-5-0-100', undefined],
+  ['krg-tasks-5-1000-0', undefined],
+  ['krg-tasks-256-1000-100', undefined],
+  ['krg-tasks-5-4294967295-100', undefined],
+  ['krg-tasks-5-1000', undefined],
+  ['krg-tasks-05-1000-100', undefined],
+  [['krg-node-3', 'krg-node-4'], undefined],
+  [undefined, undefined],
+])('the member in %j is %j', (name, member) => {
+  expect(memberOf(name)).toEqual(member);
+  if (member !== undefined) expect(commonNameOf(member)).toBe(name);
+});

@@ -1,0 +1,112 @@
+// Ready-made updates and single detectors for tests of membership. Every function takes what the test is
+// about.
+import fc from 'fast-check';
+import { DEFAULT_MEMBERSHIP, type MembershipConfig } from '../../../../../agent/cluster/swim/config';
+import type {
+  MembershipEffect,
+  MembershipEvent,
+  MembershipMessage,
+  MemberStatus,
+  MemberUpdate,
+} from '../../../../../agent/cluster/swim/messages';
+import { createMemberBase } from '../../../../../agent/cluster/swim/member-table';
+import { membershipStep } from '../../../../../agent/cluster/swim/failure-detector';
+import { createMembership, type MembershipState } from '../../../../../agent/cluster/swim/state';
+
+export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): MemberUpdate => ({
+  nodeId,
+  status: 'alive',
+  generation: 0,
+  bootEpoch: 1,
+  bootId: `boot-${nodeId}`,
+  by: nodeId,
+  ...update,
+});
+
+export const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
+
+/** Any update about node 2, from a small space so that equals and near misses come about. */
+export const arbitraryUpdate = fc
+  .record({
+    status: fc.constantFrom(...statuses),
+    generation: fc.nat(2),
+    bootEpoch: fc.nat(2),
+    by: fc.integer({ min: 1, max: 3 }),
+  })
+  .map((update) => anUpdate(2, update));
+
+export function deepFreeze<T>(value: T): T {
+  if (typeof value === 'object' && value !== null && !Object.isFrozen(value)) {
+    Object.freeze(value);
+    Object.values(value).forEach(deepFreeze);
+  }
+  return value;
+}
+
+type Sent<Kind extends MembershipMessage['kind']> = Extract<MembershipMessage, { kind: Kind }> & {
+  readonly to: number;
+};
+
+/**
+ * Node 1 among nodes 2 to `size`, all alive, on a clock that a test moves by hand; its first probe is after
+ * 250 ms. Its states are frozen: a step may change none.
+ */
+export class DetectorDriver {
+  now = 0;
+  state: MembershipState;
+  effects: MembershipEffect[] = [];
+
+  constructor(
+    size: number,
+    config: Partial<MembershipConfig> = {},
+    private readonly rng: () => number = () => 0.5,
+  ) {
+    const nodeIds = Array.from({ length: size }, (_, index) => index + 1);
+    const base = createMemberBase(nodeIds.map((nodeId) => anUpdate(nodeId)));
+    this.state = createMembership(
+      { ...DEFAULT_MEMBERSHIP, ...config },
+      { nodeId: 1, bootEpoch: 1, bootId: 'boot-1' },
+      0,
+      base,
+    );
+    this.send({ kind: 'known', nodeIds });
+    this.send({ kind: 'tick' });
+  }
+
+  /** One event, `afterMs` later; returns what it made it do, which is also kept in `effects`. */
+  send(event: MembershipEvent, afterMs = 0): readonly MembershipEffect[] {
+    this.now += afterMs;
+    const step = membershipStep(deepFreeze(this.state), deepFreeze(event), this.now, this.rng);
+    this.state = step.state;
+    this.effects.push(...step.effects);
+    return step.effects;
+  }
+
+  receive(from: number, message: MembershipMessage): readonly MembershipEffect[] {
+    return this.send({ kind: 'message', from, message });
+  }
+
+  /** Ticks whenever due, for so long. */
+  advance(ms: number): void {
+    const end = this.now + ms;
+    while (this.state.dueMs <= end) this.send({ kind: 'tick' }, Math.max(0, this.state.dueMs - this.now));
+    this.now = end;
+  }
+
+  /** What was sent of one kind since the last call of `forget`. */
+  sent<Kind extends MembershipMessage['kind']>(kind: Kind): Sent<Kind>[] {
+    return this.effects.flatMap((effect) =>
+      effect.kind === 'send' && effect.message.kind === kind
+        ? [{ ...effect.message, to: effect.to } as Sent<Kind>]
+        : [],
+    );
+  }
+
+  changes(): Extract<MembershipEffect, { kind: 'changed' }>[] {
+    return this.effects.filter((effect) => effect.kind === 'changed');
+  }
+
+  clearEffects(): void {
+    this.effects = [];
+  }
+}

@@ -1,0 +1,52 @@
+// The order of rumours is the same at every node: total, by start of the agent, incarnation, and then the
+// worse word.
+import fc from 'fast-check';
+import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
+import { comparePrecedence, isValidUpdate } from '../../../../../agent/cluster/swim/precedence';
+import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
+
+const describeUpdate = ({ status, generation, bootEpoch }: MemberUpdate): string =>
+  `${bootEpoch}.${generation} ${status}`;
+
+test('of any two rumours one counts more, or both say the same', () => {
+  fc.assert(
+    fc.property(arbitraryUpdate, arbitraryUpdate, (left, right) => {
+      expect(Math.sign(comparePrecedence(left, right))).toBe(-Math.sign(comparePrecedence(right, left)) + 0);
+      expect(comparePrecedence(left, right) === 0).toBe(describeUpdate(left) === describeUpdate(right));
+    }),
+  );
+});
+
+test('what counts more than the middle counts more than the least', () => {
+  fc.assert(
+    fc.property(arbitraryUpdate, arbitraryUpdate, arbitraryUpdate, (a, b, c) => {
+      if (comparePrecedence(a, b) >= 0 && comparePrecedence(b, c) >= 0)
+        expect(comparePrecedence(a, c)).toBeGreaterThanOrEqual(0);
+    }),
+  );
+});
+
+test('a new start outdoes every incarnation, a new incarnation every word, and a worse word a better one', () => {
+  const ordered = [
+    ...statuses.map((status) => anUpdate(2, { status })),
+    anUpdate(2, { generation: 1 }),
+    anUpdate(2, { generation: 1, status: 'dead' }),
+    anUpdate(2, { bootEpoch: 2 }),
+  ];
+  expect([...ordered].reverse().sort(comparePrecedence)).toEqual(ordered);
+});
+
+test.each<Partial<MemberUpdate>>([
+  { nodeId: 0 },
+  { nodeId: 1.5 },
+  { nodeId: 65_536 },
+  { nodeId: Number.NaN },
+  { generation: -1 },
+  { generation: Infinity },
+  { bootEpoch: Number.NaN },
+  { status: 'gone' as MemberUpdate['status'] },
+  { bootId: undefined },
+])('%j is nonsense', (invalid) => {
+  expect(isValidUpdate({ ...anUpdate(2), ...invalid })).toBe(false);
+  expect(isValidUpdate(anUpdate(2))).toBe(true);
+});

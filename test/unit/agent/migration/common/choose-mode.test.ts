@@ -1,0 +1,142 @@
+// What the agent knows for the choice of a mode: the way, how fast programs write, what CRIU can do here, the
+// configuration.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Bandwidth, DirtyRates } from '../../../../../agent/migration/trees/migration-history';
+import { parseConfig } from '../../../../../agent/platform/config/config';
+import { CriuFeatures, DIRTY_TRACKING } from '../../../../../agent/platform/criu/features';
+import {
+  estimateMemory,
+  chooseModeFor,
+  modePolicyFromConfig,
+} from '../../../../../agent/migration/common/choose-mode';
+import {
+  formatJournalLine,
+  alreadyThereResult,
+} from '../../../../../agent/migration/trees/migration-metrics';
+import { parseStat } from '../../../../../agent/platform/linux/proc/proc';
+import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
+import type { AgentContext } from '../../../../../agent/context';
+import { DEFAULT_BYTES_PER_S } from '../../../../../scheduler/load/migration-cost';
+
+const MIB = 1 << 20;
+const STAT =
+  '65602 (awk) S 65601 65602 65601 34819 65602 4194304 107 0 0 0 150 50 0 0 20 -5 3 0 777 1000 25 18446744073709551615';
+const fakeProcess = (startTicks: number, outerPid = 1): NodeProcess => ({
+  pid: 65602,
+  outerPid,
+  parentOuterPid: 0,
+  kind: 'native',
+  uid: 0,
+  stat: { ...parseStat(STAT), startTicks },
+  schedstat: '',
+});
+
+test('each peer has a bandwidth of its own, a stated one before anything large was sent to it', () => {
+  const bandwidth = new Bandwidth();
+  bandwidth.record(2, MIB, 1);
+  expect(bandwidth.estimateFor(2)).toBe(DEFAULT_BYTES_PER_S);
+  bandwidth.record(2, 100 * MIB, 200);
+  expect([bandwidth.estimateFor(2), bandwidth.estimateFor(3)]).toEqual([500 * MIB, DEFAULT_BYTES_PER_S]);
+});
+
+test('how fast a program writes is forgotten after ten minutes, and not believed of another one of its PID', () => {
+  let nowMs = 0;
+  const rates = new DirtyRates(() => nowMs);
+  rates.record(fakeProcess(777), 5);
+  expect([rates.estimateFor(fakeProcess(777)), rates.estimateFor(fakeProcess(778))]).toEqual([5, undefined]);
+  nowMs = 600_001;
+  expect(rates.estimateFor(fakeProcess(777))).toBeUndefined();
+});
+
+test('memory that no file backs counts as what can follow; of who has ended nothing does', () => {
+  const { lazyBytes } = estimateMemory([fakeProcess(777, process.pid)]);
+  expect(lazyBytes).toBeGreaterThan(MIB);
+  expect(estimateMemory([fakeProcess(777, 2 ** 22 + 1)])).toEqual({ lazyBytes: 0, eagerBytes: 0 });
+});
+
+test('where the target says that memory cannot follow it is copied', () => {
+  const move = { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 1, copy_within_ms: 20 };
+  const agent = {
+    config: { move },
+    bandwidth: new Bandwidth(),
+    dirtyRates: new DirtyRates(),
+    criuFeatures: { has: () => false },
+  } as unknown as AgentContext;
+  const chosenMode = (noPostcopyReason: string): string | undefined => {
+    const candidate = {
+      root: fakeProcess(777),
+      processes: [],
+      target: 2,
+      wanted: 'auto',
+      noPostcopyReason,
+      hasRestrictedFiles: false,
+    } as const;
+    const choice = chooseModeFor(agent, candidate, { lazyBytes: 100 * MIB, eagerBytes: 0 });
+    return choice.ok ? choice.value.mode : choice.error.message;
+  };
+  expect([chosenMode(''), chosenMode('n2 has no userfaultfd')]).toEqual(['postcopy', 'copy']);
+});
+
+test('[move] in bytes', () => {
+  const config = parseConfig(
+    '[node]\nid = 1\nname = "n1"\naddress = "a"\n[tls]\nca = "/a"\ncert = "/b"\nkey = "/c"\n[move]\npostcopy_min_mib = 3\n',
+    'krg.toml',
+  );
+  expect(config.ok && modePolicyFromConfig(config.value)).toEqual({
+    mode: 'auto',
+    postcopy: 'auto',
+    postcopyMinBytes: 3 * MIB,
+    copyWithinMs: 20,
+  });
+});
+
+test('the journal names mode and reason', () => {
+  const reply = {
+    ...alreadyThereResult(2),
+    downtimeMs: 41.2,
+    totalMs: 90,
+    mode: 'copy',
+    modeReason: 'it was asked for',
+  };
+  expect(formatJournalLine('7 (awk)', 'n2', 'balancing', reply)).toBe(
+    '7 (awk) moved to n2 (balancing), frozen for 41 ms; copy: it was asked for',
+  );
+  expect(
+    formatJournalLine('7 (awk)', 'n2', 'balancing', { ...reply, note: 'n2 has not answered yet' }),
+  ).toMatch(/it was asked for; n2 has not answered yet$/);
+});
+
+describe('what CRIU says', () => {
+  let directory: string;
+  beforeAll(() => {
+    directory = mkdtempSync(join(tmpdir(), 'krg-features-'));
+  });
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+  // A stand-in for criu that answers as the real one does: by its exit status.
+  async function probeFeatures(script: string): Promise<{ has: boolean; notes: string[] }> {
+    const command = join(directory, 'criu');
+    writeFileSync(command, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    const notes: string[] = [];
+    const features = new CriuFeatures([command], { add: (_kind, text) => notes.push(text) }, ['false']);
+    expect(features.has(DIRTY_TRACKING)).toBe(false); // not asked yet
+    await features.probe();
+    return { has: features.has(DIRTY_TRACKING), notes };
+  }
+
+  test('a kernel that tracks what is written is used, and the log says so', async () => {
+    expect(await probeFeatures('[ "$*" = "check --feature mem_dirty_track" ]')).toEqual({
+      has: true,
+      notes: ['memory can be sent ahead of a move (pre-copy)'],
+    });
+  });
+
+  test.each(['exit 1', 'kill -9 $$'])('%s: no pre-copy', async (script) => {
+    expect(await probeFeatures(script)).toEqual({
+      has: false,
+      notes: ['no pre-copy here: the kernel does not tell which pages a process writes to'],
+    });
+  });
+});

@@ -1,0 +1,84 @@
+// The manifest that goes with the images of a unit.
+import { mkdtempSync, rmSync, truncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import {
+  readStreams,
+  readManifest,
+  writeManifest,
+} from '../../../../../agent/migration/common/tree-manifest';
+
+const directory = mkdtempSync(join(tmpdir(), 'krg-unit-'));
+
+afterAll(() => {
+  rmSync(directory, { recursive: true });
+});
+
+const PLAN = {
+  mode: 'postcopy',
+  lazy: [{ pid: 65601, ranges: [{ start: 0x7f0000000000, end: 0x7f0000100000 }] }],
+  precopyRounds: 2,
+} as const;
+const STATE = encodeFrame(FRAME.state, Buffer.from([0, 255, 10]));
+
+test('what goes with the images comes out as if it had been a message: what was not said is there and empty', () => {
+  writeManifest(
+    directory,
+    {
+      tree: { pid: 65601, generation: 3, migrationId: 7 },
+      channels: [{ id: 1, kind: 'pipe', fd: -1 }],
+      processes: [{ pid: 65601, comm: 'awk', args: ['awk', '{}'] }],
+      startTimeMs: 1_790_000_000_000,
+    },
+    PLAN,
+    STATE,
+  );
+  const { description, ...plan } = readManifest(directory);
+  expect(plan).toEqual(PLAN);
+  expect(description.tree).toEqual({ pid: 65601, generation: 3, migrationId: 7 });
+  expect(description.channels).toEqual([
+    { id: 1, kind: 'pipe', direction: '', fd: -1, pid: 0, key: '', path: '', tty: '', shared: false },
+  ]);
+  expect(description.processes[0]).toMatchObject({
+    pid: 65601,
+    ppid: 0,
+    comm: 'awk',
+    args: ['awk', '{}'],
+    capabilities: '',
+  });
+  expect([description.startTimeMs, description.files, description.hugePagesBytes]).toEqual([
+    1_790_000_000_000,
+    [],
+    0,
+  ]);
+  expect(readStreams(directory)).toEqual(STATE);
+});
+
+test('a unit that was never away has no streams; files that are missing or none of these are said', () => {
+  const empty = mkdtempSync(join(directory, 'x'));
+  expect(readStreams(empty)).toBeUndefined();
+  expect(() => readManifest(empty)).toThrow(/ENOENT/);
+});
+
+test('who writes them himself has root do nothing by them', () => {
+  const write = (comm: string, streams: Buffer): void =>
+    writeManifest(directory, { processes: [{ pid: 65601, comm }] }, PLAN, streams);
+  write('awk\0user=0:0:0:', STATE);
+  expect(() => readManifest(directory)).toThrow('makes no sense: members.comm has a zero in it');
+  write('awk', Buffer.concat([STATE, encodeFrame(FRAME.plan, Buffer.from('arg=/tmp/x\0'))]));
+  expect(() => readStreams(directory)).toThrow('what came of its streams is no state');
+  const range = { start: '1000', end: '2000\0cgroup=/' } as never;
+  writeManifest(directory, {}, { ...PLAN, lazy: [{ pid: 1, ranges: [range] }] }, undefined);
+  expect(readManifest(directory).lazy).toEqual([{ pid: 1, ranges: [{ start: 1000, end: NaN }] }]);
+});
+
+test.each([
+  ['krg-unit', 17],
+  ['krg-memory', 97],
+])('%s is not read when it is large enough to fill the memory of the agent', (name, mebibytes) => {
+  const sent = mkdtempSync(join(directory, 'large'));
+  writeManifest(sent, {}, PLAN, STATE);
+  truncateSync(join(sent, name), mebibytes << 20);
+  expect(() => readManifest(sent)).toThrow(`${name} is larger than it can be`);
+});

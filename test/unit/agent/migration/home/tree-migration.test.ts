@@ -1,0 +1,238 @@
+// The order in which a home moves a unit, and what it undoes when something fails.
+import { tmpdir } from 'node:os';
+import type { DumpReply__Output, Outcome__Output, TreeDescription__Output } from '../../../../../proto';
+import { refusal } from '../../../../../proto/errors';
+import { RunningTreeSource } from '../../../../../agent/migration/home/migration-source';
+import { TreeMigration } from '../../../../../agent/migration/home/tree-migration';
+import type { AgentContext } from '../../../../../agent/context';
+import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
+import { planMigration } from '../../../../../agent/migration/protocol/home-record';
+import { nextStep, type MigrationStep } from '../../../../sim/protocol/model/coordination';
+
+const PID = 65_602;
+const SUCCESS: Outcome__Output = { refusal: null, steps: [] };
+const MEMBERS = [{ pid: PID, ppid: 1, comm: 'awk', args: [], capabilities: '', uid: 0, userName: '' }];
+const DUMP_REPLY: DumpReply__Output = {
+  refusal: null,
+  processes: MEMBERS,
+  channels: [],
+  ppid: 1,
+  steps: [],
+  mode: 'copy',
+  limits: null,
+  modeReason: 'it is small',
+};
+const REPLIES: Readonly<Record<string, object>> = {
+  Describe: {
+    refusal: null,
+    description: { processes: MEMBERS, sockets: [] } as unknown as TreeDescription__Output,
+  },
+  Prepare: { refusal: null, data: null },
+  Dump: DUMP_REPLY,
+};
+const REMOTE_RECORD: HomeRecord = {
+  pid: PID,
+  comm: 'awk',
+  generation: 3,
+  migrationId: 1,
+  node: 2,
+  nmigs: 3,
+  ppid: 1,
+  pids: [PID],
+  unreportedKills: [],
+  visited: [1, 2],
+  channels: [],
+};
+
+const STALE_AFTER_MS = 5; // from which on the target's word is too old
+let nowMs = 0; // time stands still, unless a test lets it pass
+beforeEach(() => jest.spyOn(performance, 'now').mockImplementation(() => nowMs));
+afterEach(() => jest.restoreAllMocks());
+
+interface Faults {
+  /** The call that is refused. */
+  readonly refusedCall?: string;
+  readonly isKilled?: boolean;
+  /** At which failpoint time passes, or an exception is thrown. */
+  readonly slowAt?: string;
+  readonly throwsAt?: string;
+}
+
+/** The calls behind the acts of the model that the simulator puts storms on. */
+const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
+  describe: ['Describe 1'],
+  prepare: ['Prepare 3'],
+  dump: ['Dump 1'],
+  hold: ['AwaitHeld 3'],
+  'hold-again': ['StillHeld 3'],
+  'look-home': [],
+  commit: ['commit'],
+  finish: ['Go 3', 'deputies'],
+  forget: ['Thaw 1'],
+  undo: ['Abort 3', 'Thaw 1'],
+};
+
+/** What a home does in a move to node 3, in order, and what came of it. */
+async function runMigration(
+  oldRecord: HomeRecord | undefined,
+  faults: Faults = {},
+): Promise<{ actions: string[]; outcome: string }> {
+  const actions: string[] = [];
+  const record = oldRecord === undefined || faults.isKilled !== true ? oldRecord : { ...oldRecord, pids: [] };
+  const remoteTree = record && {
+    record,
+    suspend: () => actions.push('suspend'),
+    resume: () => actions.push('resume'),
+  };
+  const agent = {
+    config: { paths: { run: tmpdir(), state: tmpdir() } },
+    peers: {
+      self: { id: 1, name: 'n1' },
+      name: (id: number) => `n${id}`,
+      isTrusted: () => true,
+      call: (id: number, call: string) => {
+        actions.push(`${call} ${id}`);
+        const refusal = { kind: 'failed', message: `no ${call}`, runnable: 0 };
+        return Promise.resolve({
+          ok: true,
+          value: faults.refusedCall === call ? { ...SUCCESS, refusal } : (REPLIES[call] ?? SUCCESS),
+        });
+      },
+    },
+    failpoints: {
+      trigger: (name: string) => {
+        if (faults.slowAt === name) nowMs += STALE_AFTER_MS;
+        return faults.throwsAt === name ? Promise.reject(new Error(name)) : Promise.resolve();
+      },
+    },
+    remoteTrees: {
+      get: () => remoteTree,
+      commitMigration: () => {
+        actions.push('commit');
+        if (faults.refusedCall === 'commit') throw new Error('no commit');
+      },
+      join: () => Promise.resolve(actions.push('join')),
+    },
+    fileServers: {
+      describe: () => Promise.resolve({}),
+      find: () => Promise.resolve(undefined),
+      setSavepoint: async () => (actions.push('mark'), []),
+    },
+    homeLocks: { settle: () => undefined },
+    homeSockets: { settle: () => Promise.resolve() },
+    table: { byPid: () => undefined },
+    log: { error: () => undefined, warn: () => undefined },
+    journal: { add: () => undefined },
+  } as unknown as AgentContext;
+  const originals = {
+    findKilledProcess: () => (faults.isKilled === true ? PID : undefined),
+    becomeDeputies: () => Promise.resolve(actions.push('deputies') > 0),
+  };
+  const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });
+  const target = { id: 3, name: 'n3', address: '', port: 0 };
+  const move = new TreeMigration(
+    agent,
+    originals,
+    plan,
+    new RunningTreeSource(agent, plan),
+    target,
+    oldRecord,
+    {
+      limitRunnable: 0,
+      mode: '',
+      nodeFiles: false,
+      nodeNetwork: false,
+    },
+  );
+  const outcome = await move.run().then(
+    ({ node }) => `runs on ${node}`,
+    (error: unknown) => (error as Error).message,
+  );
+  return { actions, outcome };
+}
+
+const FIRST_MIGRATION_CALLS = [
+  'Describe 1',
+  'ExpectDump 1',
+  'Prepare 3',
+  'Dump 1',
+  'AwaitHeld 3',
+  'commit',
+  'Go 3',
+];
+
+test('from its home a unit leaves deputies, from elsewhere nothing', async () => {
+  expect(await runMigration(undefined)).toEqual({
+    actions: [...FIRST_MIGRATION_CALLS, 'deputies', 'join'],
+    outcome: 'runs on 3',
+  });
+  expect(await runMigration(REMOTE_RECORD)).toEqual({
+    actions: [
+      'Describe 2',
+      'ExpectDump 2',
+      'Prepare 3',
+      'suspend',
+      'Dump 2',
+      'AwaitHeld 3',
+      'commit',
+      'Go 3',
+      'Discard 2',
+      'join',
+    ],
+    outcome: 'runs on 3',
+  });
+});
+
+test('the changes that a job makes there count from when it runs nowhere', async () => {
+  const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
+  const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
+  expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitHeld 3', 'mark', 'commit']);
+});
+
+test('a target that said long ago that it holds the unit is asked again before the commit', async () => {
+  const { actions } = await runMigration(undefined, { slowAt: 'home-restored' });
+  expect(actions.slice(4, 7)).toEqual(['AwaitHeld 3', 'StillHeld 3', 'commit']);
+});
+
+test.each<[string, Faults, string]>([
+  ['the dump fails', { refusedCall: 'Dump' }, 'no Dump'],
+  ['it cannot be restored', { refusedCall: 'AwaitPaused' }, 'no AwaitHeld'],
+  ['the target has lost it', { refusedCall: 'StillPaused', slowAt: 'home-restored' }, 'no StillHeld'],
+  ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).message],
+  ['the home fails', { throwsAt: 'home-dumped' }, 'home-dumped'],
+])('when %s the target gives it up and it goes on where it was', async (_name, faults, reason) => {
+  const { actions, outcome } = await runMigration(REMOTE_RECORD, faults);
+  expect(actions.slice(-3)).toEqual(['Abort 3', 'Thaw 2', 'resume']);
+  expect([actions.includes('commit'), outcome]).toEqual([false, reason]);
+  expect((await runMigration(undefined, faults)).actions.slice(-2)).toEqual(['Abort 3', 'Thaw 1']);
+});
+
+test.each(['home-committed', 'home-done'])('nothing undoes a commit: failing at %s', async (throwsAt) => {
+  const { actions, outcome } = await runMigration(undefined, { throwsAt });
+  expect([actions.includes('Abort 3'), actions.includes('Thaw 1'), actions.at(-1), outcome]).toEqual([
+    false,
+    false,
+    'join',
+    'runs on 3',
+  ]);
+});
+
+test.each<[MigrationStep | 'nothing', Faults]>([
+  ['nothing', {}],
+  ['describe', { refusedCall: 'Describe' }],
+  ['prepare', { refusedCall: 'Prepare' }],
+  ['dump', { refusedCall: 'Dump' }],
+  ['hold', { refusedCall: 'AwaitPaused' }],
+  ['hold-again', { refusedCall: 'StillPaused' }],
+  ['look-home', { isKilled: true }],
+  ['commit', { refusedCall: 'commit' }],
+])('the home does what its model does when %s fails', async (failingAction, faults) => {
+  const expected: string[] = [];
+  let action: MigrationStep | undefined = 'describe';
+  while (action !== undefined) {
+    expected.push(...CALLS_BY_ACTION[action]);
+    action = nextStep(action, { ok: action !== failingAction, ageMs: STALE_AFTER_MS }, STALE_AFTER_MS);
+  }
+  const { actions } = await runMigration(undefined, { ...faults, slowAt: 'home-restored' });
+  expect(actions.filter((call) => call !== 'ExpectDump 1' && call !== 'join')).toEqual(expected);
+});

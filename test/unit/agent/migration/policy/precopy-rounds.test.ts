@@ -1,0 +1,67 @@
+// When pre-copy goes on, ends, or is given up.
+import fc from 'fast-check';
+import { MAX_PRECOPY_MS } from '../../../../../agent/migration/policy/transfer-mode';
+import {
+  dirtyRate,
+  MAX_ROUNDS,
+  decideNextRound,
+  type Round,
+} from '../../../../../agent/migration/policy/precopy-rounds';
+
+const MIB = 1 << 20;
+// 10 MiB are little enough
+const INPUT = { bandwidthBytesPerS: 500 * MIB, copyWithinMs: 20, elapsedMs: 0 };
+const rounds = (...mebibytes: number[]): Round[] =>
+  mebibytes.map((size) => ({ bytes: size * MIB, intervalMs: 1000 }));
+
+test.each<[Round[], string, string]>([
+  [rounds(), 'round', 'nothing was sent yet'],
+  [rounds(10), 'final', 'round 1 sent 10 MiB, 20 ms worth'],
+  [rounds(1000), 'round', 'round 1 sent 1000 MiB, 2.0 s worth'],
+  [rounds(1000, 750), 'round', 'round 2 sent 750 MiB, 1.5 s worth'],
+  [rounds(1000, 751), 'give-up', 'round 2 sent 751 MiB, which is no less than before: it writes 751 MiB/s'],
+  [rounds(1000, 100, 99), 'final', 'round 3 sent 99 MiB, which is no less than before'],
+  [rounds(1000, 100, 9), 'final', 'round 3 sent 9.0 MiB, 18 ms worth'],
+  [rounds(1000, 700, 490, 343, 240, 168), 'final', 'round 6 sent 168 MiB, and 6 are the most'],
+  [
+    rounds(1000, 745, 555, 545.9, 500.1),
+    'give-up',
+    'round 5 sent 500 MiB, which is no less than before: it writes 500 MiB/s',
+  ],
+])('%j: %s', (completed, kind, reason) => {
+  expect(decideNextRound(completed, INPUT)).toEqual({ kind, reason });
+});
+
+test('it does not take for ever', () => {
+  expect(decideNextRound(rounds(1000, 600), { ...INPUT, elapsedMs: MAX_PRECOPY_MS })).toEqual({
+    kind: 'give-up',
+    reason: 'round 2 sent 600 MiB, and 90 s have passed: it writes 600 MiB/s',
+  });
+});
+
+test('how fast it writes is known from the second round on', () => {
+  expect([rounds(), rounds(1000), rounds(1000, 50)].map(dirtyRate)).toEqual([undefined, undefined, 50 * MIB]);
+  expect(
+    dirtyRate([
+      { bytes: 5, intervalMs: 0 },
+      { bytes: 5, intervalMs: 0 },
+    ]),
+  ).toBeUndefined();
+});
+
+const arbitraryRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat() }), {
+  maxLength: 2 * MAX_ROUNDS,
+});
+
+test('however a program writes, the rounds end, and the move itself begins only with little or much less than at first', () => {
+  fc.assert(
+    fc.property(arbitraryRounds, fc.integer({ min: 1 }), (completed, bandwidthBytesPerS) => {
+      const next = decideNextRound(completed, { ...INPUT, bandwidthBytesPerS });
+      const [first, last] = [completed[0]?.bytes ?? 0, completed.at(-1)?.bytes ?? 0];
+      if (completed.length >= MAX_ROUNDS && next.kind === 'round') return false;
+      return (
+        next.kind !== 'final' || (1000 * last) / bandwidthBytesPerS <= INPUT.copyWithinMs || last <= first / 2
+      );
+    }),
+  );
+});

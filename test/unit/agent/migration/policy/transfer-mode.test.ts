@@ -1,0 +1,249 @@
+// Which way a unit moves, and what is said about it.
+import fc from 'fast-check';
+import { MIGRATION_MODES, REQUESTED_MODES } from '../../../../../proto';
+import { formatRefusal } from '../../../../../proto/errors';
+import {
+  BASE_DOWNTIME_MS,
+  chooseMode,
+  precopyConverges,
+  predictDowntimes,
+  type ModeChoice,
+  type ModeInput,
+} from '../../../../../agent/migration/policy/transfer-mode';
+import { refusalText } from '../../../../helpers/refusal-matchers';
+
+const MIB = 1 << 20;
+const GIB = 1 << 30;
+
+const anInput = (overrides: Partial<ModeInput> = {}): ModeInput => ({
+  subject: '65601 (awk)',
+  wanted: 'auto',
+  lazyBytes: GIB,
+  eagerBytes: 0,
+  dirtyBytesPerS: undefined,
+  bandwidthBytesPerS: 512 * MIB,
+  dirtyTracking: false,
+  policy: { mode: 'auto', postcopy: 'auto', postcopyMinBytes: 0, copyWithinMs: 20 },
+  ...overrides,
+});
+
+function choiceOf(overrides: Partial<ModeInput>): ModeChoice {
+  const choice = chooseMode(anInput(overrides));
+  if (!choice.ok) throw new Error(choice.error.message);
+  return choice.value;
+}
+
+const refusalOf = (overrides: Partial<ModeInput>): string => {
+  const choice = chooseMode(anInput(overrides));
+  if (choice.ok) throw new Error(`it moves by ${choice.value.mode}`);
+  expect(choice.error.kind).toBe('cannot-move');
+  return formatRefusal(choice.error);
+};
+
+const FROZEN_TEXT = '1.0 GiB would be frozen for 2.0 s at 512 MiB/s';
+
+test.each<[Partial<ModeInput>, string, string]>([
+  [{}, 'postcopy', `${FROZEN_TEXT}; expected gap: copy 2.1 s, postcopy 60 ms`],
+  [
+    { lazyBytes: 0, eagerBytes: 5 * MIB },
+    'copy',
+    'it has no memory that could follow; expected gap: copy 70 ms',
+  ],
+  [
+    { lazyBytes: 10 * MIB },
+    'copy',
+    '10 MiB would be frozen for 20 ms at 512 MiB/s, which is not worth another way; expected gap: copy 80 ms, postcopy 60 ms',
+  ],
+  [
+    { dirtyTracking: true },
+    'postcopy',
+    `${FROZEN_TEXT}; expected gap: copy 2.1 s, postcopy 60 ms, precopy 1.1 s`,
+  ],
+  [
+    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd' },
+    'precopy',
+    `${FROZEN_TEXT}, but n2 has no userfaultfd, and how fast it writes will show; expected gap: copy 2.1 s, precopy 1.1 s`,
+  ],
+  [
+    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 256 * MIB },
+    'precopy',
+    `${FROZEN_TEXT}, but n2 has no userfaultfd, and it writes 256 MiB/s; expected gap: copy 2.1 s, precopy 1.2 s`,
+  ],
+  [
+    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 300 * MIB },
+    'copy',
+    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected gap: copy 2.1 s, precopy 1.3 s`,
+  ],
+  [
+    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', lazyBytes: 46 * GIB },
+    'copy',
+    '46 GiB would be frozen for 92 s at 512 MiB/s, but n2 has no userfaultfd; expected gap: copy 92 s, precopy 46 s',
+  ],
+  [
+    { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', bandwidthBytesPerS: 2 * GIB },
+    'copy',
+    '1.0 GiB would be frozen for 500 ms at 2.0 GiB/s, but n2 has no userfaultfd; expected gap: copy 560 ms, precopy 1.1 s',
+  ],
+  [
+    { noPostcopyReason: 'n2 has no userfaultfd' },
+    'copy',
+    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected gap: copy 2.1 s`,
+  ],
+  [
+    { policy: { ...anInput().policy, postcopy: 'never' } },
+    'copy',
+    `${FROZEN_TEXT}, but postcopy is set to "never"; expected gap: copy 2.1 s, postcopy 60 ms`,
+  ],
+  [
+    { policy: { ...anInput().policy, postcopyMinBytes: 2 * GIB } },
+    'copy',
+    `${FROZEN_TEXT}, but below 2.0 GiB it does not follow; expected gap: copy 2.1 s, postcopy 60 ms`,
+  ],
+  [
+    { policy: { ...anInput().policy, mode: 'copy' } },
+    'copy',
+    'it is configured; expected gap: copy 2.1 s, postcopy 60 ms',
+  ],
+  [
+    { policy: { ...anInput().policy, mode: 'precopy' }, noPostcopyReason: 'n2 is old' },
+    'copy',
+    'precopy, which is configured, is not possible: the kernel of the source does not tell which pages a process writes to (Linux 6.7 does); ' +
+      `${FROZEN_TEXT}, but n2 is old; expected gap: copy 2.1 s`,
+  ],
+  [{ wanted: 'copy' }, 'copy', 'it was asked for; expected gap: copy 2.1 s, postcopy 60 ms'],
+  [
+    { wanted: 'postcopy', policy: { ...anInput().policy, postcopy: 'never' } },
+    'postcopy',
+    'it was asked for; expected gap: copy 2.1 s, postcopy 60 ms',
+  ],
+  [
+    { wanted: 'postcopy', lazyBytes: 0 },
+    'copy',
+    'it has no memory that could follow; expected gap: copy 60 ms',
+  ],
+])('%j: %s', (overrides, mode, reason) => {
+  expect(choiceOf(overrides)).toMatchObject({ mode, reason });
+});
+
+test('what was asked for and is not possible is refused, with what would work', () => {
+  expect(refusalOf({ wanted: 'precopy' })).toMatch(
+    refusalText('mode-unavailable', '65601 (awk)', 'precopy', 'Linux 6.7', 'copy or postcopy'),
+  );
+  expect(refusalOf({ wanted: 'postcopy', noPostcopyReason: 'n2 has no userfaultfd' })).toMatch(
+    refusalText('mode-unavailable', '65601 (awk)', 'postcopy', 'n2 has no userfaultfd', ' copy '),
+  );
+});
+
+const arbitraryBytes = fc.nat({ max: 64 * GIB });
+const arbitraryInputs = fc.record({
+  subject: fc.constant('1 (x)'),
+  wanted: fc.constantFrom(...REQUESTED_MODES),
+  lazyBytes: arbitraryBytes,
+  eagerBytes: arbitraryBytes,
+  dirtyBytesPerS: fc.option(fc.nat({ max: 8 * GIB }), { nil: undefined }),
+  bandwidthBytesPerS: fc.integer({ min: 1, max: 16 * GIB }),
+  dirtyTracking: fc.boolean(),
+  noPostcopyReason: fc.option(fc.constant('n2 is old'), { nil: undefined }),
+  policy: fc.record({
+    mode: fc.constantFrom(...REQUESTED_MODES),
+    postcopy: fc.constantFrom('auto' as const, 'never' as const),
+    postcopyMinBytes: arbitraryBytes,
+    copyWithinMs: fc.nat({ max: 10_000 }),
+  }),
+});
+
+test('a chosen way is possible, and only a way asked for by name is refused', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, (input) => {
+      const choice = chooseMode(input);
+      if (!choice.ok) {
+        const impossible =
+          input.wanted === 'precopy'
+            ? !input.dirtyTracking
+            : input.wanted === 'postcopy' && input.noPostcopyReason !== undefined;
+        return impossible;
+      }
+      const { mode, downtimesMs } = choice.value;
+      return (
+        (mode !== 'precopy' || input.dirtyTracking) &&
+        (mode !== 'postcopy' || (input.noPostcopyReason === undefined && input.lazyBytes > 0)) &&
+        downtimesMs[mode] !== undefined
+      );
+    }),
+  );
+});
+
+test('what is asked for is what happens, unless nothing can follow', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, fc.constantFrom(...MIGRATION_MODES), (input, wanted) => {
+      const choice = chooseMode({ ...input, wanted });
+      return !choice.ok || choice.value.mode === wanted || (wanted === 'postcopy' && input.lazyBytes === 0);
+    }),
+  );
+});
+
+test('"never" is kept unless a request or the configured mode says postcopy', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, (input) => {
+      const policy = { ...input.policy, postcopy: 'never' as const };
+      const choice = chooseMode({ ...input, policy });
+      return (
+        !choice.ok ||
+        choice.value.mode !== 'postcopy' ||
+        input.wanted === 'postcopy' ||
+        policy.mode === 'postcopy'
+      );
+    }),
+  );
+});
+
+test('a unit that is small enough to be held is so whatever it writes, and a smaller one too', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, fc.double({ min: 0, max: 1, noNaN: true }), (input, fraction) => {
+      const auto = {
+        ...input,
+        wanted: 'auto' as const,
+        policy: { ...input.policy, mode: 'auto' as const },
+      };
+      const lazyBytes = Math.min(
+        input.lazyBytes,
+        Math.floor((input.policy.copyWithinMs * input.bandwidthBytesPerS) / 1000),
+      );
+      return [lazyBytes, Math.floor(fraction * lazyBytes)].every((bytes) => {
+        const choice = chooseMode({ ...auto, lazyBytes: bytes });
+        return choice.ok && choice.value.mode === 'copy';
+      });
+    }),
+  );
+});
+
+test('expected gaps are finite, never below the least, and none is shorter than where memory follows', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, (input) => {
+      const downtimes = predictDowntimes(input);
+      const minMs = downtimes.postcopy ?? BASE_DOWNTIME_MS;
+      return Object.values(downtimes).every((ms) => Number.isFinite(ms) && ms >= minMs);
+    }),
+  );
+});
+
+test('a reason is one line without an end, and says what each way would cost', () => {
+  fc.assert(
+    fc.property(arbitraryInputs, (input) => {
+      const choice = chooseMode(input);
+      const text = choice.ok ? choice.value.reason : formatRefusal(choice.error);
+      return !/[\n]|\.$|undefined|NaN/.test(text) && (!choice.ok || text.includes('expected gap: copy '));
+    }),
+  );
+});
+
+test('the faster it writes, the less pre-copy pays', () => {
+  fc.assert(
+    fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1 }), (first, second, bandwidthBytesPerS) => {
+      const [slow, fast] = [Math.min(first, second), Math.max(first, second)].map((dirtyBytesPerS) =>
+        precopyConverges({ dirtyBytesPerS, bandwidthBytesPerS }),
+      );
+      return slow === true || fast === false;
+    }),
+  );
+});

@@ -1,0 +1,250 @@
+// The same path on two nodes: two directories stand for their roots.
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import {
+  chmodSync,
+  chownSync,
+  linkSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { UserFiles } from '../../../../../agent/platform/native/user-files';
+import {
+  compareFiles,
+  identifyFiles,
+  type FileLookup,
+} from '../../../../../agent/migration/preflight/file-identity';
+import type { FileUser } from '../../../../../agent/platform/linux/proc/credentials';
+import type { FileIdentity__Output } from '../../../../../proto';
+import type { Refusal } from '../../../../../proto/errors';
+import { listTreeFiles, type FileUse } from '../../../../../agent/migration/preflight/tree-files';
+import type { ProcFd, ProcMap } from '../../../../../agent/platform/linux/proc/proc';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
+
+let tempDir: string;
+let sourceRoot: string;
+let targetRoot: string;
+
+beforeEach(() => {
+  tempDir = mkdtempSync(join(tmpdir(), 'krg-identity-'));
+  sourceRoot = join(tempDir, 'here');
+  targetRoot = join(tempDir, 'there');
+  [sourceRoot, targetRoot].forEach((root) => mkdirSync(root));
+});
+
+afterEach(() => rmSync(tempDir, { recursive: true }));
+
+const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+afterAll(() => files.close());
+
+// What the second node says of its file; `changes`: what else the first one would have said of its own.
+async function compareOnTarget(
+  use: FileUse,
+  path = '/f',
+  changes: Partial<FileIdentity__Output> = {},
+  user: FileUser | null = null,
+): Promise<Refusal | string | undefined> {
+  const procPath = join(sourceRoot, path);
+  const lookUp: FileLookup = (names, withBeginning) => files.follow(names, withBeginning);
+  const [identity] = await identifyFiles(files, lookUp, 'self', [
+    { path, use, procPath, inode: statSync(procPath).ino },
+  ]);
+  const reported = { ...identity, path: join(targetRoot, path), ...changes } as FileIdentity__Output;
+  const { reason, rootOpened } = await compareFiles(files, 'self', user, [reported]);
+  if (reason !== undefined) return { ...reason, message: reason.message.replace(targetRoot, '') };
+  return rootOpened.map((file) => `for root: ${file.use}`)[0];
+}
+
+test.each(['mapped', 'read', 'written', 'appended'] as const)(
+  'a shared file that is %s is the same one',
+  async (use) => {
+    writeFileSync(join(sourceRoot, 'f'), 'text');
+    linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
+    expect(await compareOnTarget(use)).toBeUndefined();
+  },
+);
+
+test.each([
+  ['mapped', undefined],
+  ['read', undefined],
+  ['written', refusalLike('file-differs', 'open file /f ')],
+  ['appended', refusalLike('file-differs', 'open file /f ')],
+] as const)('a copy of a file that is %s', async (use, expectedMessage) => {
+  for (const root of [sourceRoot, targetRoot]) writeFileSync(join(root, 'f'), 'text');
+  expect(await compareOnTarget(use)).toEqual(expectedMessage);
+});
+
+test('on a machine that was cloned a file with the same number is another one, and only read as a copy', async () => {
+  writeFileSync(join(sourceRoot, 'f'), 'text');
+  linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
+  const clone = { fileSystem: 'another-boot 65024' };
+  expect(await compareOnTarget('appended', '/f', clone)).toEqual(
+    refusalLike('file-differs', 'open file /f '),
+  );
+  expect(await compareOnTarget('read', '/f', clone)).toBeUndefined();
+  expect(await compareOnTarget('read', '/f', { ...clone, contentId: 'head 0' })).toEqual(
+    refusalLike('file-differs', 'open file /f '),
+  );
+});
+
+test('a file that is closed between two looks is left out, and compared when the unit is frozen', async () => {
+  const procPath = join(sourceRoot, 'f');
+  writeFileSync(procPath, `${Math.random()}`); // nobody remembers it
+  const closingLookup: FileLookup = (names, withBeginning = false) =>
+    withBeginning ? Promise.resolve(names.map(() => undefined)) : files.follow(names);
+  const requested = [{ path: '/f', use: 'read' as const, procPath, inode: statSync(procPath).ino }];
+  expect(await identifyFiles(files, closingLookup, 'self', requested)).toEqual([]);
+});
+
+test('another content of the same size is noticed, and a change of it too', async () => {
+  writeFileSync(join(sourceRoot, 'f'), 'text');
+  writeFileSync(join(targetRoot, 'f'), 'tent');
+  expect(await compareOnTarget('mapped')).toEqual(refusalLike('file-differs', 'the file /f '));
+  expect(await compareOnTarget('read')).toEqual(refusalLike('file-differs', 'open file /f '));
+  rmSync(join(targetRoot, 'f'));
+  writeFileSync(join(targetRoot, 'f'), 'text');
+  expect(await compareOnTarget('mapped')).toBeUndefined();
+});
+
+test('what is missing, of another type, of somebody else or with other permissions is named', async () => {
+  writeFileSync(join(sourceRoot, 'f'), 'text');
+  expect(await compareOnTarget('read')).toEqual(refusalLike('file-missing', 'open file /f '));
+  execFileSync('mkfifo', [join(targetRoot, 'f')]); // nobody waits for its writer
+  expect(await compareOnTarget('read')).toEqual(refusalLike('file-type-differs', 'open file /f '));
+  rmSync(join(targetRoot, 'f'));
+  writeFileSync(join(targetRoot, 'f'), 'text');
+  expect(await compareOnTarget('read', '/f', { uid: 4711 })).toEqual(
+    refusalLike('file-owner-differs', 'open file /f ', /\d+:\d+/, /4711:\d+/),
+  );
+  chmodSync(join(sourceRoot, 'f'), 0o600);
+  chmodSync(join(targetRoot, 'f'), 0o644);
+  expect(await compareOnTarget('read')).toEqual(refusalLike('file-mode-differs', 'open file /f ', 644, 600));
+});
+
+const EMPTY_CONTENT_DIGEST = `head ${createHash('sha256').digest('hex')}`; // as its user would say
+const OTHER_USER = { uid: 4711, gid: 4711, groups: [] };
+
+test('what its user may not open root has to open for a program, if nobody else could exchange it', async () => {
+  writeFileSync(join(sourceRoot, 'f'), 'text', { mode: 0o644 });
+  linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
+  for (const directory of [tempDir, targetRoot]) chmodSync(directory, 0o755);
+  expect(await compareOnTarget('read', '/f', {}, OTHER_USER)).toBeUndefined();
+  expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toBe('for root: appended');
+  chmodSync(targetRoot, 0o700);
+  expect(await compareOnTarget('read', '/f', {}, OTHER_USER)).toBe('for root: read');
+  expect(await compareOnTarget('read', '/f', { inode: 4711 }, OTHER_USER)).toEqual(
+    refusalLike('file-differs', 'open file /f '),
+  );
+  chmodSync(targetRoot, 0o777);
+  const restrictedMessage = refusalLike('file-access-denied', 'open file /f');
+  expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toEqual(restrictedMessage);
+  chmodSync(targetRoot, 0o1777); // of root's files in it others exchange none
+  expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toBe('for root: appended');
+  chownSync(targetRoot, OTHER_USER.uid, OTHER_USER.gid);
+  expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toEqual(restrictedMessage);
+});
+
+test('what its user may execute and not read keeps a program, and not one that begins there', async () => {
+  writeFileSync(join(sourceRoot, 'f'), 'text', { mode: 0o711 });
+  linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
+  for (const directory of [tempDir, targetRoot]) chmodSync(directory, 0o755);
+  expect(await compareOnTarget('mapped', '/f', {}, OTHER_USER)).toEqual(
+    refusalLike('file-not-readable', 'the file /f'),
+  );
+  expect(
+    await compareOnTarget('executed', '/f', { contentId: EMPTY_CONTENT_DIGEST }, OTHER_USER),
+  ).toBeUndefined();
+});
+
+test.each(['cwd', 'directory'] as const)(
+  'a directory (%s) has to be of the same owner and mode',
+  async (use) => {
+    const name = use === 'cwd' ? 'working directory /d' : 'open directory /d';
+    mkdirSync(join(sourceRoot, 'd'), { mode: 0o700 });
+    expect(await compareOnTarget(use, '/d')).toEqual(refusalLike('file-missing', name));
+    mkdirSync(join(targetRoot, 'd'), { mode: 0o700 });
+    expect(await compareOnTarget(use, '/d')).toBeUndefined();
+    expect(await compareOnTarget(use, '/d', { gid: 4711 })).toEqual(refusalLike('file-owner-differs', name));
+    chmodSync(join(targetRoot, 'd'), 0o755);
+    expect(await compareOnTarget(use, '/d')).toEqual(refusalLike('file-mode-differs', name, 755, 700));
+  },
+);
+
+test('in a directory that is closed to its user there a program may stand, and find nothing', async () => {
+  for (const root of [sourceRoot, targetRoot]) mkdirSync(join(root, 'd'));
+  const setMode = (mode: number): void =>
+    [sourceRoot, targetRoot].forEach((root) => {
+      chmodSync(join(root, 'd'), mode);
+    });
+  const restrictedMessage = refusalLike('file-access-denied', 'working directory /d');
+  setMode(0o750);
+  expect(await compareOnTarget('cwd', '/d', {}, OTHER_USER)).toBe('for root: cwd');
+  expect(await compareOnTarget('cwd', '/d', {}, { ...OTHER_USER, groups: [0] })).toEqual(restrictedMessage);
+  setMode(0o755); // only the way there is closed
+  expect(await compareOnTarget('cwd', '/d', {}, OTHER_USER)).toEqual(restrictedMessage);
+});
+
+test("each file is listed once, with what asks most of it; nameless ones and the kernel's are not", () => {
+  const fd = (link: string, flags: number, mode = 0o100644): { pid: number; fd: ProcFd } => ({
+    pid: 1,
+    fd: {
+      fd: 3,
+      procPath: '',
+      link,
+      inode: 1,
+      rdev: 0,
+      dev: 1,
+      mode,
+      flags,
+      pos: 0,
+      size: 0,
+      mountId: 1,
+      ttyIndex: -1,
+      allocatedBytes: 0,
+      linkCount: 1,
+      locks: [],
+    },
+  });
+  const map = (path: string): ProcMap => ({
+    procPath: '',
+    perms: 'r-xp',
+    dev: '1:1',
+    inode: 1,
+    path,
+  });
+  const files = listTreeFiles(
+    [
+      fd('/a', 0),
+      fd('/a', 1),
+      fd('/log', 0o2001),
+      fd('/gone (deleted)', 1),
+      fd('/proc/1/stat', 0),
+      fd('/d', 0, 0o040755),
+      fd('pipe:[1]', 0, 0o010600),
+    ],
+    [
+      map('/lib'),
+      map('/memfd:x (deleted)'),
+      map('[heap]'),
+      map('/dev/shm/x'),
+      map('/dev/zero (deleted)'),
+      { ...map('/db'), perms: 'rw-s' },
+    ],
+    ['/a', '/d'].map((path) => ({ path, procPath: '' })),
+  );
+  expect(new Map(files.map(({ path, use }) => [path, use]))).toEqual(
+    new Map([
+      ['/lib', 'mapped'],
+      ['/dev/shm/x', 'mapped'],
+      ['/db', 'shared'],
+      ['/a', 'written'],
+      ['/log', 'appended'],
+      ['/d', 'directory'],
+    ]),
+  );
+});

@@ -1,0 +1,95 @@
+// Which node a unit may not run on, and what krgrun's options come to.
+import { checkAffinity } from '../../../../../agent/migration/preflight/node-affinity';
+import type { ClusterNode } from '../../../../../agent/cluster/rpc/member-names';
+import {
+  checkNamedNodeAllowed,
+  parseRunRequest,
+  requestedNodeSets,
+} from '../../../../../agent/scheduling/remote-exec/run-request';
+import { defaultSets } from '../../../../../proto/capabilities';
+import { encodeSets } from '../../../../../proto/capability-cgroup';
+import type { NodeSets } from '../../../../../proto/node-sets';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
+
+const nodes = [1, 2, 3].map((id) => ({ id, name: `n${id}`, address: '', port: 1 })) as ClusterNode[];
+const peers = { name: (id: number): string => `n${id}` };
+const fakeProcess = (
+  pid: number,
+  sets: NodeSets,
+): {
+  pid: number;
+  ppid: number;
+  comm: string;
+  args: string[];
+  uid: number;
+  userName: string;
+  capabilities: string;
+} => ({
+  pid,
+  ppid: 1,
+  comm: 'awk',
+  args: [],
+  uid: 0,
+  userName: '',
+  capabilities: encodeSets(pid, defaultSets(), false, 0, false, sets),
+});
+const n2 = { id: 2, name: 'n2' };
+
+test('a unit may run where all its members may', () => {
+  expect(
+    checkAffinity({ processes: [fakeProcess(70, {}), fakeProcess(71, { deny: [1] })] }, n2, peers.name),
+  ).toBeUndefined();
+  expect(
+    checkAffinity({ processes: [{ ...fakeProcess(70, {}), capabilities: '' }] }, n2, peers.name),
+  ).toBeUndefined();
+  expect(checkAffinity({ processes: [fakeProcess(70, { allow: [1, 3] })] }, n2, peers.name)).toEqual(
+    refusalLike('node-not-allowed', 70, 'n2', 'only n1, n3', 'krgadm allow 70 all'),
+  );
+  expect(
+    checkAffinity({ processes: [fakeProcess(70, {}), fakeProcess(71, { deny: [2] })] }, n2, peers.name),
+  ).toEqual(refusalLike('node-not-allowed', 'child 71 (awk)', 'n2', 'denies n2', 'krgadm deny 71 none'));
+});
+
+const parseRequest = (line: string): ReturnType<typeof parseRunRequest> =>
+  parseRunRequest(new Map(line.split(' ').map((part) => part.split('=') as [string, string])));
+
+test('what is typed replaces what is inherited, set by set', () => {
+  expect(requestedNodeSets(parseRequest('allow=n2,3 deny='), { allow: [1], deny: [1] }, nodes)).toEqual({
+    ok: true,
+    value: { allow: [2, 3], deny: [1] },
+  });
+  expect(requestedNodeSets(parseRequest('allow=all deny=none'), { allow: [1], deny: [2] }, nodes)).toEqual({
+    ok: true,
+    value: {},
+  });
+  expect(requestedNodeSets(parseRequest('wish=auto'), { deny: [2] }, nodes)).toEqual({
+    ok: true,
+    value: { deny: [2] },
+  });
+  expect(requestedNodeSets(parseRequest('deny=n9'), {}, nodes)).toMatchObject({
+    error: {
+      kind: 'bad-input',
+      message: '--deny n9: there is no node called "n9"; the nodes are 1 (n1), 2 (n2), 3 (n3)',
+    },
+  });
+});
+
+test('a node that is named and may not be: wrong where both were typed, refused where one was inherited', () => {
+  const [, second] = nodes;
+  if (second === undefined) throw new Error('there are three');
+  expect(
+    checkNamedNodeAllowed(parseRequest('wish=node node=n2 deny=n2'), { deny: [2] }, second, peers),
+  ).toMatchObject({
+    error: { kind: 'bad-input', message: '--node n2: it may not run on n2, its user denies n2' },
+  });
+  expect(checkNamedNodeAllowed(parseRequest('wish=home'), { deny: [2] }, second, peers)).toMatchObject({
+    error: {
+      kind: 'not-permitted',
+      message:
+        '--home: it may not run on n2, its user denies n2 (inherited; --allow or --deny would change that)',
+    },
+  });
+  expect(checkNamedNodeAllowed(parseRequest('wish=node'), { deny: [1] }, second, peers)).toEqual({
+    ok: true,
+  });
+});

@@ -1,0 +1,49 @@
+// Which sockets a unit listens on for itself: here this process is the unit, and has a real one.
+import { createServer, type Server } from 'node:net';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readFdLinks, readStat } from '../../../../../agent/platform/linux/proc/proc';
+import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
+import type { ProcessFd } from '../../../../../agent/platform/native/channel';
+import { UserFiles } from '../../../../../agent/platform/native/user-files';
+import {
+  findListeners,
+  findPrivateListeners,
+} from '../../../../../agent/migration/preflight/private-listeners';
+
+const directory = mkdtempSync(join(tmpdir(), 'own-sockets-'));
+const path = join(directory, 's');
+const root = { outerPid: process.pid, stat: readStat(process.pid) } as NodeProcess;
+const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+let server: Server;
+
+beforeAll(() => new Promise<void>((resolve) => (server = createServer().listen(path, resolve))));
+afterAll(() => {
+  server.close();
+  files.close();
+  rmSync(directory, { recursive: true });
+});
+
+const openFds = (): ProcessFd[] =>
+  readFdLinks(process.pid).map(({ link }) => {
+    const inode = Number(/^socket:\[(\d+)\]$/.exec(link)?.[1] ?? 0);
+    return { pid: process.pid, fd: { link, inode } } as ProcessFd;
+  });
+
+/** Without those of tests that ran in this process before. */
+const pathsInTestDir = (paths: ReadonlyMap<number, string>): string[] =>
+  [...paths.values()].filter((socketPath) => socketPath.startsWith(directory));
+
+test('those in a private directory that is younger than the unit', async () => {
+  expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(process.pid)))).toEqual([path]);
+  const found = async (sinceMs: number): Promise<string[]> => {
+    const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
+    return pathsInTestDir(
+      await findPrivateListeners(since, root, openFds(), await files.unixSockets(process.pid)),
+    );
+  };
+  expect(await found(Date.now())).toEqual([path]);
+  expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);
+  expect(await found(0)).toEqual([]); // others may look into it
+});

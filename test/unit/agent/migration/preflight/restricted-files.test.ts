@@ -1,0 +1,61 @@
+// Whether root finds the files of a program, and which its user could not open himself.
+import { spawnSync } from 'node:child_process';
+import {
+  findRestrictedFiles,
+  anyFileDeniedToRoot,
+} from '../../../../../agent/migration/preflight/restricted-files';
+import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
+import type { ProcessFd } from '../../../../../agent/platform/native/channel';
+import type { FoundFile } from '../../../../../agent/platform/native/user-files';
+
+test('a program has closed files when root does not find one of them', async () => {
+  const lookedUp: string[] = [];
+  const files = (restrictedSuffix: string): Parameters<typeof anyFileDeniedToRoot>[0] => ({
+    follow: (names) => {
+      lookedUp.push(...names);
+      return Promise.resolve(
+        names.map((name) => (name.endsWith(restrictedSuffix) ? undefined : ({} as never))),
+      );
+    },
+  });
+  const self = [{ outerPid: process.pid } as NodeProcess];
+  expect([
+    await anyFileDeniedToRoot(files('/cwd'), self),
+    await anyFileDeniedToRoot(files('/none'), self),
+  ]).toEqual([true, false]);
+  expect(lookedUp).toContain(`/proc/${process.pid}/exe`);
+});
+
+test('a child that has ended has no closed files', async () => {
+  const child = spawnSync('true');
+  const files = { follow: (names: readonly string[]) => Promise.resolve(names.map(() => undefined)) };
+  expect(await anyFileDeniedToRoot(files, [{ outerPid: child.pid } as NodeProcess])).toBe(false);
+});
+
+test('what root has opened for a user is closed to him if he may not do what it is open for', async () => {
+  const READ = 0;
+  const WRITE = 1;
+  const openFd = (fd: number, link: string, flags: number): ProcessFd =>
+    ({ pid: 7, fd: { fd, link, flags, mode: 0o100600, linkCount: 1 } }) as ProcessFd;
+  const files = {
+    find: (_user: unknown, _root: string, names: readonly string[]): Promise<(FoundFile | undefined)[]> =>
+      Promise.resolve(
+        names.map((name) =>
+          name === '/root/log'
+            ? undefined
+            : ({ uid: name === '/own' ? 5 : 0, mayRead: true, mayWrite: false } as FoundFile),
+        ),
+      ),
+  };
+  const user = { uid: 5, gid: 5, groups: [] };
+  const open = [
+    openFd(1, '/root/log', WRITE),
+    openFd(3, '/etc/motd', READ),
+    openFd(4, '/etc/motd', WRITE),
+    openFd(5, '/own', WRITE),
+  ];
+  expect([...(await findRestrictedFiles(files, user, open))]).toEqual(['7:1', '7:4']);
+  expect([...(await findRestrictedFiles(files, null, open))]).toEqual([]);
+  const renamed = openFd(0, '/var/spool/job (deleted)', READ);
+  expect([...(await findRestrictedFiles(files, null, [...open, renamed]))]).toEqual(['7:0']);
+});

@@ -1,0 +1,31 @@
+// The files that a unit needs on the node it moves to.
+import type { ProcMap } from '../../../../../agent/platform/linux/proc/proc';
+import { listTreeFiles } from '../../../../../agent/migration/preflight/tree-files';
+
+test("every file once, with the use that asks most; what has no name or is the kernel's is left out", () => {
+  const map = (path: string, perms = 'r--p'): ProcMap => ({
+    procPath: '',
+    perms,
+    dev: '0:1',
+    inode: 1,
+    path,
+  });
+  expect(
+    listTreeFiles(
+      [],
+      [
+        map('/a'),
+        map('/b', 'rw-s'),
+        map('/gone (deleted)'),
+        map('/dev/zero'),
+        map('/memfd:x'),
+        map('[heap]'),
+      ],
+      ['/a', '/proc/1', '/c'].map((path) => ({ path, procPath: '' })),
+    ).map(({ path, use }) => ({ path, use })),
+  ).toEqual([
+    { path: '/a', use: 'mapped' },
+    { path: '/b', use: 'shared' },
+    { path: '/c', use: 'cwd' },
+  ]);
+});

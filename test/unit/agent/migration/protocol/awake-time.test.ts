@@ -1,0 +1,90 @@
+// Silence counts only while whoever hears it is awake.
+import {
+  STALL_THRESHOLD_MS,
+  tickAwakeTime,
+  startAwakeTime,
+  type AwakeTime,
+} from '../../../../../agent/platform/daemon/awake-time';
+import type { Disk, KernelCopy } from '../../../../sim/protocol/model/messages';
+import { DEFAULT_PROTOCOL } from '../../../../sim/protocol/model/state';
+import { protocolStep, startProtocol, type ProtocolStep } from '../../../../sim/protocol/model/step';
+
+const afterTicks = (times: readonly number[]): AwakeTime => times.reduce(tickAwakeTime, startAwakeTime(0));
+const emptyDisk: Disk = { homes: new Map(), frozen: new Map(), guests: new Map() };
+const [PID, HOME, REMOTE] = [65_601, 1, 2];
+
+const atHome = (): ProtocolStep =>
+  startProtocol(
+    HOME,
+    DEFAULT_PROTOCOL,
+    1,
+    { ...emptyDisk, homes: new Map([[PID, { node: REMOTE, generation: 1, source: HOME }]]) },
+    [{ pid: PID, generation: 0, state: 'deputy' }],
+    0,
+  );
+const atRemote = (): ProtocolStep => {
+  const guest: KernelCopy = { pid: PID, generation: 1, state: 'running' };
+  return startProtocol(
+    REMOTE,
+    DEFAULT_PROTOCOL,
+    1,
+    {
+      ...emptyDisk,
+      guests: new Map([
+        [PID, { tree: { pid: PID, generation: 1, migrationId: 0 }, home: HOME, isPaused: false }],
+      ]),
+    },
+    [guest],
+    0,
+  );
+};
+
+/** Ticks when they are due until `untilMs`, nobody ever answering; what was given up, and when. */
+function runTicks(
+  initial: ProtocolStep,
+  fromMs: number,
+  untilMs: number,
+  minStepMs = 1,
+): { step: ProtocolStep; endedMs: number | undefined } {
+  let step = initial;
+  for (let now = fromMs; now <= untilMs; now = Math.max(now + minStepMs, step.nextDueMs)) {
+    step = protocolStep(step.state, { kind: 'tick' }, now);
+    if (step.effects.some(({ kind }) => kind === 'end-deputy' || kind === 'stand-still'))
+      return { step, endedMs: now };
+  }
+  return { step, endedMs: undefined };
+}
+
+test('what passes between two looks counts, but for a time nobody looked', () => {
+  expect(afterTicks([1_000, 2_000, 2_000 + STALL_THRESHOLD_MS]).ms).toBe(2_000 + STALL_THRESHOLD_MS);
+  expect(afterTicks([1_000, 90_000, 91_000]).ms).toBe(2_000);
+});
+
+test('of late looks in a row each counts for something, and a clock that goes back for nothing', () => {
+  expect(afterTicks([1_000, 90_000, 180_000, 270_000]).ms).toBe(1_000 + 2 * STALL_THRESHOLD_MS);
+  expect(afterTicks([1_000, 500, 600]).ms).toBe(1_100);
+});
+
+describe.each([
+  ['home', atHome, DEFAULT_PROTOCOL.remoteTimeoutMs],
+  ['host', atRemote, DEFAULT_PROTOCOL.homeTimeoutMs],
+] as const)('a %s that hears nothing', (_, start, timeoutMs) => {
+  test('gives the other up when the time is over', () => {
+    const { endedMs = 0 } = runTicks(start(), 0, 10 * timeoutMs);
+    expect(endedMs).toBeGreaterThan(timeoutMs);
+    expect(endedMs).toBeLessThan(1.5 * timeoutMs);
+  });
+
+  test('because it stood still does not give the other up when it wakes, and does when it goes on being silent', () => {
+    const before = runTicks(start(), 0, timeoutMs - 10_000);
+    expect(before.endedMs).toBeUndefined();
+    const wokenMs = 10 * timeoutMs;
+    const after = runTicks(before.step, wokenMs, wokenMs + 3_000);
+    expect(after.endedMs).toBeUndefined();
+    expect(runTicks(after.step, wokenMs + 4_000, 20 * timeoutMs).endedMs).toBeLessThan(wokenMs + timeoutMs);
+  });
+
+  test('and is given a CPU every twenty seconds only gives it up all the same', () => {
+    expect(runTicks(start(), 0, 20 * timeoutMs, 20_000).endedMs).toBeGreaterThan(timeoutMs);
+  });
+});

@@ -1,0 +1,146 @@
+// Which words each role of a hand-off listens to.
+import {
+  sourceCleanupKind,
+  locate,
+  mayCommit,
+  nextMigrationId,
+  planMigration,
+  previousSourceNode,
+} from '../../../../../agent/migration/protocol/home-record';
+import {
+  acceptsDiscard,
+  acceptsThaw,
+  decideDump,
+  type FrozenRef,
+} from '../../../../../agent/migration/protocol/source-copy';
+import {
+  matchesPending,
+  decideResume,
+  decideJoin,
+  decidePrepare,
+  type PendingRef,
+} from '../../../../../agent/migration/protocol/target-copy';
+
+const frozen: FrozenRef = { pid: 7, generation: 3, migrationId: 40, isOriginal: false, isInDoubt: true };
+const pending: PendingRef = { pid: 7, generation: 4, migrationId: 40, isPaused: true, isRolledBack: false };
+const ref = (
+  generation: number,
+  migrationId: number,
+): { pid: number; generation: number; migrationId: number } => ({
+  pid: 7,
+  generation,
+  migrationId,
+});
+
+describe('the source', () => {
+  test('thaws for the attempt that froze it, and for no other', () => {
+    expect(acceptsThaw(frozen, ref(3, 40))).toBe(true);
+    expect(acceptsThaw(frozen, ref(3, 39))).toBe(false);
+    expect(acceptsThaw(frozen, ref(2, 40))).toBe(false);
+    expect(acceptsThaw({ ...frozen, isInDoubt: false }, ref(3, 40))).toBe(false);
+    expect(acceptsThaw(undefined, ref(3, 40))).toBe(false);
+  });
+
+  test('discards a body of that incarnation, never an original', () => {
+    expect(acceptsDiscard(frozen, 3)).toBe(true);
+    expect(acceptsDiscard(frozen, 2)).toBe(false);
+    expect(acceptsDiscard({ ...frozen, isOriginal: true }, 3)).toBe(false);
+    expect(acceptsDiscard({ ...frozen, isInDoubt: false }, 3)).toBe(false);
+  });
+
+  test('freezes only the incarnation that runs here, and not twice', () => {
+    expect(decideDump(3, undefined, ref(3, 41))).toBe('dump');
+    expect(decideDump(3, frozen, ref(3, 41))).toBe('busy');
+    expect(decideDump(5, undefined, ref(3, 39))).toBe('not-found');
+    expect(decideDump(undefined, undefined, ref(3, 41))).toBe('not-found');
+  });
+});
+
+describe('the target', () => {
+  test('takes a unit, and takes it anew when its home has begun anew', () => {
+    expect(decidePrepare(undefined, ref(4, 40))).toBe('take');
+    expect(decidePrepare(pending, ref(4, 41))).toBe('replace');
+    expect(decidePrepare(pending, ref(5, 39))).toBe('replace');
+  });
+
+  test('gives up nothing for an announcement that the network held up: what is here may be committed already', () => {
+    expect(decidePrepare(pending, ref(4, 39))).toBe('stale');
+    expect(decidePrepare(pending, ref(4, 40))).toBe('stale');
+    expect(decidePrepare(pending, ref(3, 41))).toBe('stale');
+  });
+
+  test('listens to what is meant for this attempt', () => {
+    expect(matchesPending(pending, ref(4, 40))).toBe(true);
+    expect(matchesPending(pending, ref(4, 0))).toBe(true);
+    expect(matchesPending(pending, ref(4, 41))).toBe(false);
+    expect(matchesPending(pending, ref(3, 40))).toBe(false);
+    expect(matchesPending({ ...pending, isRolledBack: true }, ref(4, 40))).toBe(false);
+  });
+
+  test('lets run what is held, and says again of what runs that it does', () => {
+    expect(decideResume(undefined, pending, ref(4, 0))).toBe('go');
+    expect(decideResume(4, undefined, ref(4, 40))).toBe('runs');
+    expect(decideResume(undefined, { ...pending, isPaused: false }, ref(4, 40))).toBe('not-held');
+    expect(decideResume(3, undefined, ref(4, 40))).toBe('not-held');
+  });
+
+  test('says to a home that joins what it has', () => {
+    expect(decideJoin(3, 'runs', ref(3, 0))).toBe('frozen');
+    expect(decideJoin(3, 'go', ref(4, 0))).toBe('join');
+    expect(decideJoin(undefined, 'runs', ref(4, 0))).toBe('join');
+    expect(decideJoin(undefined, 'not-held', ref(4, 0))).toBe('gone');
+  });
+});
+
+describe('the home', () => {
+  const record = { node: 2, generation: 3 };
+
+  test('knows where a unit is', () => {
+    expect(locate(record, true)).toEqual({ node: 2, generation: 3, migrating: true });
+    expect(locate(undefined, false)).toEqual({ node: 0, generation: 0, migrating: false });
+  });
+
+  test('plans a first move from itself and an onward one from where the unit is', () => {
+    expect(planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 })).toEqual({
+      source: 1,
+      target: 2,
+      before: ref(0, 40),
+      after: ref(1, 40),
+    });
+    expect(planMigration(1, record, { pid: 7, target: 4, migrationId: 41 })).toEqual({
+      source: 2,
+      target: 4,
+      before: ref(3, 41),
+      after: ref(4, 41),
+    });
+  });
+
+  test('commits only onto the record the move began with', () => {
+    const first = planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 });
+    const onward = planMigration(1, record, { pid: 7, target: 4, migrationId: 41 });
+    expect([mayCommit(undefined, first), mayCommit(record, first)]).toEqual([true, false]);
+    expect([
+      mayCommit(record, onward),
+      mayCommit(undefined, onward),
+      mayCommit({ node: 4, generation: 4 }, onward),
+      mayCommit({ node: 5, generation: 3 }, onward),
+    ]).toEqual([true, false, false, false]);
+    expect([sourceCleanupKind(first), sourceCleanupKind(onward)]).toEqual(['deputies', 'discard']);
+  });
+
+  test('numbers attempts upwards, also after a restart within the same second', () => {
+    const now = Date.UTC(2026, 0, 1);
+    const numbers = [nextMigrationId(0, now, 0.5)];
+    for (let count = 0; count < 3000; count++) numbers.push(nextMigrationId(numbers.at(-1) ?? 0, now, 0));
+    expect(new Set(numbers).size).toBe(numbers.length);
+    expect(numbers).toEqual([...numbers].sort((left, right) => left - right));
+    expect(nextMigrationId(0, now + 100, 0)).toBeGreaterThan(numbers.at(-1) ?? 0);
+    expect(Number.isSafeInteger(nextMigrationId(0, Date.UTC(2200, 0, 1), 0.99))).toBe(true);
+  });
+
+  test('tells the source before, unless that is where the unit is', () => {
+    expect(previousSourceNode(4, [1, 2, 4])).toBe(2);
+    expect(previousSourceNode(1, [1])).toBeUndefined();
+    expect(previousSourceNode(2, [2, 2])).toBeUndefined();
+  });
+});

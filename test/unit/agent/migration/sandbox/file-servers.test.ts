@@ -1,0 +1,64 @@
+// How a home has changes of files by way of one of its servers marked, and undone when a host dies.
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
+import { FRAME } from '../../../../../agent/platform/native/frames';
+import { scratchDirectory } from '../../../../helpers/scratch';
+
+// A server that says which mark was the highest.
+const mockLink = {
+  highestSavepoint: 0n,
+  rollbackMs: 0,
+  on: () => undefined,
+  send: (type: number, payload: Buffer) => {
+    const mark = type === FRAME.savepoint ? payload.readBigUInt64LE() : 0n;
+    if (mark > mockLink.highestSavepoint) mockLink.highestSavepoint = mark;
+  },
+  until: async (isLast: (frame: object) => boolean) => {
+    await Promise.resolve(); // it is sent first
+    const payload = Buffer.alloc(8);
+    payload.writeBigUInt64LE(mockLink.highestSavepoint);
+    return isLast({ type: FRAME.savepoint, payload }) ? undefined : Promise.reject(new Error('no answer'));
+  },
+  expect: async (_: readonly number[], timeoutMs: number) =>
+    timeoutMs > mockLink.rollbackMs ? { payload: Buffer.alloc(4) } : Promise.reject(new Error('no answer')),
+};
+jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
+  findRoomEnd: async () => mockLink,
+}));
+
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+async function adoptServers(): Promise<FileServers> {
+  const state = join(scratch.path, 'file-servers');
+  mkdirSync(state, { recursive: true });
+  const record = {
+    number: 1,
+    target: 2,
+    user: '1000:1000:',
+    port: 1,
+    networkPort: 0,
+    token: 't',
+    hidden: [],
+  };
+  writeFileSync(join(state, '1.json'), JSON.stringify({ ...record, mounts: '' }));
+  const home = { config: { paths: { state: scratch.path } } };
+  const servers = new FileServers(home as unknown as ConstructorParameters<typeof FileServers>[0], () => []);
+  await servers.adopt();
+  return servers;
+}
+
+test('a mark is later than all that the server has had, whatever the clock says', async () => {
+  const futureSavepoint = BigInt(Date.now()) + 1_000_000n;
+  mockLink.highestSavepoint = futureSavepoint;
+  const [savepoint] = await (await adoptServers()).setSavepoint(1, 7);
+  expect(savepoint).toEqual({ server: 1, savepoint: Number(futureSavepoint) + 1 });
+  expect(mockLink.highestSavepoint).toBe(futureSavepoint + 1n);
+});
+
+test('a server may take long to put back what was in large files', async () => {
+  const servers = await adoptServers();
+  mockLink.rollbackMs = 30_000;
+  await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);
+});

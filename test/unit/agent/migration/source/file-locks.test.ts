@@ -1,0 +1,22 @@
+// How often its home is asked for the locks of a unit while that is frozen.
+import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
+import { HomeLockQuery, createBlockingLockFinder } from '../../../../../agent/migration/source/file-locks';
+import type { AgentContext } from '../../../../../agent/context';
+
+test('on its way home a frozen unit waits for one answer about its locks', async () => {
+  const call = jest.fn(() => Promise.resolve({ ok: true, value: { locks: [] } }));
+  const record = { home: 1, sandbox: { id: 'room', hasFiles: true } };
+  const agent = {
+    guests: { ofCgroup: () => ({ record }), cgroupOf: () => '' },
+    cgroups: { nameOf: () => '' },
+    peers: { call },
+  } as unknown as AgentContext;
+  const root = { pid: 65_602, outerPid: process.pid, kind: 'guest' } as NodeProcess;
+  const home = new HomeLockQuery(agent, root);
+  await (
+    await createBlockingLockFinder(agent, root, null, home)
+  )();
+  home.prefetch();
+  expect((await home.get()).treeLocks).toEqual([]);
+  expect(call).toHaveBeenCalledTimes(1);
+});

@@ -1,0 +1,118 @@
+// Which channels, names and memory the deputies of a unit get.
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Cgroups } from '../../../../../agent/platform/linux/cgroups';
+import { readStat } from '../../../../../agent/platform/linux/proc/proc';
+import { FrozenTrees } from '../../../../../agent/migration/source/frozen-trees';
+import {
+  formatChannelsVariable,
+  injectArguments,
+  injectDeputies,
+} from '../../../../../agent/migration/source/inject-deputies';
+import { NativeSockets } from '../../../../../agent/platform/native/native-sockets';
+import type { AgentContext } from '../../../../../agent/context';
+import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
+
+test('each deputy keeps the channels of its own descriptors and looks like the original in ps', () => {
+  const channel = (id: number, pid: number): ChannelPlan => ({
+    id,
+    pid,
+    fd: id + 1,
+    kind: 'pipe',
+    direction: 'out',
+    key: 'pipe:[1]',
+    restoreKey: 'pipe:[1]',
+    path: '',
+    shared: id === 2,
+  });
+  const channels = [channel(0, 65602), channel(1, 65603), channel(2, 65603)];
+  expect(formatChannelsVariable(channels, 65603)).toBe('1:pipe:out:2,2:pipe:out:3:s');
+  const member = {
+    pid: 65602,
+    outerPid: 65602,
+    comm: 'a (b) c',
+    args: ['awk', '1'],
+    dumpedSignals: [2, 15],
+    wasStopped: true,
+    keptFds: [3, 9],
+    privateResources: ['IPC' as const],
+  };
+  const deputy = { program: '/n/krg-deputy', address: 'krg-deputy-1' };
+  expect(
+    injectArguments(member, { procs: '/c/cgroup.procs', finalProcs: '/d/cgroup.procs' }, deputy, channels),
+  ).toEqual([
+    '--pid',
+    '65602',
+    '--procs',
+    '/c/cgroup.procs',
+    '--stay',
+    '/d/cgroup.procs',
+    '--stopped',
+    '--exec',
+    '/n/krg-deputy',
+    '--env',
+    'KRG_DEPUTY=65602',
+    '--env',
+    'KRG_ADDRESS=krg-deputy-1',
+    '--env',
+    'KRG_CHANNELS=0:pipe:out:1',
+    '--env',
+    'KRG_COMM=a (b) c',
+    '--env',
+    'KRG_SEEN=2,15',
+    '--env',
+    'KRG_KEPT=3,9',
+    '--env',
+    'KRG_OWN_IPC=1',
+    '--',
+    'awk',
+    '1',
+  ]);
+});
+
+test('who holds the memory of a member is known to the next agent', async () => {
+  const scratch = mkdtempSync(join(tmpdir(), 'krg-inject-'));
+  const original = spawn('sleep', ['60']);
+  const outerPid = original.pid ?? 0;
+  try {
+    // what it injects into is no original any more, and its holder is this test
+    writeFileSync(join(scratch, 'injector'), `#!/bin/sh\nkill -9 $2; echo ${process.pid}\n`, { mode: 0o755 });
+    const cgroups = {
+      path: (name: string) => join(scratch, name),
+      make: () => undefined,
+      isUserControlled: () => false,
+      isFrozenOrUnderFrozen: () => false,
+    } as unknown as Cgroups;
+    const paths = { run: scratch, state: scratch };
+    const frozen = new FrozenTrees(paths, cgroups);
+    const member = { pid: 7, outerPid, startTicks: readStat(outerPid)?.startTicks ?? 0, comm: 'sleep' };
+    const tree = frozen.register({
+      pid: 7,
+      comm: 'sleep',
+      generation: 0,
+      migrationId: 1,
+      target: 2,
+      isOriginal: true,
+      processes: [
+        { ...member, args: [], dumpedSignals: [], keptFds: [], privateResources: [], isLazy: true },
+      ],
+      channels: [],
+      data: { id: '', target: 2, port: 0, token: '' },
+      isPostcopy: true,
+      origins: {},
+    });
+    const failpoints = { command: () => [join(scratch, 'injector')] };
+    const nativeSockets = new NativeSockets(scratch, scratch);
+    const agent = { cgroups, nativeDirectory: scratch, nativeSockets, failpoints } as unknown as AgentContext;
+    expect(await injectDeputies(agent, frozen, tree, true)).toBeUndefined();
+    const restarted = new FrozenTrees(paths, cgroups);
+    restarted.adopt();
+    const startTicks = readStat(process.pid)?.startTicks;
+    expect(restarted.get(7)?.record.memoryHolders).toEqual([{ pid: 7, outerPid: process.pid, startTicks }]);
+  } finally {
+    original.kill('SIGKILL');
+    rmSync(scratch, { recursive: true });
+  }
+});

@@ -1,0 +1,135 @@
+// Memory that is kept for a program on another node: who has it when, and when it ends.
+import { EventEmitter } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Cgroups } from '../../../../../agent/platform/linux/cgroups';
+import { FrozenTrees, type FrozenTree } from '../../../../../agent/migration/source/frozen-trees';
+import {
+  PostcopyServer,
+  type RetainedMemoryRecord,
+} from '../../../../../agent/migration/source/postcopy-server';
+import type { PagesLink } from '../../../../../agent/platform/native/pages-link';
+import type { AgentContext } from '../../../../../agent/context';
+import { readStat } from '../../../../../agent/platform/linux/proc/proc';
+import { homeNode, localRange } from '../../../../../proto';
+
+const TARGET = 2;
+const PID = localRange(1).low;
+const DATA = { id: `none-${process.pid}`, target: TARGET, port: 1, token: '' };
+const scratch = mkdtempSync(join(tmpdir(), 'krg-test-'));
+let cleared: string[];
+let frozen: FrozenTrees;
+let postcopyServer: PostcopyServer;
+
+beforeEach(() => {
+  cleared = [];
+  const cgroups = {
+    path: (name: string) => join(scratch, name),
+    pidsBelow: () => [],
+    killAndRemove: (name: string) => void cleared.push(name),
+  } as unknown as Cgroups;
+  frozen = new FrozenTrees({ run: scratch, state: scratch }, cgroups);
+  postcopyServer = new PostcopyServer(
+    {
+      config: { paths: { state: scratch } },
+      nativeDirectory: scratch,
+      nativeSockets: { address: () => '', open: () => Promise.reject(new Error('nobody listens')) },
+      peers: {
+        self: { id: homeNode(PID) },
+        nodes: [{ id: TARGET, address: '127.0.0.1' }],
+        name: String,
+      },
+      remoteTrees: { locate: () => ({ node: TARGET, generation: 1, migrating: false }) },
+      guests: { get: () => undefined, forget: () => undefined, dismissShim: () => undefined },
+      bandwidth: { record: () => undefined },
+      files: { clearRobustLists: () => Promise.resolve() },
+      cgroups,
+      journal: { add: () => undefined },
+      table: { setMemoryHolders: () => undefined },
+      log: { error: () => undefined },
+    } as unknown as AgentContext,
+    frozen,
+  );
+});
+
+afterAll(() => rmSync(scratch, { recursive: true }));
+
+test('a krg-pages that does not start is tried again three times before the memory is given up', async () => {
+  const attemptsFile = join(scratch, 'tries');
+  writeFileSync(
+    join(scratch, 'krg-pages'),
+    `#!/bin/sh\necho one >>${attemptsFile}\necho there is one already >&2\nexit 1\n`,
+    { mode: 0o755 },
+  );
+  const memoryHolder = {
+    pid: PID,
+    outerPid: process.pid,
+    startTicks: readStat(process.pid)?.startTicks ?? 0,
+  };
+  const record: RetainedMemoryRecord = {
+    pid: PID,
+    comm: 'lazy',
+    generation: 0,
+    cgroup: 'none',
+    isOriginal: true,
+    arrivalMigrationId: 0,
+    data: DATA,
+    memoryHolders: [memoryHolder],
+  };
+  writeFileSync(join(scratch, 'following', `${PID}.json`), JSON.stringify(record));
+  await postcopyServer.adopt();
+  for (let attempt = 1; attempt <= 3; attempt++) {
+    await postcopyServer.check();
+    expect([postcopyServer.get(PID), cleared, readFileSync(attemptsFile, 'utf8')]).toEqual([
+      record,
+      [],
+      'one\n'.repeat(attempt),
+    ]);
+  }
+  await postcopyServer.check();
+  expect([postcopyServer.get(PID), cleared, existsSync(join(scratch, 'following', `${PID}.json`))]).toEqual([
+    undefined,
+    ['none'],
+    false,
+  ]);
+});
+
+function freezeGuest(): FrozenTree {
+  return frozen.register({
+    pid: PID,
+    comm: 'lazy',
+    generation: 3,
+    migrationId: 1,
+    target: TARGET,
+    isOriginal: false,
+    processes: [],
+    channels: [],
+    data: DATA,
+    isPostcopy: true,
+    origins: {},
+  });
+}
+
+test('while a unit is frozen its memory is there for the target, though nobody has said that it was committed', () => {
+  freezeGuest();
+  expect([postcopyServer.isNeeded(PID, 3), postcopyServer.isNeeded(PID, 1)]).toEqual([true, false]);
+  expect([postcopyServer.isServing, postcopyServer.targetOf(PID)]).toEqual([true, TARGET]);
+});
+
+test('the data connection of a frozen unit ends when the memory that was taken over is across, and not before', async () => {
+  const end = jest.fn();
+  const pages = Object.assign(new EventEmitter(), { completion: undefined as object | undefined, end });
+  const tree = freezeGuest();
+  tree.pages = pages as unknown as PagesLink;
+  await postcopyServer.takeOver(tree, []);
+  expect([frozen.get(PID), postcopyServer.isNeeded(PID, 3), end.mock.calls.length]).toEqual([
+    undefined,
+    true,
+    0,
+  ]);
+  pages.completion = { bytes: 1, ms: 1 };
+  pages.emit('changed');
+  await postcopyServer.waitUntilReleased(PID, 1000);
+  expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`bodies/${PID}.3`]]);
+});

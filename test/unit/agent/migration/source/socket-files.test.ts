@@ -1,0 +1,36 @@
+// Names of sockets that a unit gets back when it goes on: without them nobody finds it.
+import type { FrozenTree } from '../../../../../agent/migration/source/frozen-trees';
+import { settleSocketFiles } from '../../../../../agent/migration/source/socket-files';
+import { readStat } from '../../../../../agent/platform/linux/proc/proc';
+
+type Context = Parameters<typeof settleSocketFiles>[0];
+
+function fakeTree(startTicks: number): FrozenTree {
+  const processes = [{ pid: 1, outerPid: process.pid, startTicks }];
+  return { record: { pid: 1, sockets: ['/tmp/a'], processes } } as unknown as FrozenTree;
+}
+
+/** An agent whose files answer after so many failures; `asked` counts. */
+function createContext(failures: number): {
+  agent: Context;
+  callCount: () => number;
+  warningCount: () => number;
+} {
+  let [callCount, warningCount] = [0, 0];
+  const changeSockets = (): Promise<void> =>
+    ++callCount > failures ? Promise.resolve() : Promise.reject(new Error('silence'));
+  const agent = { files: { changeSockets }, log: { warn: () => warningCount++ } } as unknown as Context;
+  return { agent, callCount: () => callCount, warningCount: () => warningCount };
+}
+
+test('a socket gets its name back although nobody answers at first', async () => {
+  const { agent, callCount, warningCount } = createContext(2);
+  await settleSocketFiles(agent, fakeTree(readStat(process.pid)?.startTicks ?? 0), 'back');
+  expect([callCount(), warningCount()]).toEqual([3, 0]);
+});
+
+test('sockets of a unit that was killed are left alone', async () => {
+  const { agent, callCount, warningCount } = createContext(2);
+  await settleSocketFiles(agent, fakeTree(1), 'back');
+  expect([callCount(), warningCount()]).toEqual([1, 1]);
+});

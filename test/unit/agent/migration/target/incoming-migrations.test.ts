@@ -1,0 +1,122 @@
+// A body that an earlier agent left held: what becomes of it, by whatever is said of it, or happens.
+import { EventEmitter } from 'node:events';
+import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
+import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
+import { FRAME } from '../../../../../agent/platform/native/frames';
+import type { NativeLink } from '../../../../../agent/platform/native/native-link';
+
+const PID = (2 << 16) + 100; // its home is node 2
+const RECORD = {
+  pid: PID,
+  generation: 3,
+  migrationId: 7,
+  comm: 'awk',
+  pids: [PID, PID + 1],
+} as unknown as GuestRecord;
+const REF = { pid: PID, generation: 3, migrationId: 7 };
+const IN_DOUBT_POLL_MS = 2000;
+
+/** A shim that holds its body, lets it run, and ends when it is told to abort. */
+class FakeShim extends EventEmitter {
+  closed = false;
+  readonly receivedFrames: number[] = [];
+  send(type: number): void {
+    this.receivedFrames.push(type);
+    if (type === FRAME.abort) this.close();
+  }
+  expect(types: readonly number[]): Promise<{ type: number | undefined }> {
+    return Promise.resolve({ type: types[0] });
+  }
+  close(): void {
+    if (this.closed) return;
+    this.closed = true;
+    this.emit('close');
+  }
+}
+
+let shim: FakeShim, incoming: IncomingMigrations;
+let resumedPids: number[], arrived: [number, boolean][], journalLines: string[];
+let homeReply: object | undefined; // of the home, when it is asked where the unit is
+
+beforeEach(async () => {
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
+  [resumedPids, arrived, journalLines, homeReply] = [[], [], [], undefined];
+  const agent = {
+    config: { paths: { run: '/nonexistent' }, limits: { home_lost_s: 60 } },
+    peers: {
+      self: { id: 1, name: 'n1' },
+      name: () => 'n2',
+      call: () => Promise.resolve(homeReply === undefined ? { ok: false } : { ok: true, value: homeReply }),
+    },
+    journal: { add: (_kind: string, message: string) => journalLines.push(message) },
+    guests: {
+      get: (pid: number) => (resumedPids.includes(pid) ? { record: RECORD } : undefined),
+      add: ({ pid }: GuestRecord) => resumedPids.push(pid),
+      outerPidsOf: () => [],
+      erase: () => Promise.resolve(),
+    },
+    files: { clearRobustLists: () => Promise.resolve() },
+    table: { all: () => [] },
+    nativeSockets: { open: () => Promise.reject(new Error('no krg-pages')) },
+    failpoints: { trigger: () => Promise.resolve() },
+  };
+  const scheduler = { onArrivalFinished: (pid: number, isHere: boolean) => arrived.push([pid, isHere]) };
+  incoming = new IncomingMigrations(
+    agent as never,
+    { takeOver: () => undefined } as never,
+    { waitUntilReleased: () => Promise.resolve() },
+    () => scheduler as never,
+  );
+  shim = new FakeShim();
+  await incoming.adoptPaused(RECORD, shim as unknown as NativeLink);
+});
+afterEach(() => jest.useRealTimers());
+
+const isExpected = (): boolean => incoming.expected(PID) !== undefined;
+
+test('it runs when its home says so; said twice it does no harm, and an abort comes too late', async () => {
+  expect(await incoming.resume({ ...REF, generation: 2 })).toMatchObject({
+    kind: 'not-found',
+    code: 'not-paused-on-target',
+  });
+  expect([await incoming.resume(REF), await incoming.resume(REF)]).toEqual([undefined, undefined]);
+  await incoming.abort(REF);
+  expect([resumedPids, arrived, shim.receivedFrames]).toEqual([[PID], [[PID, true]], [FRAME.release]]);
+  expect([isExpected(), shim.closed]).toEqual([false, false]);
+});
+
+test('it is undone once, however often that is said, and cannot run any more', async () => {
+  await Promise.all([incoming.abort(REF), incoming.abort(REF), incoming.resume(REF)]);
+  expect(await incoming.resume(REF)).toMatchObject({ kind: 'not-found', code: 'not-paused-on-target' });
+  expect(await incoming.stillPaused(REF)).toMatchObject({ kind: 'failed', code: 'restored-copy-lost' });
+  expect([resumedPids, arrived, isExpected()]).toEqual([[], [[PID, false]], false]);
+});
+
+test.each([
+  ['ends', () => shim.close()],
+  ['says that CRIU failed', () => shim.emit('frame', { type: FRAME.failed })],
+])('it is undone when its shim %s', async (_label, killShim) => {
+  expect(await incoming.stillPaused(REF)).toBeUndefined();
+  killShim();
+  await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
+  expect(journalLines).toEqual([`${PID} (awk) died while it was held on n1`]);
+  expect([arrived, isExpected()]).toEqual([[[PID, false]], false]);
+});
+
+test('in doubt its home is asked, and it stays held until that answers', async () => {
+  await jest.advanceTimersByTimeAsync(3 * IN_DOUBT_POLL_MS);
+  expect(isExpected()).toBe(true);
+  expect([incoming.problemOf(PID + 1), incoming.hidesProcess(PID + 1)]).toEqual([
+    'held until its home n2 says whether its move was made',
+    false,
+  ]);
+  homeReply = { node: 1, generation: 3, migrating: false };
+  await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
+  expect([resumedPids, isExpected()]).toEqual([[PID], false]);
+});
+
+test('a home that has decided otherwise has it undone', async () => {
+  homeReply = { node: 2, generation: 2, migrating: false };
+  await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
+  expect([resumedPids, arrived, isExpected()]).toEqual([[], [[PID, false]], false]);
+});

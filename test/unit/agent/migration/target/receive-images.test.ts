@@ -1,0 +1,68 @@
+// What becomes of a held unit whose memory stops coming.
+import { once } from 'node:events';
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { fetchLazyMemory } from '../../../../../agent/migration/target/receive-images';
+import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
+import { NativeLink } from '../../../../../agent/platform/native/native-link';
+import { PagesLink } from '../../../../../agent/platform/native/pages-link';
+
+// A krg-pages that says what a test wants.
+const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
+
+const POSTCOPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
+const COMPLETE_FRAME = encodeFrame(FRAME.complete, Buffer.alloc(17));
+let server: Server;
+let worker: Socket;
+let pages: PagesLink;
+
+beforeEach(async () => {
+  server = createServer((socket) => (worker = socket.on('error', () => undefined)));
+  server.listen({ path: PATH });
+  await once(server, 'listening');
+  const accepting = once(server, 'connection');
+  const nativeSockets = { open: () => accepting.then(() => link) } as never;
+  const link = new NativeLink(connect(PATH));
+  pages = (await PagesLink.find({ nativeSockets }, 'fetch', '')) as PagesLink;
+  await sendFrame(FRAME.connected);
+});
+
+afterEach(() => {
+  jest.useRealTimers();
+  pages.detach();
+  worker.destroy();
+  server.close();
+});
+
+async function sendFrame(type: number): Promise<void> {
+  const changed = once(pages as never, 'changed');
+  worker.write(encodeFrame(type));
+  await changed;
+}
+
+const fill = (): Promise<void> => fetchLazyMemory(pages, POSTCOPY_PLAN);
+
+test('a held unit is given up when the connection for its memory stays broken', async () => {
+  await sendFrame(FRAME.disconnected);
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
+  const filled = expect(fill()).rejects.toThrow(
+    'the connection for its memory broke and was not made again within 10 s',
+  );
+  await jest.advanceTimersByTimeAsync(9_900);
+  expect(pages.failure).toBeUndefined();
+  await jest.advanceTimersByTimeAsync(200);
+  await filled;
+});
+
+test('one that is made again is waited for, and what ends the waiting is the last page', async () => {
+  await sendFrame(FRAME.disconnected);
+  const filled = fill();
+  await sendFrame(FRAME.connected);
+  worker.write(COMPLETE_FRAME);
+  await expect(filled).resolves.toBeUndefined();
+});
+
+test('so is one whose krg-pages dies', async () => {
+  const filled = expect(fill()).rejects.toThrow('krg-pages has ended');
+  worker.destroy();
+  await filled;
+});

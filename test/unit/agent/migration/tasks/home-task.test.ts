@@ -1,0 +1,38 @@
+// What a task at home tells its krgrun, and who waits for whom.
+import { HomeTask } from '../../../../../agent/migration/tasks/home-task';
+import type { MessageHandler, TaskMessage } from '../../../../../agent/migration/tasks/task-messages';
+
+test('who writes to stderr waits for its reader, and progress that nobody reads is not kept', async () => {
+  const commands: TaskMessage[] = [];
+  let sendFromTask: MessageHandler = () => undefined;
+  const receive = (command: TaskMessage): void => {
+    commands.push(command);
+    if (command.kind === 'prepare') sendFromTask({ kind: 'ready' });
+    if (command.kind === 'begin') sendFromTask({ kind: 'began' });
+  };
+  const localHost = {
+    accept: (send: MessageHandler) => ((sendFromTask = send), { receive, close: () => undefined }),
+  };
+  const peers = { self: { id: 1 }, members: [], name: () => 'n1' };
+  const send = jest.fn(() => false);
+  const freeBytes = (): number => 1e9;
+  const task = new HomeTask({ peers, localHost } as never, {
+    start: { checkpointMs: 0 } as never,
+    bundle: Buffer.alloc(0),
+    send,
+    state: undefined,
+    persistsState: false,
+    freeBytes,
+  });
+  expect(await task.start(1)).toBeUndefined();
+  sendFromTask({ kind: 'ready' }); // which the task's own process can say without an end
+  sendFromTask({ kind: 'log', data: Buffer.from('a') });
+  sendFromTask({ kind: 'progress', value: 0.5 });
+  while (commands.at(-1)?.kind !== 'hold') await new Promise((resolve) => setImmediate(resolve));
+  expect(commands.at(-1)).toEqual({ kind: 'hold', stop: true });
+  expect(task.progress).toBe(0.5);
+  expect(send).toHaveBeenCalledTimes(1);
+  task.onDrain();
+  while (commands.at(-1)?.stop !== false) await new Promise((resolve) => setImmediate(resolve));
+  task.close();
+});

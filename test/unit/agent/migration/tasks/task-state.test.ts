@@ -1,0 +1,40 @@
+// States of a task told whole or as changes.
+import { TaskState } from '../../../../../agent/migration/tasks/task-state';
+import { computeDelta } from '../../../../../task/delta';
+import { deriveKey, seal } from '../../../../../task/signed-checkpoint';
+
+const signingOptions = {
+  key: deriveKey(Buffer.from('secret'), 'one'),
+  bundleHash: 'ab'.repeat(32),
+  generation: 1,
+};
+const signState = (first: number): Buffer =>
+  seal(
+    Float64Array.from({ length: 20_000 }, (_, index) => (index === 0 ? first : index)),
+    signingOptions,
+  );
+const deltaBetween = (before: Buffer, after: Buffer): Buffer =>
+  computeDelta(before, after) ?? Buffer.alloc(0);
+
+let state: TaskState;
+let precopied: Buffer;
+let latest: Buffer;
+beforeEach(() => {
+  state = new TaskState();
+  [precopied, latest] = [signState(1), signState(2)];
+  state.update(Buffer.from(precopied));
+});
+
+test('a node that has the state before is told what has changed, any other the whole', () => {
+  const sent = state.materialize();
+  const delta = deltaBetween(precopied, latest);
+  expect(state.update(delta)).toBe(true);
+  expect(state.payloadAfter(sent)).toBe(delta);
+  expect(state.payloadAfter(undefined)?.equals(latest)).toBe(true);
+  expect(state.payloadAfter(sent)?.equals(latest)).toBe(true);
+});
+
+test('a change of a state that is not here is not taken, and the newest stays', () => {
+  expect(state.update(deltaBetween(latest, precopied))).toBe(false);
+  expect(state.materialize()?.equals(precopied)).toBe(true);
+});

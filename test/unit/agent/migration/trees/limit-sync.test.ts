@@ -1,0 +1,49 @@
+// The limits of a program's cgroups are changed at home while it is away.
+import type { CgroupLimits } from '../../../../../agent/platform/linux/cgroup-limits';
+import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
+import { LimitSync } from '../../../../../agent/migration/trees/limit-sync';
+import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
+
+const [PID, REMOTE_NODE] = [65_602, 2];
+
+/** What the host is told at each look, while the cgroups at home allow this. */
+async function sentLimits(
+  limitsPerPoll: readonly (CgroupLimits | undefined)[],
+  isReached = true,
+): Promise<unknown[]> {
+  const sent: unknown[] = [];
+  let current: CgroupLimits | undefined;
+  const call = (node: number, _name: 'SetLimits', { limits }: { limits: CgroupLimits }): Promise<object> => {
+    sent.push([node, limits]);
+    return Promise.resolve(isReached ? { ok: true, value: { refusal: null } } : { ok: false });
+  };
+  const record = { pid: PID, pids: [PID], node: REMOTE_NODE, generation: 1, limits: { cpus: 2, pids: 0 } };
+  const tree = new RemoteTree(
+    record as unknown as HomeRecord,
+    {} as never,
+    {} as never,
+    {} as never,
+    { host_lost_s: 60 },
+    {} as never,
+  );
+  const commit = (next: HomeRecord): void => void (tree.record = next);
+  const homeLimits = new LimitSync({
+    remoteTrees: { all: () => [tree], get: () => tree, commit },
+    cgroups: { pathOf: () => '/user.slice', limitsAt: () => current },
+    peers: { call },
+  } as never);
+  for (current of limitsPerPoll) await homeLimits.poll();
+  return sent;
+}
+
+test('its host is told what is new, once, and when there is no limit any more', async () => {
+  const half = { cpus: 0.5, memoryBytes: 1 << 30 };
+  expect(await sentLimits([{ cpus: 2 }, half, half, undefined, undefined])).toEqual([
+    [REMOTE_NODE, half],
+    [REMOTE_NODE, {}],
+  ]);
+});
+
+test('a host that could not be told is told at the next look', async () => {
+  expect(await sentLimits([{ cpus: 1 }, { cpus: 1 }], false)).toHaveLength(2);
+});

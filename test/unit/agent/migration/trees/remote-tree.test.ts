@@ -1,0 +1,88 @@
+// When the home takes a member of a unit that is away for ended.
+import { spawn } from 'node:child_process';
+import { EventEmitter } from 'node:events';
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import pino from 'pino';
+import type { Peers } from '../../../../../agent/cluster/rpc/peers';
+import { awakeMs } from '../../../../../agent/platform/daemon/awake-clock';
+import type { HomeRecord } from '../../../../../agent/platform/daemon/record-store';
+import { NativeLink } from '../../../../../agent/platform/native/native-link';
+import type { NativeSockets } from '../../../../../agent/platform/native/native-sockets';
+import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
+
+test('a deputy that does not listen yet, or whose link breaks, is waited for as long as its process is there', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
+  const program = join(directory, 'krg-deputy');
+  copyFileSync('/bin/sleep', program);
+  const deputy = spawn(program, ['60']);
+  await new Promise((resolve) => deputy.once('spawn', resolve));
+  const pid = deputy.pid ?? 0;
+  let deputySocket: Socket | undefined;
+  const open = (): Promise<NativeLink> =>
+    deputySocket === undefined
+      ? Promise.reject(new Error('it does not listen'))
+      : Promise.resolve(new NativeLink(deputySocket));
+  const record = { pid, pids: [pid], channels: [] } as unknown as HomeRecord;
+  const tree = new RemoteTree(
+    record,
+    { open } as unknown as NativeSockets,
+    { has: () => false },
+    {} as Peers,
+    { host_lost_s: 60 },
+    pino({ level: 'silent' }),
+  );
+  const exitedPids: number[] = [];
+  tree.on('ended', (member) => exitedPids.push(member));
+  try {
+    await tree.connectDeputies(() => false);
+    await tree.connectDeputies(() => false);
+    expect(exitedPids).toEqual([]);
+    deputySocket = new Socket();
+    await tree.connectDeputies(() => false);
+    deputySocket.destroy();
+    await new Promise((resolve) => deputySocket?.once('close', resolve));
+    expect(exitedPids).toEqual([]);
+    deputySocket = undefined;
+    deputy.kill('SIGKILL');
+    await new Promise((resolve) => deputy.once('exit', resolve));
+    await tree.connectDeputies(() => false);
+    expect(exitedPids).toEqual([pid]);
+  } finally {
+    deputy.kill('SIGKILL');
+    tree.close();
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test.each([
+  ['is lost with its host after host_lost_s', {}, 61_000],
+  [
+    'is not begun again before a host without a lease has it stand still',
+    { checkpoint: { survives: true } },
+    121_000,
+  ],
+  ['is begun again when its lease is over', { checkpoint: { survives: true }, leasedGeneration: 2 }, 27_000],
+])('one that does not answer %s', (_label, recordFields, atMs) => {
+  const record = { pid: 7, generation: 2, pids: [], channels: [], ...recordFields } as unknown as HomeRecord;
+  const relay = Object.assign(new EventEmitter(), { isMachineReachable: false, close: () => undefined });
+  const tree = new RemoteTree(
+    record,
+    {} as NativeSockets,
+    { has: () => false },
+    { relay: () => relay } as unknown as Peers,
+    { host_lost_s: 60 },
+    pino({ level: 'silent' }),
+  );
+  let isLost = false;
+  tree.on('gone', () => (isLost = true));
+  const sinceMs = awakeMs();
+  tree.resume();
+  tree.checkNodeFailure(sinceMs + atMs - 2_000);
+  expect(isLost).toBe(false);
+  tree.checkNodeFailure(sinceMs + atMs);
+  expect(isLost).toBe(true);
+  tree.close();
+});

@@ -1,0 +1,136 @@
+// The agent's configuration: what it accepts, what it fills in, and the sentence for everything it refuses.
+import { parseConfig, renderConfig, type Config } from '../../../../../agent/platform/config/config';
+import { defaults } from '../../../../../agent/platform/config/defaults';
+
+const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
+const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
+const PEER = '[[peers]]\nid = 2\nname = "n2"\naddress = "10.77.0.2"\n';
+
+function parseOrThrow(toml: string): Config {
+  const result = parseConfig(toml, 'krg.toml');
+  if (!result.ok) throw new Error(result.error.message);
+  return result.value;
+}
+
+function errorMessageOf(toml: string): string {
+  const result = parseConfig(toml, 'krg.toml');
+  if (result.ok) throw new Error('it was accepted');
+  expect(result.error.kind).toBe('bad-input');
+  return result.error.message;
+}
+
+test('what is left out has its default', () => {
+  expect(parseOrThrow(NODE + TLS)).toEqual({
+    node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
+    tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
+    peers: [],
+    paths: { run: '/run/krg', state: '/run/krg/state', lib: '/var/lib/krg' },
+    criu: { command: '/opt/krg/criu/criu' },
+    balance: {
+      enabled: true,
+      interval_ms: 250,
+      policy: 'balance',
+      person: 'auto',
+      person_factor: 1.5,
+      max_guests: 65_536,
+      nbmin: 1,
+    },
+    limits: { host_lost_s: 60, home_lost_s: 45, arriving_percent: 50, saved_percent: 10 },
+    move: { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 0, copy_within_ms: 20 },
+    join: { announce: true },
+    survive: { after: 'never', interval: 'auto' },
+    rooms: { root: true, network: true, hidden: [...defaults.rooms.hidden], keep_s: 60 },
+  });
+});
+
+test('what is given is taken', () => {
+  const config = parseOrThrow(
+    `${NODE}port = 1\n${TLS}${PEER}port = 2\n[paths]\nstate = "/s"\nlib = "/l"\n[criu]\ncommand = "/c"\n[balance]\nenabled = false\ninterval_ms = 100\nspeed = 0.5\npolicy = "mosix"\nperson = "no"\nperson_factor = 2\nmax_guests = 4\n[limits]\nhost_lost_s = 5\n[rooms]\nhidden = ["/a", "~/b"]\n[move]\nmode = "copy"\npostcopy = "never"\npostcopy_min_mib = 64\n`,
+  );
+  expect(config.node.port).toBe(1);
+  expect(config.peers).toEqual([{ id: 2, name: 'n2', address: '10.77.0.2', port: 2 }]);
+  expect(config.paths).toEqual({ run: defaults.paths.run, state: '/s', lib: '/l' });
+  expect(config.criu.command).toBe('/c');
+  expect(config.balance).toEqual({
+    enabled: false,
+    interval_ms: 100,
+    speed: 0.5,
+    policy: 'mosix',
+    person: 'no',
+    person_factor: 2,
+    max_guests: 4,
+    nbmin: 1,
+  });
+  expect(config.rooms).toEqual({ root: true, network: true, hidden: ['/a', '~/b'], keep_s: 60 });
+  expect(config.limits).toEqual({ host_lost_s: 5, home_lost_s: 45, arriving_percent: 50, saved_percent: 10 });
+  expect(config.move).toEqual({ mode: 'copy', postcopy: 'never', postcopy_min_mib: 64, copy_within_ms: 20 });
+});
+
+test('what is rendered is read back as it was', () => {
+  const config = parseOrThrow(NODE + TLS + PEER);
+  expect(parseOrThrow(renderConfig(config))).toEqual(config);
+});
+
+test.each([
+  ['[node\nid = 1', 'krg.toml: line 1, column 6 is not TOML: illegal character in key'],
+  ['', 'krg.toml: node is missing'],
+  ['node = 3', 'krg.toml: node is 3, wanted a table, [node]'],
+  [NODE, 'krg.toml: tls is missing'],
+  [NODE.replace('id = 1', 'id = 256') + TLS, 'krg.toml: node.id is 256, wanted a whole number from 1 to 255'],
+  [NODE.replace('id = 1', 'id = 1.5') + TLS, 'krg.toml: node.id is 1.5, wanted a whole number from 1 to 255'],
+  [NODE.replace('id = 1\n', '') + TLS, 'krg.toml: node.id is missing'],
+  [NODE.replace('"n1"', '"17"') + TLS, 'krg.toml: node.name is "17", wanted a name that is not only digits'],
+  [NODE.replace('"n1"', '""') + TLS, 'krg.toml: node.name is "", wanted a name without spaces'],
+  [NODE + TLS.replace('/tls/key', 'tls/key'), 'krg.toml: tls.key is "tls/key.pem", wanted an absolute path'],
+  [
+    `${NODE}${TLS}[move]\nmode = "live"`,
+    'krg.toml: move.mode is "live", wanted "auto", "copy", "postcopy" or "precopy"',
+  ],
+  [
+    `${NODE}${TLS}[move]\npostcopy_min_mib = -1`,
+    'krg.toml: move.postcopy_min_mib is -1, wanted a whole number from 0 to 1073741824',
+  ],
+  [`${NODE}${TLS}peers = 3`, 'krg.toml: tls.peers is no key krg knows'],
+  [`${NODE}${TLS}[peers]\nid = 2`, 'krg.toml: peers is {"id":2}, wanted a list, [[peers]]'],
+  [
+    NODE + TLS + PEER.replace('id = 2', 'id = 1'),
+    "krg.toml: peers[0].id is 1, this node's own: list only the other nodes",
+  ],
+  [NODE + TLS + PEER + PEER, 'krg.toml: peers[1].id is 2, which another peer has'],
+  [NODE + TLS + PEER.replace('"n2"', '"n1"'), 'krg.toml: peers[0].name is "n1", which another node has'],
+  [`${NODE}${TLS}${PEER}port = 0`, 'krg.toml: peers[0].port is 0, wanted a whole number from 1 to 65535'],
+  [`${NODE}${TLS}[balance]\nenable = true`, 'krg.toml: balance.enable is no key krg knows'],
+  [
+    `${NODE}${TLS}[balance]\nintervalMs = 250`,
+    'krg.toml: balance.intervalMs is no key krg knows; it is called balance.interval_ms',
+  ],
+  [`${NODE}${TLS}[balance]\nenabled = "yes"`, 'krg.toml: balance.enabled is "yes", wanted true or false'],
+  [
+    `${NODE}${TLS}[balance]\ninterval_ms = 1`,
+    'krg.toml: balance.interval_ms is 1, wanted a whole number from 50 to 3600000',
+  ],
+  [`${NODE}${TLS}[balance]\nspeed = 0`, 'krg.toml: balance.speed is 0, wanted a number above 0'],
+  [
+    `${NODE}${TLS}[balance]\npolicy = "best"`,
+    'krg.toml: balance.policy is "best", wanted "balance", "mosix", "round-robin" or "none"',
+  ],
+  [
+    `${NODE}${TLS}[balance]\nperson = "maybe"`,
+    'krg.toml: balance.person is "maybe", wanted "auto", "yes" or "no"',
+  ],
+  [
+    `${NODE}${TLS}[balance]\nperson_factor = 0.5`,
+    'krg.toml: balance.person_factor is 0.5, wanted a number from 1 to 100',
+  ],
+  [
+    `${NODE}${TLS}[balance]\nmax_guests = -1`,
+    'krg.toml: balance.max_guests is -1, wanted a whole number from 0 to 65536',
+  ],
+  [
+    `${NODE}id = 2\n${TLS}`,
+    'krg.toml: line 5, column 1 is not TOML: trying to redefine an already defined table or value',
+  ],
+])('%j is refused', (toml, expected) => {
+  // key-lines.test.ts has the lines
+  expect(errorMessageOf(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ')).toBe(expected);
+});

@@ -1,0 +1,112 @@
+// The lines of keys, what can change while the agent runs, and that every default has its reason.
+import { parseConfig, type Config } from '../../../../../agent/platform/config/config';
+import {
+  applyReloadable,
+  changesBetween,
+  flatten,
+  describeChange,
+} from '../../../../../agent/platform/config/diff';
+import { keyLines, lineOf } from '../../../../../agent/platform/config/key-lines';
+import { defaultReason } from '../../../../../agent/platform/config/defaults';
+
+const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
+const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
+
+function parseOrThrow(toml: string): Config {
+  const result = parseConfig(toml, 'krg.toml');
+  if (!result.ok) throw new Error(result.error.message);
+  return result.value;
+}
+
+const TOML = `# a comment = 1
+node.name = "n1"
+[ balance ] # [not]
+"policy" = """
+speed = 3
+"""
+enabled = true # id = 1
+[[peers]]
+id = 2
+
+[[peers]]
+id = 3
+balance = [
+  1,
+]
+`;
+
+test.each([
+  ['node.name', 2],
+  ['balance', 3],
+  ['balance.policy', 4],
+  ['balance.enabled', 7],
+  ['peers[0].id', 9],
+  ['peers[1].id', 12],
+  ['peers[1].balance', 13],
+  ['balance.speed', 3],
+  ['peers[1].name', 11],
+  ['peers[1].balance[0]', 13],
+  ['a', undefined],
+  ['move.mode', undefined],
+])('%s stands on line %s', (key, line) => {
+  expect(lineOf(key, keyLines(TOML))).toBe(line);
+});
+
+test.each([
+  [
+    `${NODE}${TLS}[balance]\nenabled = true\nmax_guests = -1\n`,
+    'line 11: balance.max_guests is -1, wanted a whole number from 0 to 65536',
+  ],
+  [`[node]\nid = 1\nname = "n1"\n${TLS}`, 'line 1: node.address is missing'],
+  [NODE, 'tls is missing'],
+  [`${NODE}${TLS}\n[odd]\n`, 'line 10: odd is no key krg knows'],
+  [
+    `${NODE}${TLS}[[peers]]\nid = 2\nname = "b"\naddress = "b"\n[[peers]]\nid = 2\nname = "c"\naddress = "c"\n`,
+    'line 14: peers[1].id is 2, which another peer has',
+  ],
+])('an error names the line: %#', (toml, expected) => {
+  expect(parseConfig(toml, 'krg.toml')).toMatchObject({
+    ok: false,
+    error: { message: `krg.toml: ${expected}` },
+  });
+});
+
+test('every default has a reason', () => {
+  const config = parseOrThrow(`${NODE}${TLS}[metrics]\n`);
+  const requiredKeys = ['node.id', 'node.name', 'node.address', 'tls.ca', 'tls.cert', 'tls.key'];
+  expect(
+    [...flatten(config).keys()].filter(
+      (key) => !requiredKeys.includes(key) && defaultReason(key) === undefined,
+    ),
+  ).toEqual([]);
+});
+
+test('what can change while the agent runs changes in place, the rest is said to wait', () => {
+  const running = parseOrThrow(`${NODE}${TLS}[balance]\nspeed = 2\n`);
+  const { balance } = running;
+  const changes = changesBetween(
+    running,
+    parseOrThrow(
+      `${NODE}port = 7000\n${TLS}[balance]\nenabled = false\n[move]\nmode = "copy"\n[[peers]]\nid = 2\nname = "b"\naddress = "b"\n`,
+    ),
+  );
+  expect(
+    changes
+      .filter(({ isReloadable }) => isReloadable)
+      .map(({ key }) => key)
+      .sort(),
+  ).toEqual(['balance.enabled', 'balance.speed', 'move.mode']);
+  applyReloadable(running, changes);
+  expect(running.balance).toBe(balance); // who has it sees it
+  expect([balance.enabled, 'speed' in balance, running.move.mode, running.node.port, running.peers]).toEqual([
+    false,
+    false,
+    'copy',
+    7700,
+    [],
+  ]);
+  expect(changes.map(describeChange)).toContain(
+    'node.port is 7000 instead of 7700 in the file: that takes effect when krgd is started anew',
+  );
+  expect(changes.map(describeChange)).toContain('balance.speed is nothing instead of 2');
+});

@@ -1,0 +1,171 @@
+// The requests that CRIU gets for a dump and a restore, its answers, and its errors as sentences.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import {
+  criuVersion,
+  deletedFileReason,
+  dumpRequest,
+  firstError,
+  isOlderVersion,
+  restoreRequest,
+} from '../../../../../agent/platform/criu/criu';
+import { decodeCriuResponse } from '../../../../../agent/platform/criu/rpc';
+import { bytesIn, fieldsOf, numberIn } from '../../../../../agent/platform/criu/image-format';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
+
+test('a failure is explained by the first error line, without time stamp and source position', () => {
+  const log = [
+    '(00.000001) Version: 4.2.1',
+    "(00.012345) Error (criu/sockets.c:156): sockets: Can't get 1:16 opt: Operation not supported",
+    '(00.012400) Error (criu/cr-dump.c:1799): Dump files (pid: 5) failed with -1',
+  ].join('\n');
+  expect(firstError(log)).toBe("sockets: Can't get 1:16 opt: Operation not supported");
+  expect(
+    firstError(
+      `(00.001) Error (criu/rlimit.c:1): rlimit: Can't setup RLIMIT_NOFILE for self: Operation not permitted\n(00.002) Error (criu/tty.c:5): the real one`,
+    ),
+  ).toBe('the real one');
+  expect(firstError('(00.001)  65602: Error (criu/x.c:1): oops')).toBe('oops');
+  expect(firstError('(00.000001) all is well')).toBeUndefined();
+});
+
+test('a CRIU that did not answer once is asked again after a minute, one that did is not', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
+  const [program, response] = [join(directory, 'criu'), join(directory, 'answer')];
+  writeFileSync(program, `#!/bin/sh\ncat ${response}\n`, { mode: 0o755 });
+  expect(criuVersion(program, 0)).toBeUndefined();
+  writeFileSync(response, 'Version: 4.2.1\n');
+  expect(criuVersion(program, 59_000)).toBeUndefined();
+  expect(criuVersion(program, 60_000)).toBe('4.2.1');
+  rmSync(directory, { recursive: true });
+});
+
+// Field numbers of criu_opts in CRIU's images/rpc.proto.
+const FIELD = {
+  pid: 2,
+  leaveRunning: 3,
+  shellJob: 7,
+  fileLocks: 8,
+  notifyScripts: 12,
+  rstSibling: 26,
+  inheritFd: 27,
+  cgroupMode: 34,
+  ghostLimit: 35,
+  external: 37,
+  freezeCgroup: 44,
+  imagesDir: 68,
+};
+
+function optionsOf(request: Buffer): Buffer {
+  return bytesIn(request, 2) ?? Buffer.alloc(0);
+}
+
+function stringFields(message: Buffer, fieldNumber: number): string[] {
+  return fieldsOf(message)
+    .filter(({ number }) => number === fieldNumber)
+    .map(({ value }) => String(value));
+}
+
+test('dump names every channel as external, once, and never lets CRIU thaw or place anything', () => {
+  const channels = [
+    { kind: 'pipe', key: 'pipe:[1]' },
+    { kind: 'tty', key: 'tty[8803:1a]' },
+    { kind: 'pipe', key: 'pipe:[1]' },
+    { kind: 'file', key: '/f' },
+  ] as const;
+  const request = dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels, hasFileLocks: false });
+  expect(numberIn(request, 1)).toBe(1);
+  const options = optionsOf(request);
+  expect(
+    [FIELD.pid, FIELD.leaveRunning, FIELD.shellJob, FIELD.cgroupMode, FIELD.ghostLimit].map((field) =>
+      numberIn(options, field),
+    ),
+  ).toEqual([7, 1, 1, 0, 256 << 20]);
+  expect([FIELD.freezeCgroup, FIELD.imagesDir].flatMap((field) => stringFields(options, field))).toEqual([
+    '/c',
+    '/i',
+  ]);
+  expect(stringFields(options, FIELD.external)).toEqual(['pipe:[1]', 'tty[8803:1a]']);
+  expect(numberIn(options, FIELD.fileLocks)).toBeUndefined();
+});
+
+test('CRIU is told of file locks at the dump, and takes those that are in the images', () => {
+  expect(
+    numberIn(
+      optionsOf(
+        dumpRequest({ pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], hasFileLocks: true }),
+      ),
+      FIELD.fileLocks,
+    ),
+  ).toBe(1);
+  expect(
+    numberIn(optionsOf(restoreRequest({ directory: '/i', inherit: [], isLazy: false })), FIELD.fileLocks),
+  ).toBe(1);
+});
+
+test('restore inherits each channel under the name CRIU gave it, sockets under their other name, and asks before anything runs', () => {
+  const request = restoreRequest({
+    directory: '/i',
+    inherit: [
+      { fd: 200, kind: 'pipe', key: 'pipe:[1]' },
+      { fd: 201, kind: 'sock', key: 'unix[5]' },
+    ],
+    isLazy: false,
+  });
+  expect(numberIn(request, 1)).toBe(2);
+  const options = optionsOf(request);
+  expect(
+    [FIELD.rstSibling, FIELD.notifyScripts, FIELD.shellJob, FIELD.cgroupMode].map((field) =>
+      numberIn(options, field),
+    ),
+  ).toEqual([1, 1, 1, 0]);
+  const inherited = fieldsOf(options)
+    .filter(({ number }) => number === FIELD.inheritFd)
+    .map(({ value }) => value as Buffer);
+  expect(inherited.map((entry) => [bytesIn(entry, 1)?.toString(), numberIn(entry, 2)])).toEqual([
+    ['pipe:[1]', 200],
+    ['socket:[5]', 201],
+  ]);
+});
+
+test('no directory is given by its descriptor: -1 as ten bytes', () => {
+  expect(
+    optionsOf(restoreRequest({ directory: '/i', inherit: [], isLazy: false }))
+      .subarray(0, 11)
+      .toString('hex'),
+  ).toBe('08ffffffffffffffffff01');
+});
+
+test.each([
+  ['0801100118', false],
+  ['08011001', true],
+  ['08011000', false],
+  ['08011000420474657874', false],
+])('an answer %s: %s', (hex, success) => {
+  const response = Buffer.from(hex, 'hex');
+  if (hex.endsWith('18')) expect(() => decodeCriuResponse(response)).toThrow();
+  else expect(decodeCriuResponse(response)).toEqual({ type: 1, success });
+});
+
+test.each([
+  ['4.2', '4.2.1', true],
+  ['4.2.1', '4.2', false],
+  ['4.10', '4.9', false],
+  ['3.17.1', '4.0', true],
+  ['4.2.1', '4.2.1', false],
+  ['4.2.1', '', false],
+])('criu %s is older than %s: %s', (localVersion, remoteVersion, expected) => {
+  expect(isOlderVersion(localVersion, remoteVersion)).toBe(expected);
+});
+
+test('a deleted file travels when it is small and has no other name', () => {
+  const holder = { pid: 70, fd: 3 };
+  expect(deletedFileReason('/f', 4096, 0, holder)).toBeUndefined();
+  expect(deletedFileReason('/f', 300 << 20, 0, holder)).toEqual(
+    refusalLike('deleted-file-too-large', 70, '/f', 3, '300 MiB', '256 MiB'),
+  );
+  expect(deletedFileReason('/f', 4096, 1, holder)).toEqual(
+    refusalLike('deleted-file-has-other-link', 70, '/f', 3),
+  );
+});

@@ -1,0 +1,110 @@
+// Removed files and directories in images: under which names CRIU makes them anew, and whose they are.
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Writer } from 'protobufjs/minimal';
+import { renameGhosts } from '../../../../../agent/platform/criu/image-ghosts';
+import { bytesIn, entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
+
+const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
+const USER = { uid: 1000, gid: 100, groups: [27] };
+const EMPTY = Buffer.alloc(0);
+let directory: string;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
+});
+afterEach(() => {
+  rmSync(directory, { recursive: true });
+});
+
+const message = (...values: number[]): Buffer =>
+  Buffer.from(
+    values
+      .reduce((writer, value, index) => writer.uint32((index + 1) << 3).uint32(value), Writer.create())
+      .finish(),
+  );
+const image = (...messages: Buffer[]): Buffer =>
+  imageOf(
+    HEADER,
+    messages.map((encoded) => ({ message: encoded, raw: EMPTY })),
+  );
+const fileEntry = (id: number, name: string): Buffer => {
+  const entry = Writer.create()
+    .uint32(8)
+    .uint32(id)
+    .uint32((6 << 3) | 2)
+    .string(name)
+    .finish();
+  return Buffer.from(
+    Writer.create()
+      .uint32((3 << 3) | 2)
+      .bytes(entry)
+      .finish(),
+  );
+};
+
+/** Images of files with these names, all but the first ghosts; `owner`: uid, gid, mode of each ghost. */
+function writeImages(readNames: readonly string[], owner: readonly [number, number, number]): void {
+  const ghosts = readNames.slice(1).map((_name, index) => index + 2);
+  writeFileSync(
+    join(directory, 'files.img'),
+    image(...readNames.map((name, index) => fileEntry(index + 1, name))),
+  );
+  writeFileSync(join(directory, 'remap-fpath.img'), image(...ghosts.map((id) => message(id, id + 14, 1))));
+  for (const id of ghosts)
+    writeFileSync(
+      join(directory, `ghost-file-${(id + 14).toString(16)}.img`),
+      Buffer.concat([image(message(...owner)), Buffer.from('contents')]),
+    );
+}
+
+const readNames = (): string[] =>
+  entriesOf(readFileSync(join(directory, 'files.img'))).map((entry) =>
+    String(bytesIn(bytesIn(entry.message, 3) ?? EMPTY, 6)),
+  );
+const readGhost = (id: string): Buffer => readFileSync(join(directory, `ghost-file-${id}.img`));
+
+test('each ghost gets a name that nobody could know, where nobody can exchange it', async () => {
+  writeImages(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
+  expect(await renameGhosts(directory, null)).toBeUndefined();
+  const first = readNames();
+  expect(first).toEqual([
+    '/home/a/kept',
+    expect.stringMatching(/^\/var\/tmp\/krg-[0-9a-f]{16}-16$/),
+    expect.stringMatching(/^\/dev\/shm\/krg-[0-9a-f]{16}-17$/),
+    expect.stringMatching(/^\/tmp\/krg-[0-9a-f]{16}-18$/),
+  ]);
+  await renameGhosts(directory, null);
+  expect(readNames()[1]).not.toBe(first[1]); // images can be restored again
+});
+
+test("what a user's CRIU makes anew is the user's, with the same contents", async () => {
+  writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o100755]);
+  expect(await renameGhosts(directory, USER)).toBeUndefined();
+  const head = readGhost('10').subarray(12, 12 + readGhost('10').readUInt32LE(8));
+  expect([1, 2, 3].map((field) => numberIn(head, field))).toEqual([1000, 100, 0o100755]);
+  expect(
+    readGhost('10')
+      .subarray(12 + head.length)
+      .toString(),
+  ).toBe('contents');
+  expect(readdirSync(directory).sort()).toEqual(['files.img', 'ghost-file-10.img', 'remap-fpath.img']);
+});
+
+test.each([
+  ['his own', [1000, 27, 0o100000], true],
+  ["root's", [0, 0, 0o100600], false],
+  ['of one of his groups', [0, 27, 0o100640], true],
+  ['closed to one of his groups alone', [0, 27, 0o100604], false],
+  ["a directory of root's, which is empty", [0, 0, 0o040700], true],
+] as const)('contents are given to whom they are readable: %s', async (_label, owner, isReadable) => {
+  writeImages(['/x', '/root/secret'], owner);
+  const refusal = await renameGhosts(directory, USER);
+  expect(refusal).toEqual(isReadable ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
+});
+
+test('without ghosts nothing is looked at', async () => {
+  expect(await renameGhosts(directory, USER)).toBeUndefined();
+});

@@ -1,0 +1,62 @@
+// Lazy pages in the pagemaps of images made ordinary ones.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { clearLazyFlags, withEagerPages } from '../../../../../agent/platform/criu/image-pagemaps';
+import { entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
+
+// A head (pages_id), then entries: vaddr, compat_nr_pages, flags, nr_pages.
+const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
+const ENTRY = (flags: number, pages: number): number[] => [
+  0x08,
+  0x80,
+  0x80,
+  0x84,
+  0x80,
+  0xf0,
+  0xff,
+  0x1f,
+  0x10,
+  pages,
+  0x20,
+  flags,
+  0x28,
+  pages,
+];
+const pagemap = (...messages: number[][]): Buffer =>
+  imageOf(
+    HEADER,
+    messages.map((message) => ({ message: Buffer.from(message), raw: Buffer.alloc(0) })),
+  );
+const flagsOf = (image: Buffer): (number | undefined)[] =>
+  entriesOf(image).map(({ message }) => numberIn(message, 4));
+
+test('lazy pages become ordinary ones and nothing else changes', () => {
+  const before = pagemap([0x08, 1], ENTRY(6, 3), ENTRY(4, 2), ENTRY(1, 1));
+  const after = withEagerPages(before);
+  expect(flagsOf(after)).toEqual([undefined, 4, 4, 1]);
+  expect(after.length).toBe(before.length);
+  expect(entriesOf(after).map(({ message }) => numberIn(message, 1))).toEqual(
+    entriesOf(before).map(({ message }) => numberIn(message, 1)),
+  );
+});
+
+test('an image without lazy pages stays the same one', () => {
+  const image = pagemap([0x08, 1], ENTRY(4, 2));
+  expect(withEagerPages(image)).toBe(image);
+});
+
+test('all pagemaps of a directory are made eager, and no other file is touched', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-pagemaps-'));
+  try {
+    for (const name of ['pagemap-7.img', 'pagemap-shmem-1.img', 'pages-1.img'])
+      writeFileSync(join(directory, name), pagemap([0x08, 1], ENTRY(6, 3)));
+    clearLazyFlags(directory);
+    const flags = ['pagemap-7.img', 'pagemap-shmem-1.img', 'pages-1.img'].map(
+      (name) => flagsOf(readFileSync(join(directory, name)))[1],
+    );
+    expect(flags).toEqual([4, 4, 6]);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});

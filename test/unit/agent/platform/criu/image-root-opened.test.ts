@@ -1,0 +1,65 @@
+// Open files that root opens for a user's program: what CRIU and root are told of them.
+import { Writer } from 'protobufjs/minimal';
+import {
+  inheritFdEntries,
+  rootOpenArguments,
+  withInheritedFiles,
+  type InheritedFile,
+} from '../../../../../agent/platform/criu/image-root-opened';
+import { bytesIn, entriesOf, imageOf } from '../../../../../agent/platform/criu/image-format';
+
+const HEADER = Buffer.alloc(8);
+const EMPTY = Buffer.alloc(0);
+const ROOT_OWNED = { uid: 0, gid: 0, mode: 0, sizeBytes: 0 };
+const [APPENDED, WORKING_DIRECTORY] = [0o102001, 0];
+
+/** An entry of files.img: id, flags and offset of a regular file, and its name. */
+function fileEntry(
+  id: number,
+  flags: number,
+  offset: number,
+  name: string,
+): { message: Buffer; raw: Buffer } {
+  const entry = Writer.create().uint32(8).uint32(id).uint32(16).uint32(flags).uint32(24).uint32(offset);
+  const message = Writer.create()
+    .uint32((3 << 3) | 2)
+    .bytes(
+      entry
+        .uint32((6 << 3) | 2)
+        .string(name)
+        .finish(),
+    );
+  return { message: Buffer.from(message.finish()), raw: EMPTY };
+}
+
+test('each open file is handed over as it was open; one that was removed under the same name is not', () => {
+  const image = imageOf(HEADER, [
+    fileEntry(1, APPENDED, 7, '/root/log'),
+    fileEntry(2, 2, 0, '/root/log'),
+    fileEntry(3, WORKING_DIRECTORY, 0, '/root'),
+    fileEntry(4, 0o100000, 5, '/etc/passwd'),
+    fileEntry(5, 0o300000, 0, '/root'),
+  ]);
+  const rootOpened = [
+    { path: '/root/log', use: 'appended', dev: 8, inode: 11, ...ROOT_OWNED },
+    { path: '/root', use: 'cwd', dev: 8, inode: 12, ...ROOT_OWNED },
+  ];
+  const passedFiles: InheritedFile[] = [];
+  const changed = withInheritedFiles(image, rootOpened, new Set([2]), passedFiles);
+  expect(entriesOf(changed).map(({ message }) => String(bytesIn(bytesIn(message, 3) ?? EMPTY, 6)))).toEqual([
+    '/krg-entrusted-1',
+    '/root/log',
+    '/krg-entrusted-3',
+    '/etc/passwd',
+    '/root',
+  ]);
+  expect(inheritFdEntries(passedFiles)).toEqual([
+    { fd: 300, kind: 'file', key: 'krg-entrusted-1' },
+    { fd: 301, kind: 'file', key: 'krg-entrusted-3' },
+  ]);
+  expect(rootOpenArguments(passedFiles)).toEqual([
+    'entrusted=300:102001:7:8:11:/root/log',
+    'entrusted=301:10000000:0:8:12:/root',
+    'directory=301',
+  ]);
+});

@@ -1,0 +1,102 @@
+// What waits in core images, and which thread's call it ends.
+import { constants } from 'node:os';
+import { Writer } from 'protobufjs/minimal';
+import {
+  interruptionOf,
+  isStopped,
+  pendingSignals,
+  type ThreadImage,
+} from '../../../../../agent/platform/criu/image-signals';
+
+const SA_RESTART = 0x10000000;
+
+function field(number: number, ...parts: Uint8Array[]): Uint8Array {
+  return Writer.create()
+    .uint32((number << 3) | 2)
+    .bytes(Buffer.concat(parts))
+    .finish();
+}
+
+function varint(number: number, value: number): Uint8Array {
+  return Writer.create()
+    .uint32(number << 3)
+    .uint32(value)
+    .finish();
+}
+
+const queue = (number: number, signals: readonly number[]): Uint8Array =>
+  field(number, ...signals.map((signal) => field(1, field(1, Buffer.from([signal, 0, 0, 0, 9, 9, 9, 9])))));
+
+test('signals that wait are counted one by one, those of the thread first; other fields do not matter', () => {
+  const comm = field(6, Buffer.from('victim'));
+  const core = Buffer.concat([
+    varint(1, 1),
+    field(3, comm, queue(10, [34, 34, 10])),
+    field(5, queue(9, [12])),
+  ]);
+  expect(pendingSignals(core)).toEqual([12, 34, 34, 10]);
+  expect(pendingSignals(Buffer.alloc(0))).toEqual([]);
+  const coreInState = (state: number): Buffer =>
+    Buffer.from(field(3, varint(1, state), queue(10, [10, constants.signals.SIGCONT])));
+  expect([isStopped(coreInState(1)), pendingSignals(coreInState(1))]).toEqual([false, [10, 18]]);
+  // the stop that CRIU restores wipes out a SIGCONT
+  expect([isStopped(coreInState(3)), pendingSignals(coreInState(3))]).toEqual([true, [10]]);
+});
+
+interface SignalState {
+  readonly shared?: number[];
+  readonly threadSignals?: number[];
+  readonly blocked?: bigint;
+  readonly savedMask?: number;
+}
+
+// SIGTERM has a handler, SIGUSR1 one with SA_RESTART, SIGCHLD is ignored.
+function leaderImage({
+  shared = [],
+  threadSignals = [],
+  blocked = 0n,
+  savedMask = 0,
+}: SignalState): ThreadImage {
+  const handlers = new Map([
+    [15, [0x4000, 0]],
+    [10, [0x4000, SA_RESTART]],
+    [17, [1, 0]],
+  ]);
+  const actions = Array.from({ length: 64 }, (_unused, index) => index + 1)
+    .filter((signal) => signal !== 9 && signal !== 19)
+    .map((signal) =>
+      field(15, ...(handlers.get(signal) ?? [0, 0]).map((value, position) => varint(position + 1, value))),
+    );
+  const core = Buffer.concat([
+    field(3, queue(10, shared), ...actions),
+    field(5, varint(6, savedMask), queue(9, threadSignals)),
+  ]);
+  return { core, blocked };
+}
+
+test.each<[string, SignalState, string]>([
+  ['nothing', {}, 'none'],
+  ['a handled signal', { shared: [15] }, 'ends'],
+  ['one of its own', { threadSignals: [15] }, 'ends'],
+  ['one whose handler restarts', { shared: [10] }, 'restarts'],
+  ['the lower number first', { shared: [15, 10] }, 'restarts'],
+  ['one that is ignored, one without a handler', { shared: [17, 28] }, 'none'],
+  ['one that nobody handles', { shared: [19] }, 'none'],
+  ['one that is blocked', { shared: [15], blocked: 1n << 14n }, 'none'],
+  ['one that only the call lets through, and will', { shared: [15], savedMask: 1 << 14 }, 'none'],
+])('what waits for a process does to the call of its only thread: %s', (_name, signalState, expected) => {
+  const image = leaderImage(signalState);
+  expect(interruptionOf(image, image)).toBe(expected);
+});
+
+test('another thread is interrupted by its own signals, and by what the first thread blocks', () => {
+  const otherThreadImage = (threadSignals: number[]): ThreadImage => ({
+    core: Buffer.from(field(5, queue(9, threadSignals))),
+    blocked: 0n,
+  });
+  expect(interruptionOf(otherThreadImage([]), leaderImage({ shared: [15] }))).toBe('none');
+  expect(interruptionOf(otherThreadImage([]), leaderImage({ shared: [15], blocked: 1n << 14n }))).toBe(
+    'ends',
+  );
+  expect(interruptionOf(otherThreadImage([15]), leaderImage({}))).toBe('ends');
+});

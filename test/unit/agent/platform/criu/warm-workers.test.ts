@@ -1,0 +1,33 @@
+// What the library does to CRIU that dumps with it.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { readStat } from '../../../../../agent/platform/linux/proc/proc';
+
+const LD_PRELOAD = join(__dirname, '../../../../../native/build/krg-skip.so');
+
+test('a program that was continued meanwhile is not stopped again', async () => {
+  // one that CRIU traces keeps its SIGCONT as one that blocks it does
+  const program = spawn('perl', [
+    '-MPOSIX',
+    '-e',
+    '$| = 1; sigprocmask(SIG_BLOCK, POSIX::SigSet->new(SIGCONT)); print "ready"; sleep 60',
+  ]);
+  const pid = program.pid ?? 0;
+  const stop = (): void =>
+    void execFileSync('/bin/sh', ['-c', `kill -STOP ${pid}`], { env: { ...process.env, LD_PRELOAD } });
+  const state = async (): Promise<string | undefined> => {
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    return readStat(pid)?.state;
+  };
+  try {
+    await once(program.stdout, 'data');
+    stop();
+    expect(await state()).toBe('T');
+    program.kill('SIGCONT');
+    stop();
+    expect(await state()).toBe('S');
+  } finally {
+    program.kill('SIGKILL');
+  }
+});

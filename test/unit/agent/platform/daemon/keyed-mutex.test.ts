@@ -1,0 +1,20 @@
+// The mutex by key: one at a time for a PID, in order.
+import { KeyedMutex } from '../../../../../agent/platform/daemon/keyed-mutex';
+
+test('one at a time for a PID, in the order they came, whether the earlier ones end well or not; other PIDs do not wait', async () => {
+  const keyedMutex = new KeyedMutex();
+  const order: string[] = [];
+  let failFirst: () => void = () => undefined;
+  const first = keyedMutex.runExclusive(
+    1,
+    () => new Promise<never>((_resolve, reject) => (failFirst = () => reject(new Error('no')))),
+  );
+  first.catch(() => order.push('first'));
+  const second = keyedMutex.runExclusive(1, () => Promise.resolve(order.push('second')));
+  await keyedMutex.runExclusive(2, () => Promise.resolve(order.push('other')));
+  expect(order).toEqual(['other']);
+  failFirst();
+  await second;
+  expect(order).toEqual(['other', 'first', 'second']);
+  expect(await keyedMutex.runExclusive(1, () => Promise.resolve('again'))).toBe('again');
+});

@@ -1,0 +1,13 @@
+// The journal of an agent: a window that nobody can fill with one kind of entry.
+import { Journal, type Logger } from '../../../../../agent/platform/daemon/log';
+
+test('who is refused again and again drives nothing else out of it', () => {
+  const journal = new Journal(1, { info: () => undefined } as unknown as Logger);
+  journal.add('node', 'n3 was removed from the cluster');
+  for (let count = 0; count < 5000; count += 1) journal.add('refused', `refused ${count}`);
+  journal.add('note', 'the last');
+  const texts = journal.last(0).map(({ text }) => text);
+  expect(texts).toHaveLength(2000);
+  expect(texts[0]).toBe('n3 was removed from the cluster');
+  expect(texts.slice(-2)).toEqual(['refused 4999', 'the last']);
+});

@@ -1,0 +1,86 @@
+// Limits of cgroups at home, as their programs have them together on another node. A folder stands for the hierarchy,
+// where the kernel would hand out no controllers.
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { Cgroups } from '../../../../../agent/platform/linux/cgroups';
+import { findCgroup2Mount } from '../../../../../agent/platform/linux/proc/proc';
+
+jest.mock<object>('../../../../../agent/platform/linux/proc/proc', () => ({
+  ...jest.requireActual<object>('../../../../../agent/platform/linux/proc/proc'),
+  findCgroup2Mount: jest.fn<string, []>(),
+}));
+
+const [FIRST, SECOND, THIRD] = [65_601, 65_602, 65_603].map((pid) => `bodies/${pid}.1`) as [
+  string,
+  string,
+  string,
+];
+let mount: string;
+
+beforeEach(() => {
+  mount = mkdtempSync(join(tmpdir(), 'krg-cgroups-'));
+  jest.mocked(findCgroup2Mount).mockReturnValue(mount);
+});
+
+afterEach(() => rmSync(mount, { recursive: true }));
+
+function writeHomeLimit(path: string, file: string, text: string): string {
+  mkdirSync(join(mount, path), { recursive: true });
+  writeFileSync(join(mount, path, file), text);
+  return join(mount, path);
+}
+
+const readMemoryMax = (path: string): string => readFileSync(join(path, 'memory.max'), 'latin1');
+
+test('programs of one slice are together below its limits, and those of a service in it below both', () => {
+  const slice = writeHomeLimit('user.slice', 'memory.max', '4000\n');
+  const service = writeHomeLimit('user.slice/job.service', 'memory.max', '1000\n');
+  const cgroups = new Cgroups();
+  const guests = [
+    [FIRST, service],
+    [SECOND, service],
+    [THIRD, slice],
+  ] as const;
+  for (const [name, cgroup] of guests) {
+    const limits = cgroups.limitsAt(cgroup) ?? {};
+    cgroups.enableAccounting(name, limits);
+    cgroups.make(`${name}/none`);
+    cgroups.applyLimits(name, limits);
+  }
+  const [first, second, third] = guests.map(([name]) => dirname(cgroups.path(name)));
+  expect([second, dirname(first ?? '')]).toEqual([first, third]);
+  expect([readMemoryMax(first ?? ''), readMemoryMax(third ?? '')]).toEqual(['1000', '4000']);
+  expect(cgroups.childNames('bodies').sort()).toEqual(guests.map(([name]) => name.replace('bodies/', '')));
+  expect(new Cgroups().path(`${SECOND}/none`)).toBe(cgroups.path(`${SECOND}/none`)); // after a restart
+});
+
+test('who comes to others is not killed for what he brings, nor they; one that does not arrive leaves them their limits', () => {
+  const slice = writeHomeLimit('user.slice', 'memory.max', '1000\n');
+  const cgroups = new Cgroups();
+  const limits = cgroups.limitsAt(slice) ?? {};
+  cgroups.enableAccounting(FIRST, limits);
+  cgroups.applyLimits(FIRST, limits);
+  const sharedCgroup = dirname(cgroups.path(FIRST));
+  writeFileSync(join(sharedCgroup, 'memory.current'), '900');
+  cgroups.enableAccounting(SECOND, limits, 300);
+  expect(readMemoryMax(sharedCgroup)).toBe('1200');
+  cgroups.enableAccounting(THIRD, limits, 5000);
+  cgroups.removeWithChildren(THIRD);
+  expect(readMemoryMax(sharedCgroup)).toBe('1300'); // one is still to come
+  cgroups.applyLimits(FIRST, limits);
+  expect(readMemoryMax(sharedCgroup)).toBe('1200');
+  cgroups.removeWithChildren(SECOND);
+  expect(readMemoryMax(sharedCgroup)).toBe('1000');
+});
+
+test('a limit that is lifted at home is lifted for all', () => {
+  const slice = writeHomeLimit('user.slice', 'memory.max', '1000\n');
+  const cgroups = new Cgroups();
+  const limits = cgroups.limitsAt(slice) ?? {};
+  cgroups.enableAccounting(FIRST, limits);
+  cgroups.make(FIRST);
+  cgroups.applyLimits(FIRST, limits);
+  cgroups.applyLimits(FIRST, {});
+  expect(readMemoryMax(dirname(cgroups.path(FIRST)))).toBe('max');
+});

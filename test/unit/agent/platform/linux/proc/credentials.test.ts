@@ -1,0 +1,77 @@
+// Whose a unit is, and which units are nobody's alone.
+import { readFileSync } from 'node:fs';
+import { treeUser, rootHomefsRefusalReason } from '../../../../../../agent/platform/linux/proc/credentials';
+import { refusalLike } from '../../../../../helpers/refusal-matchers';
+
+const procStatus = ({
+  uid = '1000 1000 1000 1000',
+  gid = '100 100 100 100',
+  groups = '27 100 ',
+  capabilities = 0n,
+} = {}): string => {
+  const hexadecimal = capabilities.toString(16).padStart(16, '0');
+  const sets = ['CapInh', 'CapPrm', 'CapEff', 'CapBnd', 'CapAmb'].map((set) =>
+    set === 'CapBnd' ? 'CapBnd:\t000001ffffffffff' : `${set}:\t${hexadecimal}`,
+  );
+  return [
+    'Name:\tx',
+    `Uid:\t${uid.replaceAll(' ', '\t')}`,
+    `Gid:\t${gid.replaceAll(' ', '\t')}`,
+    `Groups:\t${groups}`,
+    ...sets,
+    '',
+  ].join('\n');
+};
+const MIXED_CREDENTIALS = { user: null, reason: refusalLike('mixed-credentials') };
+const FULL_BOUNDING_SET = 0x1ffffffffff;
+const EXTRA_CAPABILITIES_REASON = refusalLike('extra-linux-capabilities');
+
+test("a unit is a user's when all its processes are, with all their groups", () => {
+  expect(treeUser([procStatus(), procStatus()])).toEqual({
+    user: { uid: 1000, gid: 100, groups: [27, 100], bounding: FULL_BOUNDING_SET },
+  });
+  expect(treeUser([procStatus({ groups: '' })])).toEqual({
+    user: { uid: 1000, gid: 100, groups: [], bounding: FULL_BOUNDING_SET },
+  });
+});
+
+test('root is who may be anybody; what is a user’s in part is nobody’s', () => {
+  const root = procStatus({ uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn });
+  expect(treeUser([root, procStatus({ uid: '0 1000 0 1000' })])).toEqual({ user: null });
+  expect(treeUser([procStatus(), root])).toEqual(MIXED_CREDENTIALS);
+  expect(treeUser([procStatus({ uid: '1000 0 0 0' })])).toEqual(MIXED_CREDENTIALS); // a setuid program
+  expect(treeUser([procStatus({ gid: '100 43 43 43' })])).toEqual(MIXED_CREDENTIALS);
+  expect(treeUser([procStatus(), procStatus({ groups: '100 ' })])).toEqual(MIXED_CREDENTIALS);
+});
+
+test('root is served its files where it is root alone, with all rights of root to files', () => {
+  const root = { uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn };
+  const rootStatus = procStatus(root);
+  const mixedReason = 'it has the rights of root and of others';
+  expect(rootHomefsRefusalReason([rootStatus, rootStatus], rootStatus)).toBeUndefined();
+  expect(
+    rootHomefsRefusalReason([rootStatus, procStatus({ ...root, uid: '0 1000 0 1000' })], rootStatus),
+  ).toBe(mixedReason);
+  expect(rootHomefsRefusalReason([procStatus({ ...root, gid: '50 50 50 50' })], rootStatus)).toBe(
+    mixedReason,
+  );
+  const restrictedRoot = procStatus({ ...root, capabilities: root.capabilities & ~2n }); // CAP_DAC_OVERRIDE
+  expect(rootHomefsRefusalReason([restrictedRoot], rootStatus)).toBe(
+    'it is root and has not all rights of root',
+  );
+  expect(rootHomefsRefusalReason([restrictedRoot], restrictedRoot)).toBeUndefined(); // nor has who would serve it
+});
+
+test('capabilities are refused, but for the one that everybody at a machine has', () => {
+  expect(treeUser([procStatus({ capabilities: 1n << 35n })]).reason).toBeUndefined(); // CAP_WAKE_ALARM
+  expect(treeUser([procStatus(), procStatus({ capabilities: 1n << 13n })]).reason).toEqual(
+    EXTRA_CAPABILITIES_REASON,
+  );
+});
+
+test('it reads what this kernel writes', () => {
+  const { user } = treeUser([readFileSync('/proc/self/status', 'latin1')]) as {
+    user: { uid: number } | null;
+  };
+  expect(user?.uid ?? 0).toBe(process.getuid?.());
+});

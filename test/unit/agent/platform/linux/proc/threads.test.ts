@@ -1,0 +1,17 @@
+// The system call in which a thread is.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readThreadSyscall } from '../../../../../../agent/platform/linux/proc/threads';
+
+test('the call of a thread is known as soon as it has left its CPU, however long that takes', async () => {
+  const program =
+    'import signal, time; print("busy", flush=True); end = time.time() + 0.1\nwhile time.time() < end: pass\nsignal.pause()';
+  const child = spawn('/usr/bin/python3', ['-c', program], { stdio: ['ignore', 'pipe', 'inherit'] });
+  try {
+    await once(child.stdout, 'data');
+    const pid = child.pid ?? 0;
+    expect(readThreadSyscall(pid, pid)?.number).toBe(34); // pause(2)
+  } finally {
+    child.kill();
+  }
+});

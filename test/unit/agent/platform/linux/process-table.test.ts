@@ -1,0 +1,214 @@
+// What the table remembers of a process that has not run, and when it looks again. With real processes of the
+// test's own.
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SchedstatReader } from '../../../../../agent/platform/linux/proc/schedstat';
+import { readProcLink, readStat } from '../../../../../agent/platform/linux/proc/proc';
+import { ProcessTable, type NodeProcess } from '../../../../../agent/platform/linux/process-table';
+
+let children: ChildProcess[] = [];
+afterEach(() => {
+  for (const child of children) child.kill('SIGKILL');
+  children = [];
+});
+
+/** A process that sleeps, waited for until it does. */
+async function spawnSleeper(...argv: string[]): Promise<ChildProcess & { pid: number }> {
+  const child = spawn('sh', ['-c', argv.length > 0 ? argv.join(' ') : 'echo; read line; read line'], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  children.push(child);
+  await once(child.stdout, 'data');
+  const { pid = 0 } = child;
+  await waitUntilAsleep(pid);
+  return Object.assign(child, { pid });
+}
+
+async function waitUntilAsleep(pid: number): Promise<void> {
+  while (readStat(pid)?.state !== 'S') await new Promise((resolve) => setImmediate(resolve));
+}
+
+function refreshAndFind(table: ProcessTable, pid: number): NodeProcess | undefined {
+  table.refreshChanged();
+  return table.byOuterPid(pid);
+}
+
+test('a process that sleeps stays the same object; one that has run is read again', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const { pid, stdin } = await spawnSleeper();
+  const first = refreshAndFind(table, pid);
+  expect(first?.stat.comm).toBe('sh');
+  expect(refreshAndFind(table, pid)).toBe(first);
+  stdin?.write('\n'); // it runs, and sleeps again
+  while (refreshAndFind(table, pid) === first) await new Promise((resolve) => setImmediate(resolve));
+  await waitUntilAsleep(pid);
+  const second = refreshAndFind(table, pid);
+  expect(second).not.toBe(first);
+  expect(refreshAndFind(table, pid)).toBe(second);
+});
+
+test('whoever is shown is always read anew', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const { pid } = await spawnSleeper();
+  const first = refreshAndFind(table, pid);
+  table.refresh();
+  expect(table.byOuterPid(pid)).not.toBe(first);
+});
+
+test('one that runs every second is not read again where nobody asks: the agent itself', () => {
+  const table = new ProcessTable('/krg', 1);
+  const self = refreshAndFind(table, process.pid);
+  expect(self?.stat.pid).toBe(process.pid);
+  expect(refreshAndFind(table, process.pid)).toBe(self);
+});
+
+test('who ends and who is born between two looks is seen, whether anybody else was born or not', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const { pid } = await spawnSleeper();
+  expect(refreshAndFind(table, pid)).toBeDefined();
+  const [child] = children;
+  child?.kill('SIGKILL');
+  await once(child as ChildProcess, 'exit');
+  expect(refreshAndFind(table, pid)).toBeUndefined();
+  const newProcess = await spawnSleeper();
+  expect(refreshAndFind(table, newProcess.pid)).toBeDefined();
+});
+
+test('what is to be forgotten is looked at again, although nobody was born', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const { pid } = await spawnSleeper();
+  refreshAndFind(table, pid);
+  const before = refreshAndFind(table, pid);
+  table.invalidate(pid);
+  expect(refreshAndFind(table, pid)?.pid).toBe(pid);
+  expect(table.byOuterPid(pid)).not.toBe(before);
+});
+
+test('a sleeping child of a process that ends is found below another one', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const parent = await spawnSleeper('sleep 1000 & echo $!; read line');
+  table.refreshChanged();
+  const child = table.all().find((process) => process.parentOuterPid === parent.pid);
+  expect(child).toBeDefined();
+  const { outerPid = 0 } = child ?? {};
+  try {
+    await waitUntilAsleep(outerPid);
+    refreshAndFind(table, outerPid);
+    parent.kill('SIGKILL');
+    await once(parent, 'exit');
+    expect(refreshAndFind(table, outerPid)?.parentOuterPid).not.toBe(parent.pid);
+  } finally {
+    process.kill(outerPid, 'SIGKILL');
+  }
+});
+
+test('no program of a user is taken for one of krg’s, whatever it is called', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
+  copyFileSync('/bin/sh', join(directory, 'krg-deputy'));
+  const waitArgs = '-c "echo; read line"';
+  const userProcesses = [
+    await spawnSleeper(`exec ${directory}/krg-deputy ${waitArgs}`),
+    await spawnSleeper(`exec sh ${waitArgs} /sbin/criu swrk 3`),
+  ];
+  table.refreshChanged();
+  expect(userProcesses.map(({ pid }) => table.byOuterPid(pid)?.kind)).toEqual(['native', 'native']);
+  rmSync(directory, { recursive: true });
+});
+
+test('every program of krg’s is its own, but what people run and deputies', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
+  const table = new ProcessTable(directory, 1);
+  const names = readdirSync(join(__dirname, '../../../../../native'), { withFileTypes: true })
+    .filter((entry) => existsSync(join(entry.parentPath, entry.name, 'main.c')))
+    .map(({ name }) => (name === 'krgrun' ? name : `krg-${name}`));
+  const kinds = new Map<string, string | undefined>();
+  for (const name of names) {
+    copyFileSync('/bin/sh', join(directory, name));
+    const { pid } = await spawnSleeper(`exec ${directory}/${name} -c "echo; read line"`);
+    kinds.set(name, refreshAndFind(table, pid)?.kind);
+  }
+  rmSync(directory, { recursive: true });
+  expect(Object.fromEntries([...kinds].filter(([, place]) => place !== 'krg'))).toEqual({
+    'krg-command': 'native',
+    'krg-deputy': 'deputy',
+    'krg-parent': 'native',
+    'krg-restart': 'native',
+    'krg-proc-view': 'native',
+    krgrun: 'native',
+  });
+});
+
+test('helpers of a CRIU that krg has started are its own, down to where only a user goes', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
+  copyFileSync('/bin/sh', join(directory, 'krg-criu-worker'));
+  copyFileSync('/usr/bin/perl', join(directory, 'criu'));
+  writeFileSync(
+    join(directory, 'helpers'),
+    '$| = 1; for (1..30) { if (fork) { wait; exit } } print "ready"; <STDIN>',
+  );
+  const { pid, stdin } = await spawnSleeper(
+    `exec ${directory}/krg-criu-worker -c '${directory}/criu ${directory}/helpers; :'`,
+  );
+  const table = new ProcessTable(directory, 1);
+  table.refreshChanged();
+  const kinds: string[] = [];
+  for (let parentPid = pid, found: NodeProcess | undefined; ; parentPid = found.outerPid) {
+    found = table.all().find(({ parentOuterPid }) => parentOuterPid === parentPid);
+    if (found === undefined) break;
+    kinds.push(found.kind);
+  }
+  stdin?.end();
+  rmSync(directory, { recursive: true });
+  expect(kinds).toHaveLength(31);
+  expect([kinds[0], kinds[5], kinds[30]]).toEqual(['krg', 'krg', 'native']);
+});
+
+test('a process that has ended is gone, and so is what was kept open of it', async () => {
+  const activity = new SchedstatReader();
+  const { pid } = await spawnSleeper();
+  expect(activity.read(pid)).toMatch(/^\d+ \d+ \d+/);
+  expect(activity.size).toBe(1);
+  const [child] = children;
+  child?.kill('SIGKILL');
+  await once(child as ChildProcess, 'exit');
+  expect(activity.read(pid)).toBeUndefined();
+  expect(activity.size).toBe(0);
+});
+
+test('files of processes that nobody asks for any more are closed', async () => {
+  const activity = new SchedstatReader();
+  const { pid } = await spawnSleeper();
+  activity.read(pid);
+  activity.closeAllExcept(new Map());
+  expect(activity.size).toBe(0);
+});
+
+test('of two processes with one PID in the cluster the one in the guest namespace is meant', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const asUser = process.getuid?.() === 0 ? '' : '--map-root-user';
+  const outer = await spawnSleeper(
+    `exec unshare ${asUser} --pid --fork --kill-child sh -c "echo; read line"`,
+  );
+  table.refreshChanged();
+  const first = table.all().find(({ outerPid }) => readStat(outerPid)?.ppid === outer.pid);
+  expect(table.byPid(1)?.outerPid).toBe(1);
+  table.setGuestNamespace(readProcLink(first?.outerPid ?? 0, 'ns/pid') ?? '');
+  table.refresh();
+  expect(table.byPid(1)).toMatchObject({ kind: 'guest', outerPid: first?.outerPid });
+});
+
+test('who becomes another user soon after it began is shown as that one, without a new name', async () => {
+  const table = new ProcessTable('/krg', 1);
+  const { pid, stdin, stdout } = await spawnSleeper(
+    `exec python3 -c 'import os; print(flush=True); input(); os.getuid() or os.setuid(65534); print(os.getuid(), flush=True); input()'`,
+  );
+  expect(refreshAndFind(table, pid)?.uid).toBe(process.getuid?.());
+  stdin?.write('\n');
+  const [uid] = (await once(stdout as never, 'data')) as [Buffer];
+  await waitUntilAsleep(pid);
+  expect(refreshAndFind(table, pid)?.uid).toBe(Number(uid));
+});

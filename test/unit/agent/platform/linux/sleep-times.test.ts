@@ -1,0 +1,46 @@
+// For how long threads have slept, by when they last had a CPU.
+import { SleepTimes } from '../../../../../agent/platform/linux/sleep-times';
+
+const recordPoll = (
+  sleepTimes: SleepTimes,
+  nowMs: number,
+  ...threads: { tid: number; runs: number }[]
+): void => {
+  sleepTimes.record(
+    threads.map((thread) => ({ ...thread, cpuNs: 0, waitNs: 0 })),
+    nowMs,
+  );
+  sleepTimes.endRound();
+};
+
+test('a thread has slept since the first look after which it was given no CPU', () => {
+  const sleepTimes = new SleepTimes();
+  recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
+  recordPoll(sleepTimes, 1000, { tid: 5, runs: 2 });
+  recordPoll(sleepTimes, 2000, { tid: 5, runs: 2 });
+  expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(1500);
+});
+
+test('what is not certain counts as nothing: a thread that woke up since, one not seen before, one that was gone', () => {
+  const sleepTimes = new SleepTimes();
+  recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
+  expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(0);
+  expect(sleepTimes.asleepMs(6, 1, 2500)).toBe(0);
+  recordPoll(sleepTimes, 1000);
+  recordPoll(sleepTimes, 2000, { tid: 5, runs: 1 });
+  expect(sleepTimes.asleepMs(5, 2, 2500)).toBe(500);
+});
+
+test('a call that a thread goes on with is known while its arguments are the same, until the thread has ended', () => {
+  const sleepTimes = new SleepTimes();
+  const sleep = { call: { number: 230, args: [1n, 0n, 66n] }, startMs: 300 };
+  const restartCall = { number: 219, args: [1n, 0n, 66n] };
+  sleepTimes.recordInterrupted(5, sleep);
+  recordPoll(sleepTimes, 1000, { tid: 5, runs: 1 });
+  expect(sleepTimes.interruptedCall(5, restartCall)).toEqual(sleep);
+  expect(sleepTimes.interruptedCall(5, { ...restartCall, args: [1n, 0n, 67n] })).toBeUndefined();
+  expect(sleepTimes.interruptedCall(5, sleep.call)).toBeUndefined();
+  expect(sleepTimes.interruptedCall(6, restartCall)).toBeUndefined();
+  recordPoll(sleepTimes, 2000);
+  expect(sleepTimes.interruptedCall(5, restartCall)).toBeUndefined();
+});

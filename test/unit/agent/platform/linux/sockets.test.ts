@@ -1,0 +1,59 @@
+// Sockets of the kernel as people read them.
+import {
+  formatAddress,
+  parseInternetSocket,
+  isDisplayServer,
+  parseUnixSockets,
+} from '../../../../../agent/platform/linux/sockets';
+
+test('addresses of /proc/net are turned round and written as people write them', () => {
+  expect(formatAddress('01004D0A:1F90')).toBe('10.77.0.1:8080');
+  expect(formatAddress('00000000000000000000000001000000:0050')).toBe(
+    '[0000:0000:0000:0000:0000:0000:0000:0001]:80',
+  );
+});
+
+test('a socket is described by what it does', () => {
+  const fields = ['tcp', '2', '10.77.0.1:80', '[::1]:5000'];
+  expect(parseInternetSocket(fields)).toEqual({
+    local: '10.77.0.1:80',
+    remote: '[::1]:5000',
+    state: 'connecting',
+    description: 'a TCP connection from 10.77.0.1:80 to [::1]:5000',
+  });
+  expect(parseInternetSocket(['tcp', '11', 'a:1', 'b:2']).state).toBe('closed');
+  expect(parseInternetSocket(['tcp', '10', '0.0.0.0:80', '']).description).toBe(
+    'a TCP socket listening on 0.0.0.0:80',
+  );
+  expect(parseInternetSocket(['udp', '0', '10.77.0.1:80', '']).description).toBe(
+    'a UDP socket on 10.77.0.1:80',
+  );
+});
+
+test('Unix sockets have the names that they were given', () => {
+  const hex = (name: string): string => Buffer.from(name).toString('hex');
+  const records = [
+    '7 8 1 0 0 ',
+    `8 7 1 0 0 ${hex('/run/é\n\0')}`,
+    `9 0 2 0 0 ${hex('\0/tmp/x')}`,
+    '5 0 5 1 3 ',
+  ];
+  expect([...parseUnixSockets(records).values()]).toMatchObject([
+    { inode: 7, peer: 8, packetType: undefined, path: '' },
+    { inode: 8, peer: 7, path: '/run/é\n' },
+    { inode: 9, packetType: 'datagram', path: '@/tmp/x', isListening: false },
+    { inode: 5, packetType: 'seqpacket', isListening: true, pendingConnections: 3 },
+  ]);
+});
+
+test.each([
+  ['/tmp/.X11-unix/X0', true],
+  ['@/tmp/.X11-unix/X1', true],
+  ['/run/user/1000/wayland-0', true],
+  ['127.0.0.1:6010', true],
+  ['10.0.0.1:6010', false],
+  ['127.0.0.1:5432', false],
+  ['/run/postgresql/.s.PGSQL.5432', false],
+])('what leads to %s shows something on a screen: %s', (peer, expected) => {
+  expect(isDisplayServer(peer)).toBe(expected);
+});

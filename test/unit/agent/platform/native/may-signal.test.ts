@@ -1,0 +1,29 @@
+// Whom the kernel would let signal a process: who does not know says no.
+import { chmodSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { checkSignalPermission } from '../../../../../agent/platform/native/may-signal';
+import { scratchDirectory } from '../../../../helpers/migration';
+
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+test.each([
+  ['0 and 3 (it has ended)', '0\n3\n', undefined],
+  ['1', '0\n1\n', /^\(11\): Operation not permitted$/],
+  ['nothing', '', /^nobody could say whether user 1234 may do this: /],
+  ['too little', '0\n', /^nobody could say whether user 1234 may do this: /],
+])('krg-procctl says %s', async (_label, output, expected) => {
+  const program = join(scratch.path, 'krg-procctl');
+  writeFileSync(program, `#!/bin/sh\nprintf '${output.replaceAll('\n', '\\n')}'\n`);
+  chmodSync(program, 0o755);
+  const refusal = await checkSignalPermission(
+    { nativeDirectory: scratch.path },
+    { uid: 1234, gid: 1234, pid: 0 },
+    [
+      { pid: 10, outerPid: 10 },
+      { pid: 11, outerPid: 11 },
+    ],
+  );
+  if (expected === undefined) expect(refusal).toBeUndefined();
+  else expect(refusal?.message).toMatch(expected);
+});

@@ -1,0 +1,28 @@
+// What is told of the arguments of processes, when somebody lets whoever reads them wait, and of very long ones.
+import {
+  ProcMemoryReader,
+  argumentBytesLimit,
+} from '../../../../../agent/platform/native/proc-memory-reader';
+
+const hex = (text: string): string => `=${Buffer.from(text).toString('hex')}`;
+
+test('a user who lets the reader wait is not asked about again, and others are told of', async () => {
+  const calls: string[][] = [];
+  const reader = new ProcMemoryReader((args) => {
+    calls.push([...args].slice(2));
+    if (args.includes('2')) return Promise.reject(new Error('silent'));
+    return Promise.resolve(args.slice(2).map((pid) => hex(`sleep\0${pid}\0`)));
+  });
+  const processes = [
+    { outerPid: 1, uid: 0 },
+    { outerPid: 2, uid: 1000 },
+    { outerPid: 3, uid: 1000 },
+  ];
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(await reader.arguments(processes)).toEqual([['sleep', '1'], [], []]);
+  expect(calls).toEqual([['1', '2', '3'], ['1'], ['2', '3'], ['1']]);
+});
+
+test('one message has room for the arguments of all', () => {
+  expect([1, 2000, 100_000].map(argumentBytesLimit)).toEqual([4096, 2097, 128]);
+});

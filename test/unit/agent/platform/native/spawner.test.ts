@@ -1,0 +1,130 @@
+// Programs that krg-spawn starts for the agent are as those that a fork of it would start.
+import { once } from 'node:events';
+import fs, { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { startByFork, type StartProgram } from '../../../../../agent/platform/linux/child-process';
+import { Spawner } from '../../../../../agent/platform/native/spawner';
+
+const spawner = new Spawner(join(__dirname, '../../../../../native/build'));
+afterAll(() => spawner.close());
+
+const SPAWN_METHODS: readonly (readonly [string, StartProgram])[] = [
+  ['krg-spawn', spawner.start],
+  ['a fork', startByFork],
+];
+
+describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
+  test('a program has its words, its variables and the streams that were wanted', async () => {
+    const script = 'read -r line; echo "$line $1 $ADDED $PATH"; echo wrong >&2; readlink /proc/self/fd/2 >&2';
+    const { stdin, stdout, stderr, ended } = await start('sh', ['-c', script, 'sh', 'ä b'], {
+      streams: ['stdin', 'stdout', 'stderr'],
+      environment: { ADDED: 'one' },
+    });
+    stdin.end('told\n');
+    expect(await text(stdout)).toBe(`told ä b one ${process.env['PATH']}\n`);
+    expect(await text(stderr)).toMatch(/^wrong\n(pipe|socket):/);
+    expect(await ended).toEqual({ code: 0, signal: null });
+  });
+
+  test('what was not wanted leads nowhere, and what it wrote before it ended is there', async () => {
+    const { stdout, ended } = await start('sh', ['-c', 'readlink /proc/self/fd/0 /proc/self/fd/2; exit 7'], {
+      streams: ['stdout'],
+    });
+    expect(await text(stdout)).toBe('/dev/null\n/dev/null\n');
+    expect(await ended).toEqual({ code: 7, signal: null });
+  });
+
+  test('it is ended by a signal, and its end is told', async () => {
+    const { kill, ended } = await start('sleep', ['60'], {});
+    kill('SIGTERM');
+    expect(await ended).toEqual({ code: null, signal: 'SIGTERM' });
+    kill('SIGTERM');
+  });
+
+  test('one that does not exist is an error with its code', async () => {
+    await expect(start('/nowhere', [], { streams: ['stdout'] })).rejects.toMatchObject({ code: 'ENOENT' });
+  });
+
+  test('a session of its own, and no signal blocked or ignored', async () => {
+    const { stdout } = await start('cat', ['/proc/self/stat', '/proc/self/status'], {
+      streams: ['stdout'],
+      ownSession: true,
+    });
+    const output = await text(stdout);
+    const [pid, , , , , session] = output.split(' ');
+    expect(session).toBe(pid);
+    expect(output).toMatch(/SigBlk:\t0+\nSigIgn:\t0+\n/);
+  });
+});
+
+test('many at once are told apart, and nothing of them is left in krg-spawn', async () => {
+  const numbers = Array.from({ length: 100 }, (_, index) => String(index));
+  const output = await Promise.all(
+    numbers.map(async (number) => {
+      const { stdout } = await spawner.start('echo', [number], { streams: ['stdout'] });
+      return text(stdout);
+    }),
+  );
+  expect(output).toEqual(numbers.map((number) => `${number}\n`));
+  const { stdout } = await spawner.start('sh', ['-c', 'ls /proc/$PPID/fd | wc -l'], { streams: ['stdout'] });
+  // Its own, and for a moment both ends of this one's pipe: a leak would be one more for each of the hundred.
+  expect(Number(await text(stdout))).toBeLessThan(20);
+});
+
+test.each([
+  ['long', Array.from({ length: 12 }, () => 'x'.repeat(100_000))],
+  ['many', Array.from({ length: 70_000 }, () => 'x')],
+])('a command line that is too %s for krg-spawn disturbs nobody', async (_label, args) => {
+  const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; exit 3'], {
+    streams: ['stdout'],
+  });
+  const [spawnerPid] = (await once(stdout, 'data')) as [Buffer];
+  const large = await spawner.start('sh', ['-c', 'echo $#', 'sh', ...args], { streams: ['stdout'] });
+  expect(await text(large.stdout)).toBe(`${args.length}\n`);
+  expect(await ended).toEqual({ code: 3, signal: null });
+  expect(readFileSync(`/proc/${Number(spawnerPid)}/comm`, 'latin1')).toBe('krg-spawn\n');
+});
+
+test('one that cannot begin keeps no other from it', async () => {
+  const timedSpawner = new Spawner(join(__dirname, '../../../../../native/build'), 300);
+  const { stdout } = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
+  const spawnerPid = Number(await text(stdout));
+  process.kill(spawnerPid, 'SIGSTOP'); // as while a program comes from a disk that does not answer
+  await expect(timedSpawner.start('true', [], {})).rejects.toMatchObject({ code: 'ETIMEDOUT' });
+  const next = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
+  expect(Number(await text(next.stdout))).not.toBe(spawnerPid);
+  timedSpawner.close();
+});
+
+test('a word with a NUL in it is no two words', async () => {
+  await expect(
+    spawner.start('env', ['a\0LD_PRELOAD=x'], { environment: { ADDED: 'one' } }),
+  ).rejects.toMatchObject({ code: 'ERR_INVALID_ARG_VALUE' });
+});
+
+test('what cannot be read for want of descriptors is an error, and no silence', async () => {
+  const open = jest.spyOn(fs, 'openSync').mockImplementation(() => {
+    throw Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' });
+  });
+  try {
+    await expect(spawner.start('echo', ['told'], { streams: ['stdout'] })).rejects.toMatchObject({
+      code: 'EMFILE',
+    });
+  } finally {
+    open.mockRestore();
+  }
+});
+
+test('krg-spawn is killed: what runs goes on until its end is told, and the next program starts', async () => {
+  const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; echo end'], {
+    streams: ['stdout'],
+  });
+  const [first] = (await once(stdout, 'data')) as [Buffer];
+  expect(readFileSync(`/proc/${Number(first)}/comm`, 'latin1')).toBe('krg-spawn\n');
+  process.kill(Number(first), 'SIGKILL');
+  expect(await text(stdout)).toBe('end\n');
+  expect(await ended).toEqual({ code: null, signal: 'SIGKILL' });
+  const next = await spawner.start('sh', ['-c', 'cat /proc/$PPID/comm'], { streams: ['stdout'] });
+  expect(await text(next.stdout)).toBe('krg-spawn\n');
+});

@@ -1,0 +1,114 @@
+// What krg-user-files tells of files that belong to users, and that it waits for nobody.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  closeSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { UserFiles } from '../../../../../agent/platform/native/user-files';
+
+const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
+const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+let directory: string;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
+  chmodSync(directory, 0o755);
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+afterAll(() => files.close());
+
+test('words of other nodes bring no question of their own', async () => {
+  const injected = '0.11=1\0\0kernel\0';
+  await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('with a NUL');
+});
+
+test('a name is looked up with the rights of its user, below the directory that stands for /', async () => {
+  mkdirSync(join(directory, 'private'), { mode: 0o700 });
+  writeFileSync(join(directory, 'private/file'), 'x');
+  writeFileSync(join(directory, 'tool'), '#!/bin/sh\n', { mode: 0o755 });
+  symlinkSync('/tool', join(directory, 'link'));
+  symlinkSync('/proc/self/root/etc/passwd', join(directory, 'out'));
+  const names = ['/private/file', '/link', '/../tool', '/out'];
+  const found = await files.find(OTHER_USER, directory, names, true);
+  const tool = { path: join(directory, 'tool'), isExecutable: true, head: Buffer.from('#!/bin/sh\n') };
+  expect(found).toMatchObject([undefined, tool, tool, undefined]);
+  expect((await files.find(null, directory, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
+});
+
+test('nobody waits for the writer of a FIFO', async () => {
+  execFileSync('mkfifo', [join(directory, 'fifo')]);
+  const [fifo] = await files.find(null, '/', [join(directory, 'fifo')], true);
+  expect(fifo?.head).toHaveLength(0);
+});
+
+test('which descriptors are one open file, of thousands at once', async () => {
+  const path = join(directory, 'file');
+  writeFileSync(path, '');
+  const opened = Array.from({ length: 2000 }, () => openSync(path, 'r'));
+  const reopened = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r'); // another open file of the same name
+  const descriptors = [...opened, reopened, opened[7], opened[1999]].map((fd) => `${process.pid} ${fd ?? 0}`);
+  const [first = []] = await files.compare([descriptors.join(' ')]);
+  expect(first.slice(-3)).toEqual([2000, 7, 1999]);
+  expect(first.slice(0, 2000)).toEqual(opened.map((_, index) => index));
+  for (const fd of [...opened, reopened]) closeSync(fd);
+});
+
+test('what is no terminal has no settings, and a time is read where it stands', async () => {
+  const script = `
+import ctypes, os, pty, time
+master, slave = pty.openpty()
+sleep = (ctypes.c_int64 * 2)(3, 5_000_000)
+print(ctypes.addressof(sleep), slave, os.open('/dev/null', os.O_PATH), flush=True)
+time.sleep(60)`;
+  const child = spawn('python3', ['-c', script], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
+  const [address = '', slave, device] = output.split(' ');
+  const outerPid = child.pid ?? 0;
+  expect(await files.terminal(outerPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
+  await expect(files.terminal(outerPid, Number(device))).rejects.toThrow('is no terminal any more');
+  expect(
+    await files.readTimespecs([
+      { outerPid, address: BigInt(address) },
+      { outerPid, address: 1n },
+    ]),
+  ).toEqual([3005, undefined]);
+  child.kill();
+});
+
+test('nobody says by the name of his socket what another one is', async () => {
+  const script = `
+import socket, time
+one, other = socket.socketpair()
+inodes = [__import__('os').fstat(end.fileno()).st_ino for end in (one, other)]
+forger = socket.socket(socket.AF_UNIX)
+forger.bind(f'\\0\\n0: 2 0 00010000 0001 01 {inodes[0]} /run/forged')
+forger.listen()
+print(*inodes, flush=True)
+time.sleep(60)`;
+  const child = spawn('unshare', ['--net', 'python3', '-c', script], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const [output] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
+  const [inode = 0, peer = 0] = output.split(' ').map(Number);
+  const sockets = await files.unixSockets(child.pid ?? 0);
+  child.kill();
+  expect(sockets.size).toBe(3);
+  expect(sockets.get(inode)).toEqual({
+    inode,
+    peer,
+    isListening: false,
+    pendingConnections: 0,
+    packetType: undefined,
+    path: '',
+  });
+});

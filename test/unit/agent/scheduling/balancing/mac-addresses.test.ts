@@ -1,0 +1,33 @@
+// The network cards of machines that are off, over a restart of the agent.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatMac, MacAddressStore } from '../../../../../agent/scheduling/balancing/mac-addresses';
+import { scratchDirectory } from '../../../../helpers/scratch';
+
+const MAC = '52:54:00:12:34:56';
+const directory = scratchDirectory();
+afterAll(() => directory.remove());
+
+test('what was told is known to the next agent, and what is not told any more stays', () => {
+  const file = join(directory.path, 'network-cards.json');
+  new MacAddressStore(file).persist(new Map([[2, MAC]]));
+  const restarted = new MacAddressStore(file);
+  restarted.persist(
+    new Map([
+      [2, ''],
+      [3, '02:00:00:00:00:03'],
+    ]),
+  );
+  expect([1, 2, 3].map((node) => new MacAddressStore(file).get(node))).toEqual([
+    '',
+    MAC,
+    '02:00:00:00:00:03',
+  ]);
+  writeFileSync(file, '{"2": "52:5');
+  expect(new MacAddressStore(file).get(2)).toBe('');
+});
+
+test('a card has six bytes, whatever others tell', () => {
+  expect(formatMac(Buffer.from('525400123456', 'hex'))).toBe(MAC);
+  expect([0, 5, 7, 5000].map((size) => formatMac(Buffer.alloc(size)))).toEqual(['', '', '', '']);
+});

@@ -1,0 +1,80 @@
+// Settings made by hand outlive the agent and the machine, and no file of theirs keeps an agent from
+// starting.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Config } from '../../../../../agent/platform/config/config';
+import { SchedulerSettings } from '../../../../../agent/scheduling/balancing/scheduler-settings';
+
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'krg-settings-'));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+function loadSettings(fixedOptions = {}): SchedulerSettings {
+  const config = {
+    paths: { lib: directory, state: '/nowhere', run: '/nowhere' },
+    balance: { policy: 'balance', person_factor: 1.5 },
+    node: { id: 1, name: 'n1' },
+  };
+  return new SchedulerSettings(config as Config, () => ({ speed: 1, reason: 'measured' }), fixedOptions);
+}
+
+test('what was set is there again', () => {
+  const first = loadSettings();
+  const changed = first.validate([
+    { name: 'policy', value: 'none' },
+    { name: 'migration-attempts', value: '2' },
+    { name: 'pull', value: 'off' },
+    { name: 'speed', value: '2.5' },
+  ]);
+  if (!changed.ok) throw new Error(changed.error.message);
+  first.save(changed.value);
+  const restarted = loadSettings();
+  expect([
+    restarted.policyName,
+    restarted.policy.migrationAttempts,
+    restarted.policy.pull,
+    restarted.speed.speed,
+    restarted.droppedNames,
+  ]).toEqual(['none', 2, false, 2.5, []]);
+});
+
+test('what this version does not know or take is left out and named, the rest holds', () => {
+  loadSettings();
+  writeFileSync(
+    join(directory, 'scheduler/1.json'),
+    JSON.stringify({
+      policy: 'best',
+      options: { migrationAttempts: 2, reserve: 'perhaps', gone: 1, reservationMs: 1 },
+    }),
+  );
+  const { policyName, policy, droppedNames } = loadSettings();
+  expect([policyName, policy.migrationAttempts, policy.reservationMs, policy.reserve]).toEqual([
+    'balance',
+    2,
+    5000,
+    true,
+  ]);
+  expect(droppedNames).toEqual(['policy', 'reserve', 'gone', 'reservation-ms']);
+});
+
+test('what is fixed on a node stays, whatever is set', () => {
+  const settings = loadSettings({ pull: false });
+  const changed = settings.validate([
+    { name: 'pull', value: 'on' },
+    { name: 'migration-attempts', value: '2' },
+  ]);
+  if (!changed.ok) throw new Error(changed.error.message);
+  settings.save(changed.value);
+  expect([settings.policy.pull, settings.policy.migrationAttempts]).toEqual([false, 2]);
+});
+
+test('a file that cannot be read is as none', () => {
+  loadSettings();
+  writeFileSync(join(directory, 'scheduler/1.json'), '{');
+  const { policyName, droppedNames } = loadSettings();
+  expect(policyName).toBe('balance');
+  expect(droppedNames).toEqual([expect.stringContaining('everything') as string]);
+});

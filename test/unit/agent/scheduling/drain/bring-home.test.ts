@@ -1,0 +1,37 @@
+// Processes that are fetched home while something else is done to them.
+import type { DrainEvent, Refusal } from '../../../../../proto';
+import { bringHome } from '../../../../../agent/scheduling/drain/bring-home';
+
+const PID = 65601;
+
+/** What is reported of one process whose moves end as `answers` say, one after the other. */
+async function reportsFor(outcomes: readonly (Refusal | undefined)[]): Promise<DrainEvent[]> {
+  const remaining = [...outcomes];
+  const reports: DrainEvent[] = [];
+  const record = { pid: PID, comm: 'awk', node: 2, pids: [PID] };
+  const agent = {
+    peers: { self: { id: 1, name: 'n1' } },
+    remoteTrees: { all: () => [{ record }], get: () => ({ record }) },
+    tasks: { remoteTasks: [] },
+  };
+  const migrations = { migrateAsSystem: () => Promise.resolve(remaining.shift()) };
+  const dependencies = { agent, migrations } as unknown as Parameters<typeof bringHome>[0];
+  await bringHome(dependencies, 'test', (event) => void reports.push(event), new AbortController().signal);
+  return reports;
+}
+
+test('a process that is being moved is waited for, however often that is said', async () => {
+  const busy: Refusal = { kind: 'busy', message: `${PID} is being moved already` };
+  expect(await reportsFor([busy, busy, busy, undefined])).toEqual([
+    { treeCount: 1 },
+    { pid: PID, comm: 'awk', target: 'n1' },
+  ]);
+});
+
+test('what cannot come is told with its reason, after three tries', async () => {
+  const refusal: Refusal = { kind: 'cannot-move', message: 'no' };
+  expect(await reportsFor([refusal, refusal, refusal, undefined])).toEqual([
+    { treeCount: 1 },
+    { pid: PID, comm: 'awk', reason: 'no', migratable: true },
+  ]);
+});

@@ -1,0 +1,88 @@
+// A host whose root is somebody else, while nodes are emptied or the cluster ends: it keeps neither waiting.
+import { Duplex } from 'node:stream';
+import { ok } from '../../../../../proto/errors';
+import type { DrainEvent, DrainRequest__Output } from '../../../../../proto';
+import { DrainService } from '../../../../../agent/scheduling/drain/drain-service';
+import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
+import { PowerControl } from '../../../../../agent/scheduling/drain/power';
+
+// Nothing is ended: what would come before that never does.
+jest.mock('node:timers/promises', () => ({ setTimeout: () => new Promise(() => undefined) }));
+jest.mock('../../../../../agent/scheduling/drain/shutdown', () => ({
+  ENDINGS: ['poweroff'],
+  findWayToEnd: () => ({ ok: true }),
+}));
+
+const UNTRUSTED_NODE = { id: 2, name: 'n2', isUntrusted: true };
+type Stream = Duplex & { cancel: () => void };
+
+/** Ends with an error when it is cancelled, as a call does. */
+function newStream(): Stream {
+  const stream = new Duplex({ objectMode: true, read: () => undefined, write: (_chunk, _, done) => done() });
+  return Object.assign(stream, { cancel: () => stream.destroy(new Error('cancelled')) });
+}
+
+/** What root's tool hears when the host answers with these events and then falls silent. */
+function drainEvents(request: object, events: readonly (DrainEvent | 'end')[]): readonly DrainEvent[] {
+  const [clientStream, remoteStream, received] = [newStream(), newStream(), [] as DrainEvent[]];
+  clientStream.write = (event: DrainEvent) => received.push(event) > 0;
+  const client = { drain: () => remoteStream };
+  const peers = { self: { id: 1 }, find: () => ok(UNTRUSTED_NODE), client: () => client };
+  const dependencies = {
+    agent: { peers, journal: { add: () => undefined } },
+  } as unknown as ConstructorParameters<typeof DrainService>[0];
+  new DrainService(dependencies).serve(clientStream as unknown as Parameters<DrainService['serve']>[0]);
+  clientStream.emit('data', { node: '2', ...request } as DrainRequest__Output);
+  for (const event of events) remoteStream.emit(event === 'end' ? event : 'data', event);
+  return received;
+}
+
+beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick'] }));
+afterEach(() => jest.useRealTimers());
+
+test('one that never says that it is empty is not awaited for ever; one that is stays so', async () => {
+  const silent = drainEvents({ hold: true }, [{ nodeName: 'n2' }]);
+  const drained = drainEvents({ hold: true }, [{ done: true }]);
+  await jest.advanceTimersByTimeAsync(3_600_000);
+  expect(silent.at(-1)).toMatchObject({
+    refusal: { kind: 'unreachable', message: 'n2 has not finished within 10 min' },
+  });
+  expect(drained).toEqual([{ done: true }]);
+});
+
+test('when all processes go home the others go on without its answer', async () => {
+  const refusal = { kind: 'busy', message: 'no' };
+  const silent = drainEvents({ home: true }, []);
+  await jest.advanceTimersByTimeAsync(3_600_000);
+  const refusing = drainEvents({ home: true }, [{ refusal }]);
+  const ending = drainEvents({ home: true }, ['end']);
+  expect([silent, refusing, ending]).toEqual(Array(3).fill([{ done: true }]));
+  expect(drainEvents({ hold: true }, [{ refusal }])).toMatchObject([{ refusal }]);
+});
+
+test.each([
+  ['a host that will not end is left as it is', true, { unreachable: ['n2'] }, ['ask 2', 'ask 3', 'end 3']],
+  ['a node that will not end keeps the others up', false, { refusal: { message: 'no' } }, ['ask 2', 'ask 3']],
+])('%s', async (_label, isUntrusted, expectedReply, expectedCalls) => {
+  const calls: string[] = [];
+  const otherNodes = [
+    { ...UNTRUSTED_NODE, isUntrusted },
+    { id: 3, name: 'n3' },
+  ];
+  const call = (id: number, _name: string, { onlyAsk }: { readonly onlyAsk: boolean }): unknown => {
+    calls.push(`${onlyAsk ? 'ask' : 'end'} ${id}`);
+    return Promise.resolve(ok({ refusal: id === 2 ? { kind: 'failed', message: 'no' } : null }));
+  };
+  const agent = {
+    peers: { self: { id: 1, name: 'n1' }, otherNodes, call },
+    journal: { add: () => undefined },
+  };
+  const drainService = { isDraining: true, setShuttingDown: () => undefined };
+  const power = new PowerControl(
+    agent as unknown as ClusterContext,
+    drainService as unknown as DrainService,
+    () => Promise.resolve(),
+  );
+  expect(await power.shutDownCluster('poweroff', Promise.resolve())).toMatchObject(expectedReply);
+  expect(calls).toEqual(expectedCalls);
+});

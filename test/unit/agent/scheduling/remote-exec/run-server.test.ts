@@ -1,0 +1,136 @@
+// A program that may not run at home begins elsewhere, also when the scheduler names no node: it goes by news
+// of the last two seconds.
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { RootAgentContext } from '../../../../../agent/root-context';
+import type { CapabilityStore } from '../../../../../agent/migration/trees/capability-store';
+import { findLeastLoadedNode } from '../../../../../agent/scheduling/balancing/balancer';
+import { PreExecMigrations } from '../../../../../agent/scheduling/remote-exec/pre-exec-migrations';
+import { choosePlacementSource } from '../../../../../agent/scheduling/remote-exec/run-request';
+import { RunServer } from '../../../../../agent/scheduling/remote-exec/run-server';
+import { ANYWHERE } from '../../../../../proto/node-sets';
+
+const PID = 65_700;
+const state = mkdtempSync(join(tmpdir(), 'krg-test-'));
+const NODES = [
+  { id: 1, state: 'online', load: 0, cpus: 8, speed: 1 },
+  { id: 2, state: 'online', load: 6, cpus: 8, speed: 1 },
+  { id: 3, state: 'online', load: 2, cpus: 2, speed: 1 },
+  { id: 4, state: 'unreachable', load: 0, cpus: 8, speed: 1 },
+  { id: 5, state: 'online', load: 0, cpus: 8, speed: 1 },
+];
+const balancer = {
+  placeProgram: () => Promise.resolve(undefined),
+  nodes: () => NODES,
+  acceptsProcesses: (id: number) => id !== 5,
+};
+
+afterAll(() => rmSync(state, { recursive: true }));
+
+/**
+ * What a krgrun on n1 is answered, and where it is moved to before it begins: it has a child, so that it
+ * cannot be born there.
+ */
+async function sendRunRequest(
+  line: string,
+): Promise<{ readonly reply: string; readonly targets: readonly string[] }> {
+  const targets: string[] = [];
+  const process = {
+    pid: PID,
+    outerPid: 0,
+    parentOuterPid: 0,
+    kind: 'native',
+    uid: 0,
+    stat: { comm: 'krgrun', startTicks: -1 },
+    schedstat: '',
+  };
+  const nodes = NODES.map(({ id }) => ({ id, name: `n${id}` }));
+  const agent = {
+    config: { paths: { state } },
+    nativeDirectory: state,
+    files: { quota: { arguments: () => Promise.resolve([['krgrun', 'sleep']]) } },
+    peers: { self: nodes[0], nodes, name: (id: number) => `n${id}` },
+    table: {
+      refreshChanged: () => undefined,
+      byOuterPid: () => process,
+      all: () => [{ ...process, pid: PID + 1, outerPid: 1 }],
+    },
+  };
+  const capabilities = { nodeSets: () => ANYWHERE, makeMigratable: () => ({ ok: true }) };
+  const migrateAs = (_actor: object, _pid: number, target: string): Promise<undefined> => (
+    targets.push(target),
+    Promise.resolve(undefined)
+  );
+  const server = new RunServer(
+    agent as unknown as RootAgentContext,
+    capabilities as unknown as CapabilityStore,
+    {} as never,
+    {} as never,
+    balancer as never,
+    new PreExecMigrations(agent as unknown as RootAgentContext, { migrateAs }, {} as never, () => false),
+    {} as never,
+  );
+  let closed: Promise<unknown> | undefined;
+  const listener = createServer((socket) => {
+    closed = once(socket, 'close');
+    server.serve(socket, { pid: 1, uid: 0, gid: 0 });
+  }).listen(0, '127.0.0.1');
+  await once(listener, 'listening');
+  const krgrun = connect((listener.address() as AddressInfo).port, '127.0.0.1');
+  krgrun.write(`${line}\n`);
+  const reply = await text(krgrun);
+  await closed; // only then it is moved
+  listener.close();
+  return { reply, targets };
+}
+
+test.each([
+  ['allow=2,3,4', 'n2'],
+  ['deny=1', 'n2'],
+  ['deny=1,2', 'n3'],
+])('krgrun with %s begins on %s though the scheduler knows of none', async (sets, target) => {
+  expect(await sendRunRequest(`run pid=${PID} wish=auto ${sets}`)).toEqual({
+    reply: 'wait\n',
+    targets: [target],
+  });
+});
+
+test('where none of them takes it, it is refused', async () => {
+  expect(await sendRunRequest(`run pid=${PID} wish=auto allow=4,5`)).toEqual({
+    reply: expect.stringMatching(/^no \d+ no node that it may run on takes it now/),
+    targets: [],
+  });
+});
+
+test('the least burdened node has the least load for its CPUs and their speed', () => {
+  expect([1, 2, 4].map((minId) => findLeastLoadedNode(balancer as never, (id) => id >= minId))).toEqual([
+    1,
+    2,
+    undefined,
+  ]);
+});
+
+const MAY_STAY = { mayRunHere: true, isInGuest: false, isInJob: false, isLauncher: false };
+const MUST_LEAVE = { ...MAY_STAY, mayRunHere: false };
+
+test.each([
+  ['home', MAY_STAY, 'user'],
+  ['home', MUST_LEAVE, 'user'], // who is told that it contradicts itself
+  ['node', MUST_LEAVE, 'user'],
+  ['distant', MUST_LEAVE, 'reserved'],
+  ['auto', MAY_STAY, 'auto'],
+  ['best', MAY_STAY, 'best'],
+  ['auto', MUST_LEAVE, 'best'],
+  ['auto', { ...MAY_STAY, isLauncher: true }, 'nobody'],
+  ['best', { ...MAY_STAY, isLauncher: true }, 'best'],
+  ['best', { ...MAY_STAY, isInGuest: true }, 'nobody'],
+  ['auto', { ...MAY_STAY, isInJob: true }, 'nobody'],
+  ['best', { ...MAY_STAY, isInJob: true }, 'best'],
+  ['auto', { ...MUST_LEAVE, isInGuest: true, isLauncher: true }, 'best'],
+] as const)('with the wish %s, %j, its place is said by: %s', (request, situation, decider) => {
+  expect(choosePlacementSource(request, situation)).toBe(decider);
+});

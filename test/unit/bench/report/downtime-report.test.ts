@@ -1,0 +1,79 @@
+// What is said of the gaps that were measured, and of those that were not.
+import {
+  downtimeTargetRows,
+  downtimeReport,
+  type DowntimeCase,
+} from '../../../../bench/report/downtime-report';
+import type { PauseSummary } from '../../../../bench/report/pauses';
+import { verdict } from '../../../../bench/report/rows';
+import { readTrace } from '../../../../bench/report/trace';
+
+const pauses = (longestMs: number): PauseSummary => ({
+  longestMs,
+  secondLongestMs: 3,
+  monotonicMs: longestMs / 2,
+  stallMs: 0,
+});
+const migration = (longestMs: number, mode = 'copy'): DowntimeCase['krg'][number] => ({
+  ...pauses(longestMs),
+  trace: readTrace(
+    `freeze n1 ${longestMs}.0 50.0%\ngo n2 ${longestMs}.0 50.0%\ntotal - ${2 * longestMs}.0 100.0%\n${mode}: because\n`,
+  ),
+});
+
+const small: DowntimeCase = {
+  sizeMib: 16,
+  krg: [30, 60, 40, 70, 45, 80, 35].map((ms) => migration(ms)),
+  plain: [pauses(55)],
+  podman: { ms: 900, versions: 'podman 9, runc 9' },
+};
+const large: DowntimeCase = {
+  sizeMib: 1024,
+  krg: [migration(90, 'postcopy')],
+  plain: [pauses(1200)],
+  podman: { why: 'no podman here' },
+};
+
+test('each size has a row, also one that was left out', () => {
+  const { rows } = downtimeReport([small, large], new Map([[4096, 'left out: no memory']]));
+  expect(rows.map((row) => [row.what, verdict(row), row.why])).toEqual([
+    ['gap, 16 MiB', 'yes', ''],
+    ['gap, 1 GiB', 'no (n=1)', ''],
+    ['gap, 4 GiB', 'not measured', 'left out: no memory'],
+  ]);
+  expect(rows[0]?.peers?.map(({ name, value, why }) => [name, value?.median, why])).toEqual([
+    ['plain CRIU', 55, undefined],
+    ['podman', 900, undefined],
+  ]);
+  expect(rows[1]?.peers?.at(-1)).toEqual({ name: 'podman', why: 'no podman here' });
+});
+
+test('the aims are the same rows without figures', () => {
+  expect(downtimeTargetRows.map(({ what, target }) => [what, target?.value])).toEqual([
+    ['gap, 16 MiB', 50],
+    ['gap, 256 MiB', 60],
+    ['gap, 1 GiB', 80],
+    ['gap, 4 GiB', 150],
+  ]);
+});
+
+test('the text has the trace of the median move, both directions, and the way', () => {
+  const { body } = downtimeReport([small, large], new Map());
+  expect(body).toMatch(/\| 16 MiB \| copy +\| 45\.0 \(30\.0-80\.0\) n=7 \| 37\.5 \/ 70\.0/);
+  expect(body).toMatch(/\| 1 GiB +\| postcopy \|/);
+  expect(body).toContain('16 MiB:\n\n```\nfreeze n1 45.0');
+  expect(body).toContain('podman 9, runc 9');
+});
+
+test('the plot has a line for each who was measured, and one for the targets', () => {
+  const { plot, steps } = downtimeReport([small, large], new Map());
+  for (const name of ['krg', 'plain CRIU, one host', 'podman, one host', 'wanted'])
+    expect(plot).toContain(`>${name}</text>`);
+  expect(steps).toContain('16 MiB');
+});
+
+test('nothing measured is no picture of nothing', () => {
+  const { rows, plot } = downtimeReport([], new Map([[16, 'left out']]));
+  expect(rows).toHaveLength(1);
+  expect(plot).toContain('nothing was measured');
+});

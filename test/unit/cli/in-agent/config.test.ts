@@ -1,0 +1,46 @@
+// krgadm config show: where each value came from, for people and for programs.
+import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
+import { runTool } from '../standalone/captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
+
+let agent: FakeAgent;
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    config: () => ({
+      file: '/etc/krg/krg.toml',
+      values: [
+        { key: 'node.id', value: '1', source: 'file', line: 2 },
+        { key: 'criu.command', value: '"/opt/criu"', source: 'default', reason: 'where it is' },
+        { key: 'balance.policy', value: '"mosix"', source: 'set', reason: 'krgadm scheduler set' },
+        { key: 'node.port', value: '7700', source: 'earlier', line: 5, pending: '7000' },
+      ],
+    }),
+  });
+});
+afterAll(() => agent.stop());
+
+test('a table', async () => {
+  expect((await runTool(krgadm, ['config', 'show'])).out).toBe(
+    [
+      'KEY            VALUE       FROM',
+      'node.id        1           /etc/krg/krg.toml:2',
+      'criu.command   "/opt/criu" default: where it is',
+      'balance.policy "mosix"     set: krgadm scheduler set',
+      'node.port      7700        the file as it was; /etc/krg/krg.toml:5 says 7000: restart krgd',
+      '',
+    ].join('\n'),
+  );
+});
+
+test('--json is for programs', async () => {
+  const { out } = await runTool(krgadm, ['config', '--json']);
+  expect(JSON.parse(out)).toEqual({
+    file: '/etc/krg/krg.toml',
+    values: [
+      { key: 'node.id', value: 1, source: 'file', line: 2 },
+      { key: 'criu.command', value: '/opt/criu', source: 'default', reason: 'where it is' },
+      { key: 'balance.policy', value: 'mosix', source: 'set', reason: 'krgadm scheduler set' },
+      { key: 'node.port', value: 7700, source: 'earlier', line: 5, pending: 7000 },
+    ],
+  });
+});

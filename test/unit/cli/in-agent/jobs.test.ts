@@ -1,0 +1,64 @@
+// krgadm jobs, and the column of krgps that says when a program was saved.
+import type { Job } from '../../../../proto';
+import { krgps } from '../../../../cli/in-agent/krgps';
+import { krgadmInAgent } from '../../../../cli/in-agent/krgadm/query-verbs';
+import { formatAge, parseDuration } from '../../../../cli/format/time';
+import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
+import { runTool } from '../standalone/captured-terminal';
+import { sampleNode, sampleProcess } from '../standalone/samples';
+
+const JOB: Job = {
+  ...{
+    pid: 65_614,
+    uid: 0,
+    command: './simulate 7',
+    node: 1,
+    checkpointAgeMs: 180_000,
+    sizeBytes: 43_000_000,
+  },
+  ...{ nextCheckpointMs: 360_000, state: 'runs', reason: '', treePids: [65_614, 65_615] },
+};
+let agent: FakeAgent;
+
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    jobs: () => ({
+      jobs: [{ ...JOB, pid: 65_700, node: 0, checkpointAgeMs: 0, state: 'held', reason: 'why' }, JOB],
+    }),
+    nodes: () => ({ nodes: [sampleNode({ id: 1, name: 'n1' })] }),
+    listProcesses: () => ({
+      processes: [65_614, 65_615, 65_616].map((pid) => sampleProcess({ pid, comm: 'sim' })),
+    }),
+  });
+});
+afterAll(() => agent.stop());
+
+test('a line for each, in order of PID', async () => {
+  expect(await runTool(krgadmInAgent, ['jobs'])).toEqual({
+    status: 0,
+    err: '',
+    out: [
+      '  PID USER NODE SAVED SIZE NEXT COMMAND      STATE WHY',
+      '65614 root n1    3min  41M 6min ./simulate 7 runs',
+      '65700 root -        -  41M 6min ./simulate 7 held  why',
+      '',
+    ].join('\n'),
+  });
+});
+
+test('krgps -o saved knows it of all processes of a job', async () => {
+  expect((await runTool(krgps, ['--no-headers', '-o', 'pid,saved,comm'])).out).toBe(
+    '65614 3min sim\n65615 3min sim\n65616    - sim\n',
+  );
+});
+
+test.each([
+  ['10', 10_000, '10s'],
+  ['500ms', 500, '1s'],
+  ['30min', 1_800_000, '30min'],
+  ['1.5h', 5_400_000, '1.5h'],
+  ['2d', 172_800_000, '2d'],
+])('a time of %s', (text, ms, formatted) => {
+  expect(parseDuration(text)).toBe(ms);
+  expect(formatAge(ms)).toBe(formatted);
+});

@@ -1,0 +1,168 @@
+// krgkill and its relatives: names of signals, targets, exit status.
+import { parseKill } from '../../../../cli/in-agent/krgkill';
+import { krgpkill } from '../../../../cli/standalone/processes/krgpkill';
+import { parseUsers } from '../../../../cli/standalone/arguments/user-names';
+import { parseRenice } from '../../../../cli/in-agent/krgrenice';
+import { shellStatus } from '../../../../cli/in-agent/krgwait';
+import {
+  selectProcesses,
+  compile,
+  type ProcessPattern,
+} from '../../../../cli/standalone/processes/process-pattern';
+import {
+  listSignals,
+  parseSignal,
+  signalName,
+  formatSignalTable,
+  translateSignal,
+} from '../../../../cli/in-agent/arguments/signal-names';
+import { parseWaitOutput } from '../../../../agent/api/processes/waits';
+import type { Process__Output } from '../../../../proto';
+import { captureTerminal } from '../standalone/captured-terminal';
+
+test.each([
+  ['TERM', 15],
+  ['SIGTERM', 15],
+  ['sigint', 2],
+  ['9', 9],
+  ['0', 0],
+  ['IO', 29],
+  ['POLL', 29],
+  ['CLD', 17],
+  ['IOT', 6],
+  ['RTMIN', 34],
+  ['RTMIN+3', 37],
+  ['RTMAX-1', 63],
+  ['64', 64],
+])('signal %s is %d', (text, number) => {
+  expect(parseSignal(text)).toEqual({ ok: true, value: number });
+});
+
+test.each(['', 'TERMINATE', '65', '-1', 'RTMIN-1', 'RTMAX+1', 'RTMIN+31', '1e1'])(
+  '%p is no signal',
+  (text) => {
+    expect(parseSignal(text)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
+  },
+);
+
+test('names are listed and translated as by kill(1) of procps', () => {
+  expect(listSignals()).toBe(
+    'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT\nCHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH POLL PWR SYS\n',
+  );
+  expect(formatSignalTable().split('\n')[0]).toBe(
+    ' 1 HUP      2 INT      3 QUIT     4 ILL      5 TRAP     6 ABRT     7 BUS',
+  );
+  expect(
+    [translateSignal('15'), translateSignal('TERM'), translateSignal('143')].map((result) =>
+      result.ok ? result.value : '',
+    ),
+  ).toEqual(['TERM', '15', 'TERM']);
+  expect([signalName(34), signalName(40), signalName(64)]).toEqual(['RTMIN', 'RTMIN+6', 'RTMAX']);
+});
+
+test.each([
+  [['65601'], 15, ['65601']],
+  [['-9', '65601', '-65602'], 9, ['65601', '-65602']],
+  [['-s', 'HUP', '--', '-65602'], 1, ['-65602']],
+  [['-sHUP', '7'], 1, ['7']],
+  [['--signal=USR1', '7'], 10, ['7']],
+  [['--', '-7'], 15, ['-7']],
+  [['-RTMIN+1', '7'], 35, ['7']],
+])('krgkill %p sends %d to %p', (argv, signal, targets) => {
+  expect(parseKill(argv)).toEqual({ ok: true, value: { signal, targets } });
+});
+
+test.each([
+  [['10', '7'], 10, [{ kind: 'process', id: 7 }]],
+  [
+    ['-n', '-30', '-g', '7', '-p', '8'],
+    -20,
+    [
+      { kind: 'group', id: 7 },
+      { kind: 'process', id: 8 },
+    ],
+  ],
+  [
+    ['--priority=5', '-u', '0,65534'],
+    5,
+    [
+      { kind: 'user', id: 0 },
+      { kind: 'user', id: 65534 },
+    ],
+  ],
+])('krgrenice %p gives %d', (argv, priority, targets) => {
+  expect(parseRenice(argv, parseUsers)).toEqual({ ok: true, value: { priority, targets } });
+});
+
+test('krgrenice says what it lacks', () => {
+  expect(parseRenice(['x', '7'], parseUsers)).toMatchObject({
+    ok: false,
+    error: { message: '"x" is no priority; write a number from -20 to 19' },
+  });
+  expect(parseRenice(['5'], parseUsers)).toMatchObject({
+    ok: false,
+    error: { message: 'nobody to renice: name a PID such as 65601' },
+  });
+});
+
+const processes = [
+  { pid: 1, ppid: 9, comm: 'awk', args: ['awk', 'BEGIN{}'], uid: 0, ageMs: 500 },
+  { pid: 2, ppid: 9, comm: 'gawk', args: [], uid: 7, ageMs: 3000 },
+  { pid: 3, ppid: 2, comm: 'sleep', args: ['sleep', '9'], uid: 7, ageMs: 2000 },
+] as unknown as readonly Process__Output[];
+const matchAll: ProcessPattern = {
+  name: undefined,
+  full: false,
+  uids: [],
+  parents: [],
+  inverted: false,
+  only: undefined,
+  olderMs: 0,
+};
+
+test.each([
+  [{ name: compile('awk', false, false) }, [1, 2]],
+  [{ name: compile('awk', true, false) }, [1]],
+  [{ name: compile('AWK', true, true) }, [1]],
+  [{ name: compile('BEGIN', false, false) }, []],
+  [{ name: compile('BEGIN', false, false), full: true }, [1]],
+  [{ name: compile('gawk', true, false), full: true }, [2]],
+  [{ uids: [7] }, [2, 3]],
+  [{ parents: [9], uids: [7] }, [2]],
+  [{ name: compile('awk', false, false), inverted: true }, [3]],
+  [{ only: 'newest' as const }, [1]],
+  [{ only: 'oldest' as const, uids: [7] }, [2]],
+  [{ olderMs: 2000 }, [2, 3]],
+])('%p chooses %p', (pattern, pids) => {
+  expect(selectProcesses(processes, { ...matchAll, ...pattern }, 4).map(({ pid }) => pid)).toEqual(pids);
+});
+
+test('who looks is never chosen', () => {
+  expect(selectProcesses(processes, matchAll, 2).map(({ pid }) => pid)).toEqual([1, 3]);
+});
+
+test.each([
+  [['-n', '-o', 'x'], '--newest and --oldest at once; choose one'],
+  [['('], '"(" is no regular expression; put a \\ before what stands for itself'],
+  [
+    ['averyveryverylongname'],
+    '"averyveryverylongname" is longer than the 15 characters a name has; use --full to search command lines',
+  ],
+  [['--older', 'x', 'y'], '--older x: wanted a number of seconds'],
+  [['-u', 'nobodyofthatname'], 'there is no user "nobodyofthatname"; write a name or a uid'],
+])('krgpkill %p is refused', async (argv, sentence) => {
+  const terminal = captureTerminal('krgpkill');
+  expect(await krgpkill(argv, terminal)).toBe(2);
+  expect(terminal.err()).toBe(`krgpkill: ${sentence}\n`);
+});
+
+test("a status of wait(2) is the shell's", () => {
+  expect([0, 5 << 8, 15, 9 | 0x80].map(shellStatus)).toEqual([0, 5, 143, 137]);
+});
+
+test('what krg-procctl says becomes an answer', () => {
+  expect(parseWaitOutput(7, 'waiting\nended 1280\n')).toEqual({ statusKnown: true, status: 1280 });
+  expect(parseWaitOutput(7, 'waiting\nended\n')).toEqual({ statusKnown: false, status: 0 });
+  expect(parseWaitOutput(7, '').refusal?.kind).toBe('not-found');
+  expect(parseWaitOutput(7, 'waiting\n').refusal?.kind).toBe('failed');
+});

@@ -1,0 +1,79 @@
+// krgadm allow and deny, the columns that show them, and a node that takes nobody in.
+import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
+import { krgps } from '../../../../cli/in-agent/krgps';
+import type { CapabilityReply, CapabilityRequest__Output } from '../../../../proto';
+import { runTool } from '../standalone/captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
+import { sampleNode, sampleProcess } from '../standalone/samples';
+
+let agent: FakeAgent;
+let requests: CapabilityRequest__Output[] = [];
+let reply: CapabilityReply = {};
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    capabilities: (request) => {
+      requests.push(request);
+      return reply;
+    },
+    nodes: () => ({
+      nodes: [
+        sampleNode({ id: 1 }),
+        sampleNode({ id: 2, admission: 'draining' }),
+        sampleNode({ id: 3, state: 'dead', admission: 'draining' }),
+      ],
+    }),
+    listProcesses: () => ({
+      processes: [sampleProcess({ allow: [1, 3], deny: [2] }), sampleProcess({ pid: 65_602 })],
+    }),
+  });
+});
+afterAll(() => agent.stop());
+beforeEach(() => {
+  requests = [];
+  reply = {};
+});
+
+test.each([
+  ['allow', 'node3,1-2', '3,1,2'],
+  ['deny', '2', '2'],
+  ['allow', 'all', 'all'],
+  ['deny', 'none', 'none'],
+])('%s %s goes to the agent as ids', async (verb, list, spec) => {
+  expect(await runTool(krgadm, [verb, '65601', list])).toEqual({ status: 0, out: '', err: '' });
+  expect(requests).toEqual([{ pid: 65_601, changes: [{ set: verb, spec }], deputy: false, actor: null }]);
+});
+
+test('what follows from it is printed', async () => {
+  reply = { note: '65601 (a\u001bwk) is on node1, where it may not run now' };
+  expect((await runTool(krgadm, ['deny', '65601', '1'])).out).toBe(
+    '65601 (a?wk) is on node1, where it may not run now\n',
+  );
+});
+
+test.each([
+  [
+    ['allow', '65601', 'node9'],
+    'there is no node called "node9"; the nodes are 1 (node1), 2 (node2), 3 (node3)',
+  ],
+  [['deny', '65601', 'all'], 'there is no node called "all"; the nodes are 1 (node1), 2 (node2), 3 (node3)'],
+  [['deny', 'x', '1'], '"x" is not a PID; write a number such as 65601'],
+])('%j is wrong, and nothing is asked for', async (argv, message) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${message}\n` });
+  expect(requests).toEqual([]);
+});
+
+test('krgps shows both sets by names', async () => {
+  expect((await runTool(krgps, ['-o', 'pid,allow,deny'])).out).toBe(
+    '  PID ALLOW       DENY\n65601 node1,node3 node2\n65602 all         none\n',
+  );
+});
+
+test('a node that takes nobody in is shown as such, one that is gone as gone; scripts know two states', async () => {
+  expect(
+    (await runTool(krgadm, ['nodes', '-l'])).out
+      .split('\n')
+      .slice(1, 4)
+      .map((line) => line.trim().split(/\s+/)[3]),
+  ).toEqual(['online', 'draining', 'dead']);
+  expect((await runTool(krgadm, ['nodes'])).out).toBe('1:online\n2:online\n3:unreachable\n');
+});

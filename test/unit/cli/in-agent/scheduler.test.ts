@@ -1,0 +1,127 @@
+// krgadm scheduler: settings shown, changed and refused.
+import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
+import type { NodeScheduler, SchedulerReply, WhyReply } from '../../../../proto';
+import { runTool } from '../standalone/captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
+
+const tunables = (value: string): NonNullable<NodeScheduler['knobs']> => [
+  { name: 'migration-attempts', value, defaultValue: '3', reason: 'nodes asked in a row' },
+];
+const node = (id: number, name: string, value = '3'): NodeScheduler => ({
+  id,
+  name,
+  policy: 'balance',
+  balance: true,
+  speed: id,
+  speedReason: 'set by hand',
+  knobs: tunables(value),
+});
+
+let agent: FakeAgent;
+let reply: SchedulerReply;
+let whyReply: WhyReply;
+let requests: unknown[] = [];
+
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    scheduler: (request) => {
+      requests.push(request);
+      return reply;
+    },
+    why: ({ pid }) => {
+      requests.push(pid);
+      return whyReply;
+    },
+  });
+});
+afterAll(() => agent.stop());
+beforeEach(() => {
+  requests = [];
+  reply = { nodes: [node(1, 'alpha'), node(2, 'beta')] };
+});
+
+test('nodes that are set alike are shown together, each with its speed', async () => {
+  const { out, status } = await runTool(krgadm, ['scheduler']);
+  expect(status).toBe(0);
+  expect(out).toBe(
+    [
+      'alpha, beta:',
+      'NAME           VALUE   DEFAULT REASON',
+      'policy         balance balance processes move by themselves',
+      'speed of alpha 1.00            set by hand',
+      'speed of beta  2.00            set by hand',
+      'migration-attempts     3       3       nodes asked in a row',
+      '',
+    ].join('\n'),
+  );
+  expect(requests).toEqual([{ node: '', settings: [] }]);
+});
+
+test('nodes that differ are shown apart, and one that is silent is named', async () => {
+  reply = { nodes: [node(1, 'alpha'), node(2, 'beta', '5')], unreachable: ['gamma'] };
+  const { out, err, status } = await runTool(krgadm, ['scheduler', 'show', '--node', 'x']);
+  expect(out).toMatch(/^alpha:\n[^]*\n\nbeta:\n[^]*migration-attempts +5 +3/);
+  expect({ err, status }).toEqual({ err: 'krgadm: node gamma did not answer\n', status: 1 });
+  expect(requests).toMatchObject([{ node: 'x' }]);
+});
+
+test('--json is for programs', async () => {
+  const { out } = await runTool(krgadm, ['scheduler', 'show', '--json']);
+  expect(JSON.parse(out)).toMatchObject({
+    nodes: [{ name: 'alpha', knobs: { 'migration-attempts': { value: '3', default: '3' } } }, { speed: 2 }],
+    unreachable: [],
+  });
+});
+
+test('settings go to the agent as they are written', async () => {
+  expect(
+    await runTool(krgadm, ['scheduler', 'set', 'policy=mosix', 'migration-attempts=2', '--node', '2']),
+  ).toEqual({
+    status: 0,
+    out: '',
+    err: '',
+  });
+  expect(requests).toEqual([
+    {
+      node: '2',
+      settings: [
+        { name: 'policy', value: 'mosix' },
+        { name: 'migration-attempts', value: '2' },
+      ],
+    },
+  ]);
+});
+
+test.each([
+  [['scheduler', 'set'], 'nothing to set; wanted a name and a value such as policy=mosix'],
+  [['scheduler', 'set', 'mosix'], '"mosix" sets nothing; wanted a name and a value such as policy=mosix'],
+  [['scheduler', 'show', 'policy=none'], 'show takes no settings; wanted krgadm scheduler set policy=none'],
+  [['why', 'init'], '"init" is not a PID; write a number such as 65601'],
+])('%j is refused before anybody is asked', async (argv, sentence) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${sentence}\n` });
+  expect(requests).toEqual([]);
+});
+
+test('what the agent refuses is told with its exit status', async () => {
+  reply = { refusal: { kind: 'bad-input', message: 'there is no policy "best"' } };
+  expect(await runTool(krgadm, ['scheduler', 'set', 'policy=best'])).toEqual({
+    status: 2,
+    out: '',
+    err: 'krgadm: there is no policy "best"\n',
+  });
+});
+
+test('why prints a sentence a line', async () => {
+  whyReply = { reasons: ['It is here', 'It stays'] };
+  expect(await runTool(krgadm, ['why', '65601'])).toEqual({
+    status: 0,
+    out: 'It is here.\nIt stays.\n',
+    err: '',
+  });
+  whyReply = { refusal: { kind: 'not-found', message: 'there is no process 65601' } };
+  expect(await runTool(krgadm, ['why', '65601'])).toEqual({
+    status: 1,
+    out: '',
+    err: 'krgadm: there is no process 65601\n',
+  });
+});

@@ -1,0 +1,192 @@
+// The words that change who belongs to the cluster, against an agent with canned answers: Kerrighed's
+// grammar, texts and exit statuses.
+import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
+import {
+  selectAwaitedNodes,
+  validateSelection,
+  selectNodesToRemove,
+} from '../../../../../cli/standalone/krgadm/node-selection';
+import type { NodeStatus, Refusal__Output } from '../../../../../proto';
+import { runTool } from '../captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../fake-agent';
+
+const node = (id: number, state = 'online'): { id: number; name: string; state: string } => ({
+  id,
+  name: `n${id}`,
+  state,
+});
+const FOUR_NODES = [node(1), node(2), node(3), node(4, 'dead')];
+const NO_AUTHORITY: Refusal__Output = {
+  kind: 'failed',
+  message: "the cluster's authority is on n1: say it there",
+  runnable: 0,
+  code: '',
+  detail: '',
+};
+
+let agent: FakeAgent;
+let nodes: NodeStatus[];
+let removed: number[];
+let drainRequests: { node: string; leave: boolean }[];
+let hasStuckProcess: boolean;
+let isAuthorityRemote: boolean;
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    nodes: () => ({ nodes }),
+    listTokens: () =>
+      isAuthorityRemote
+        ? { refusal: NO_AUTHORITY }
+        : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0 }] },
+    createToken: ({ hours, once }) => ({ token: `krg1.${hours}.${once}`, address: 'n1:7701' }),
+    revokeToken: ({ id }) =>
+      id === 'abcdefgh' ? {} : { refusal: { ...NO_AUTHORITY, message: `there is no token ${id}` } },
+    remove: ({ node: id }) => (removed.push(id), { unreachable: ['n9'] }),
+    expel: (request, stream) => {
+      drainRequests.push({ node: request.node, leave: request.leavingCluster });
+      stream.write({ nodeName: request.node, treeCount: 1 });
+      stream.write(
+        hasStuckProcess
+          ? { pid: 7, comm: 'vi', reason: 'it uses a device', migratable: true }
+          : { pid: 7, comm: 'vi', target: 'n1' },
+      );
+      stream.write({ done: true });
+      stream.on('end', () => stream.end());
+    },
+  });
+});
+beforeEach(() => {
+  [nodes, removed, drainRequests, hasStuckProcess, isAuthorityRemote] = [
+    FOUR_NODES.map((member) => ({ ...member })),
+    [],
+    [],
+    false,
+    false,
+  ];
+});
+afterAll(() => agent.stop());
+
+test.each([
+  [{ nodes: '2,3' }, [2, 3]],
+  [{ count: '1' }, [3]],
+  [{ total: '1' }, [3, 2]],
+  [{ total: '3' }, []],
+  [{ all: true }, [3, 2]],
+])('%j chooses %j to be removed by node 1', (selection, ids) => {
+  const chosen = selectNodesToRemove(selection, FOUR_NODES, 1, false);
+  expect(chosen.ok && chosen.value.map(({ id }) => id)).toEqual(ids);
+});
+
+test.each([
+  [{ nodes: '4' }, "Unable to suppress node 4 (must be 'online')."],
+  [{ nodes: '1-2' }, 'Unable to suppress current node.'],
+  [{ count: '3' }, 'Not enough nodes to remove. Aborting.'],
+  [{ total: '9' }, 'Not enough nodes to remove. Aborting.'],
+])('%j chooses nobody', (selection, message) => {
+  expect(selectNodesToRemove(selection, FOUR_NODES, 1, false)).toMatchObject({
+    ok: false,
+    error: { message },
+  });
+});
+
+test('with force a node that is down can be removed; alone there is nobody', () => {
+  expect(selectNodesToRemove({ nodes: '4' }, FOUR_NODES, 1, true)).toMatchObject({ ok: true });
+  expect(selectNodesToRemove({ all: true }, [node(1)], 1, false)).toMatchObject({
+    ok: false,
+    error: { message: 'No online node to remove.' },
+  });
+});
+
+test('one option, and only one', () => {
+  expect(validateSelection({ nodes: '1', all: true })).toBe(
+    'Only one of --all, --count, --total or --nodes option is supported. Aborting.',
+  );
+  expect(validateSelection({})).toMatch(/^One and only one/);
+  expect(validateSelection({ count: 'x' })).toBe('"x" is not a number of nodes.');
+  expect(validateSelection({ count: '2' })).toBeUndefined();
+});
+
+test('who is waited for may be unknown yet', () => {
+  expect(selectAwaitedNodes({ nodes: '7,2-3' }, FOUR_NODES)).toEqual({ ok: true, value: { ids: [2, 3, 7] } });
+  expect(selectAwaitedNodes({ count: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 5 } });
+  expect(selectAwaitedNodes({ total: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 2 } });
+  for (const list of ['', '3-2', '0', '256', 'n2', ','.repeat(5000)])
+    expect(selectAwaitedNodes({ nodes: list }, FOUR_NODES)).toMatchObject({
+      ok: false,
+      error: { kind: 'bad-input' },
+    });
+});
+
+test('del empties a node, has it removed, and says so in the old words', async () => {
+  expect(await runTool(krgadm, ['nodes', 'del', '-n', '3'])).toEqual({
+    status: 0,
+    out: '7 (vi) runs on n1\nRemoving nodes [3]... done\n',
+    err: 'krgadm: node n9 did not answer; it hears of this when it is back\n',
+  });
+  expect([drainRequests, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);
+});
+
+test('a node that something cannot leave stays, unless it is forced', async () => {
+  hasStuckProcess = true;
+  const result = await runTool(krgadm, ['nodes', 'del', '-n', '3']);
+  expect(result).toMatchObject({
+    status: 1,
+    out: '7 (vi) stays: it uses a device\n',
+    err: 'krgadm: n3 stays in the cluster, and takes processes again: 1 process could not be moved\n',
+  });
+  expect(removed).toEqual([]);
+  expect(await runTool(krgadm, ['nodes', 'del', '-n', '3', '--force'])).toMatchObject({ status: 0 });
+  expect(removed).toEqual([3]);
+});
+
+test('where the authority is not, nothing is emptied', async () => {
+  isAuthorityRemote = true;
+  expect(await runTool(krgadm, ['nodes', 'del', '-a'])).toMatchObject({
+    status: 1,
+    out: '',
+    err: "krgadm: the cluster's authority is on n1: say it there\n",
+  });
+  expect(drainRequests).toEqual([]);
+});
+
+test('add says what it has waited for', async () => {
+  expect(await runTool(krgadm, ['nodes', 'add', '-n', '1-2'])).toMatchObject({
+    status: 0,
+    out: 'Waiting for nodes to join...    1:1   2:1    done\nAdding nodes [1,2]... done\n',
+  });
+  expect(await runTool(krgadm, ['nodes', 'add', '-t', '2'])).toMatchObject({
+    status: 0,
+    out: 'Waiting for 2 nodes to join...    3/2    done\nNo present node to add.\n',
+  });
+  expect(await runTool(krgadm, ['nodes', 'add', '-a'])).toMatchObject({
+    status: 0,
+    out: 'No present node to add.\n',
+  });
+  expect(await runTool(krgadm, ['cluster', 'wait_start'])).toMatchObject({
+    status: 0,
+    out: 'Waiting for cluster to start... done\n',
+  });
+});
+
+test('tokens are made, listed and revoked, by id or as they were printed', async () => {
+  expect((await runTool(krgadm, ['token', 'create', '--once'])).out).toBe(
+    'krgadm join n1:7701 --token krg1.24.true\n',
+  );
+  expect((await runTool(krgadm, ['token'])).out).toMatch(
+    /^ID +EXPIRES +USED +FOR\nabcdefgh \S+ \S+ 0 of 1 +nodes\n$/,
+  );
+  expect(await runTool(krgadm, ['token', 'revoke', 'krg1.abcdefgh.secret.authority'])).toMatchObject({
+    status: 0,
+    out: '',
+  });
+  expect(await runTool(krgadm, ['token', 'revoke', 'other'])).toMatchObject({ status: 1 });
+  for (const invalidArgs of [
+    ['token', 'revoke'],
+    ['token', 'create', '--hours', 'x'],
+    ['join', 'n1'],
+    ['join', '-1:2', '--token', 'x'],
+    ['init', '--port', 'x'],
+    ['init', '--most-nodes', '100'],
+  ]) {
+    expect(await runTool(krgadm, invalidArgs)).toMatchObject({ status: 2, out: '' });
+  }
+});

@@ -1,0 +1,117 @@
+// krgadm nodes reboot and cluster upgrade against an agent with canned answers: what an interrupt and another
+// administrator change.
+import type { DrainEvent } from '../../../../../proto';
+import { withAgent } from '../../../../../cli/standalone/connection';
+import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
+import { updateAll } from '../../../../../cli/standalone/krgadm/image-update';
+import type { Terminal } from '../../../../../cli/in-agent/command';
+import { runTool } from '../captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../fake-agent';
+
+const GUEST = { pid: 65602, comm: 'awk', target: 'n1' };
+
+let agent: FakeAgent;
+let actions: string[];
+let event: DrainEvent;
+let interruptAt: 'boot' | 'return' | undefined;
+beforeAll(async () => {
+  const isRebooted = (): boolean => actions.includes('reboot');
+  agent = await startFakeAgent({
+    nodes: () => {
+      const isDown = isRebooted() && interruptAt === 'boot';
+      if (isDown) process.emit('SIGINT');
+      return {
+        nodes: [
+          { id: 1, name: 'n1', state: 'online', bootId: 'a' },
+          { id: 2, name: 'n2', state: isDown ? 'dead' : 'online', bootId: isRebooted() ? 'c' : 'b' },
+        ],
+      };
+    },
+    config: () => ({ values: [{ key: 'node.id', value: '1' }] }),
+    listProcesses: () => ({ processes: [] }),
+    power: ({ action }) => (actions.push(action), {}),
+    migrate: () => {
+      if (interruptAt === 'return') process.emit('SIGINT');
+      return { refusal: { kind: 'busy', message: 'it is on its way' } };
+    },
+    expel: (_request, stream) => {
+      stream.on('end', () => stream.end());
+      stream.write(event);
+      if (event.refusal === undefined) stream.write({ done: true });
+      else stream.end();
+    },
+  });
+});
+beforeEach(() => {
+  [actions, event, interruptAt] = [[], GUEST, undefined];
+});
+afterAll(() => agent.stop());
+
+test('a machine that somebody else looks after is not rebooted, --force or not', async () => {
+  event = { refusal: { kind: 'busy', message: 'n2 is being emptied already' } };
+  expect(await runTool(krgadm, ['nodes', 'reboot', '--force', 'n2'])).toEqual({
+    status: 1,
+    out: '',
+    err: 'krgadm: n2 is being emptied already\n',
+  });
+  expect(actions).toEqual([]);
+});
+
+test('an interrupt while a machine boots says what becomes of its guests', async () => {
+  interruptAt = 'boot';
+  expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
+    status: 1,
+    out: '65602 (awk) runs on n1\nn2 reboots\n',
+    err: 'krgadm: interrupted: n2 reboots; what was on it runs where it is now\n',
+  });
+});
+
+test('an interrupt while guests come back names those that do not', async () => {
+  interruptAt = 'return';
+  expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
+    status: 1,
+    out: expect.stringMatching(/\nn2 is back .*\n65602 \(awk\) stays where it is: interrupted\n$/) as string,
+    err: 'krgadm: interrupted\n',
+  });
+});
+
+test.each<[string, string[], string[], string]>([
+  ['one that refuses', ['2'], [], 'done: n3, n4; failed: n2'],
+  ['one that does not come back', [], ['3'], 'done: n2, n4; failed: n3'],
+  ['an image that does not boot', [], ['2', '3', '4'], 'done: none; failed: n2, n3; not begun: n4'],
+])('an update of all machines and %s', async (_label, refusingNodes, lostNodes, summary) => {
+  const booted = new Set<string>();
+  const node = (id: number): object => {
+    const isLost = booted.has(String(id)) && lostNodes.includes(String(id));
+    return { id, name: `n${id}`, state: isLost ? 'dead' : 'online', bootId: String(booted.has(String(id))) };
+  };
+  const fakeAgent = await startFakeAgent({
+    nodes: () => ({ nodes: [2, 3, 4].map(node) }),
+    listProcesses: () => ({ processes: [] }),
+    power: ({ node: id }) => {
+      if (refusingNodes.includes(id)) return { refusal: { kind: 'busy', message: 'no' } };
+      booted.add(id);
+      return {};
+    },
+    expel: (_request, stream) => {
+      stream.on('end', () => stream.end());
+      stream.write({ done: true });
+    },
+  });
+  const update = (_argv: readonly string[], terminal: Terminal): Promise<number> =>
+    withAgent(async (client) => {
+      const nodes = await client.nodes();
+      return updateAll(
+        client,
+        nodes.ok ? nodes.value.nodes : [],
+        1,
+        { image: 'new', reboots: 'always', force: false, waitS: 0 },
+        { ...terminal, isDisconnected: () => false },
+      );
+    });
+  expect(await runTool(update, [])).toMatchObject({
+    status: 1,
+    err: expect.stringContaining(`update: ${summary}\n`) as string,
+  });
+  fakeAgent.stop();
+});

@@ -1,0 +1,113 @@
+// mosctl and krgadm node: what they ask of the agent and what they make of its answers.
+import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
+import { mosctl } from '../../../../../cli/standalone/krgadm/node';
+import type { DrainRequest__Output, SchedulerRequest__Output } from '../../../../../proto';
+import { runTool } from '../captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../fake-agent';
+import { sampleNode } from '../samples';
+
+let agent: FakeAgent;
+let requests: (SchedulerRequest__Output | DrainRequest__Output)[] = [];
+const GIB = 2 ** 30;
+const makeTunable = (name: string, value: string): object => ({
+  name,
+  value,
+  defaultValue: 'off',
+  reason: `on: what ${name} does\u001b`,
+});
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    config: () => ({ values: [{ key: 'node.id', value: '2' }] }),
+    nodes: () => ({
+      nodes: [
+        sampleNode({ id: 1, address: '10.77.0.1', load: 1.25 }),
+        sampleNode({ id: 2, address: '10.77.0.2', speed: 1.5 }),
+        sampleNode({ id: 3, address: '10.77.0.3', state: 'dead' }),
+        sampleNode({
+          id: 4,
+          address: '10.77.0.4',
+          admission: 'quiet',
+          memTotalBytes: 8 * GIB,
+          memFreeBytes: 8 * GIB,
+        }),
+      ],
+    }),
+    scheduler: (request) => {
+      requests.push(request);
+      return {
+        nodes: [
+          { knobs: [makeTunable('stay', 'on'), makeTunable('block', 'off'), makeTunable('pull', 'on')] },
+        ],
+      };
+    },
+    expel: (request, stream) => {
+      requests.push(request);
+      stream.write({ nodeName: 'node1' });
+      stream.write({ treeCount: 2, pid: 7, comm: 'vi', reason: 'it uses a device', migratable: true });
+      stream.write({ pid: 8, comm: 'awk', target: 'node2' });
+      stream.end();
+    },
+  });
+});
+afterAll(() => agent.stop());
+beforeEach(() => {
+  requests = [];
+});
+
+test.each([
+  [['whois'], '2\n'],
+  [['whois', 'node1'], '1\n'],
+  [['whois', '10.77.0.3'], '3\n'],
+  [['whois', '3'], 'node3 10.77.0.3\n'],
+  [['isup'], 'yes\n'],
+  [['getload', '1'], '1.25\n'],
+  [['getmem', '1'], '6.0G free of 8.0G\n'],
+  [['getspeed'], '1.50\n'],
+  [['status'], 'node2 is online\nstay is on: what stay does?\n'],
+])('%j says %j, under both names', async (argv, out) => {
+  expect(await runTool(mosctl, argv)).toEqual({ status: 0, out, err: '' });
+  expect(await runTool(krgadm, ['node', ...argv])).toEqual({ status: 0, out, err: '' });
+});
+
+test.each([
+  [['isup', '3'], 1, 'no\n', ''],
+  [['getload', '3'], 1, '', 'mosctl: node3 is dead\n'],
+  [['getmem', '4'], 1, '', 'mosctl: node4 is quiet: ask there\n'],
+  [['stay', 'node9'], 1, '', expect.stringContaining('there is no node called "node9"') as string],
+  [['stay', '1', '2'], 2, '', 'mosctl: "2" is one word too many; wanted one node, or none for this one\n'],
+  [['setspeed'], 2, '', expect.stringContaining('setspeed wants the speed') as string],
+  [['getyard'], 2, '', expect.stringContaining("'getyard' is invalid") as string],
+])('%j ends with %d', async (argv, status, out, err) => {
+  expect(await runTool(mosctl, argv)).toEqual({ status, out, err });
+  expect(requests).toEqual([]);
+});
+
+test.each([
+  [['stay'], '2', 'stay', 'on'],
+  [['noquiet', 'node1'], '1', 'quiet', 'off'],
+  [['setspeed', '2.5', '1'], '1', 'speed', '2.5'],
+  [['setspeed', 'default'], '2', 'speed', 'default'],
+])('%j sets one thing at one node', async (argv, node, name, value) => {
+  expect(await runTool(mosctl, argv)).toEqual({ status: 0, out: '', err: '' });
+  expect(requests).toEqual([{ node, settings: [{ name, value }] }]);
+});
+
+test.each([
+  ['expel', 'block', { guestsOnly: true, bringHome: false }, 'node1 has guests: 1 process left, 1 stays\n'],
+  [
+    'bring',
+    'lstay',
+    { guestsOnly: false, bringHome: true },
+    'node1 has processes elsewhere: 1 process came, 1 stays away\n',
+  ],
+])('%s first sets %s, and says who moved and who did not', async (verb, name, request, summary) => {
+  expect(await runTool(mosctl, [verb, '1'])).toEqual({
+    status: 1,
+    out: `7 (vi) stays: it uses a device\n1/2 8 (awk) runs on node2\n${summary}`,
+    err: '',
+  });
+  expect(requests).toMatchObject([
+    { node: '1', settings: [{ name, value: 'on' }] },
+    { node: '1', all: false, leavingCluster: false, ...request },
+  ]);
+});

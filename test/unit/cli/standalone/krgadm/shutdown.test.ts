@@ -1,0 +1,136 @@
+// krgadm cluster stop, poweroff and reboot against an agent with canned events: who is asked what, in which
+// order, and how it ends.
+import type { DrainEvent, NodeStatus } from '../../../../../proto';
+import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
+import { runTool } from '../captured-terminal';
+import { startFakeAgent, type FakeAgent } from '../fake-agent';
+
+const RETURNED_HOME = { pid: 65602, comm: 'awk', target: 'n1' };
+const STUCK = { pid: 65603, comm: 'ssh', reason: 'it has a TCP connection', migratable: true };
+
+let agent: FakeAgent;
+let actions: string[];
+let unreachable: string[];
+let events: DrainEvent[];
+let shouldInterrupt: boolean;
+let extraNodes: NodeStatus[] = [];
+beforeAll(async () => {
+  agent = await startFakeAgent({
+    nodes: () => ({
+      nodes: [
+        { id: 1, name: 'n1', state: 'online' },
+        { id: 2, name: 'n2', state: 'online' },
+        { id: 3, name: 'n3', state: 'dead' },
+        ...extraNodes,
+      ],
+    }),
+    balance: ({ on }) => (actions.push(`balance ${on}`), { unreachable }),
+    power: ({ action }) => (actions.push(action), { unreachable }),
+    expel: ({ node, allGoHome }, stream) => {
+      actions.push(`${node} ${allGoHome ? 'home' : ''}`);
+      stream.on('end', () => stream.end());
+      for (const event of node === '1' ? events : []) stream.write(event);
+      if (shouldInterrupt && node === '1') process.emit('SIGINT');
+      else stream.write({ done: true });
+    },
+  });
+});
+beforeEach(() => {
+  [actions, unreachable, events, shouldInterrupt] = [[], [], [RETURNED_HOME], false];
+});
+afterAll(() => agent.stop());
+
+test.each([
+  ['poweroff', 'Shutting down'],
+  ['reboot', 'Rebooting'],
+])('%s ends the nodes while they take nobody in', async (verb, progressText) => {
+  expect(await runTool(krgadm, ['cluster', verb])).toEqual({
+    status: 0,
+    out: `65602 (awk) runs on n1\n${progressText} cluster... done\n`,
+    err: '',
+  });
+  expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', verb]); // n3 is down
+});
+
+test('who hosts tasks only is left alone, with a word', async () => {
+  extraNodes = [{ id: 4, name: 'laptop', state: 'online', admission: 'tasks' }];
+  expect(await runTool(krgadm, ['cluster', 'reboot'])).toMatchObject({
+    status: 0,
+    out: 'laptop hosts tasks only and is left alone\n65602 (awk) runs on n1\nRebooting cluster... done\n',
+  });
+  expect(actions).toEqual(['1 home', '2 home', 'reboot']);
+  extraNodes = [];
+});
+
+test('what cannot come home keeps the cluster up, unless it is forced', async () => {
+  events = [RETURNED_HOME, STUCK];
+  expect(await runTool(krgadm, ['cluster', 'poweroff'])).toEqual({
+    status: 1,
+    out: '65602 (awk) runs on n1\n65603 (ssh) stays: it has a TCP connection\nShutting down cluster... fail\n',
+    err: 'krgadm: 1 process could not be moved: the cluster runs on, and its nodes take processes again; --force ends it all the same\n',
+  });
+  expect(actions).not.toContain('poweroff');
+  unreachable = ['n3'];
+  expect(await runTool(krgadm, ['cluster', 'poweroff', '--force'])).toMatchObject({
+    status: 1,
+    out: expect.stringMatching(/\.\.\. done\n$/) as string,
+    err: 'krgadm: node n3 did not say that it ends; it is left as it is\n',
+  });
+  expect(actions).toContain('poweroff');
+});
+
+test('an interrupt takes it back', async () => {
+  shouldInterrupt = true;
+  expect(await runTool(krgadm, ['cluster', 'reboot'])).toEqual({
+    status: 1,
+    out: 'no further moves begin; waiting for those under way\n65602 (awk) runs on n1\nRebooting cluster... fail\n',
+    err: 'krgadm: interrupted: the cluster runs on, and its nodes take processes again\n',
+  });
+  expect(actions).not.toContain('reboot');
+});
+
+test('stop switches automatic migration off when all are home, and says who is not', async () => {
+  expect(await runTool(krgadm, ['cluster', 'stop'])).toEqual({
+    status: 0,
+    out: '65602 (awk) runs on n1\nStopping cluster... done\n',
+    err: '',
+  });
+  expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', 'balance false']);
+  events = [STUCK];
+  expect(await runTool(krgadm, ['cluster', 'stop'])).toMatchObject({
+    status: 1,
+    err: 'krgadm: 1 process could not be moved: what is not home runs on where it is\n',
+  });
+});
+
+test('start waits for nodes, if it is told to', async () => {
+  expect(await runTool(krgadm, ['cluster', 'start', '-n', '1-2'])).toEqual({
+    status: 0,
+    out: 'Waiting for nodes to join...    1:1   2:1    done\nStarting cluster... done\n',
+    err: '',
+  });
+  expect(await runTool(krgadm, ['cluster', 'start', '-a', '2'])).toMatchObject({
+    status: 0,
+    out: 'Waiting for 2 nodes to join...    2/2    done\nStarting cluster... done\n',
+  });
+  for (const invalidArgs of [
+    ['-n', '1', '-a', '2'],
+    ['-a', 'x'],
+    ['-n', '0'],
+  ])
+    expect(await runTool(krgadm, ['cluster', 'start', ...invalidArgs])).toMatchObject({ status: 2, out: '' });
+});
+
+test('without an agent here nothing is ended, and it is said', async () => {
+  process.env['KRG_SOCKET'] = '/nonexistent/krgd.sock';
+  try {
+    for (const verb of ['poweroff', 'reboot', 'stop', 'start']) {
+      expect(await runTool(krgadm, ['cluster', verb])).toMatchObject({
+        status: 1,
+        out: expect.stringMatching(/^\w+[\w ]* cluster\.\.\. fail \(cluster not running\)\n$/) as string,
+      });
+    }
+  } finally {
+    process.env['KRG_SOCKET'] = agent.socketPath;
+  }
+});

@@ -1,0 +1,225 @@
+// The keys of mosmon.
+import { handleKey, type KeyResult } from '../../../../../cli/standalone/mosmon/key-handler';
+import { withProcesses, type Size, type State } from '../../../../../cli/standalone/mosmon/state';
+import { INITIAL_VIEW } from '../../../../../cli/standalone/mosmon/view';
+import { renderLines as untrimmed, stateOf } from './mosmon-frames';
+import { sampleNode, sampleProcess } from '../samples';
+
+// The cursor is a bar from edge to edge; these tests are about what is written on it.
+const trimmedLines = (state: State, rows: number, columns: number): string[] =>
+  untrimmed(state, rows, columns).map((text) => text.trimEnd());
+
+const SIZE: Size = { rows: 24, columns: 80 };
+const NODES = Array.from({ length: 200 }, (_, index) => sampleNode({ id: index + 1, name: `n${index + 1}` }));
+
+function pressKeys(state: State, ...keys: readonly string[]): KeyResult {
+  return keys.reduce<KeyResult>((before, key) => handleKey(before.state, key, SIZE), { state });
+}
+
+test('keys change the view', () => {
+  const { state } = pressKeys(stateOf(NODES), 'r', 't', 'd', 'V', '?', 'x', 'toString', '__proto__');
+  expect(state.view).toEqual({ ...INITIAL_VIEW, metric: 'raw', totals: true, dead: true, labels: 'tight' });
+  const metrics = ['l', 'L', 'm', 'r', 's', 'u'].map((key) => pressKeys(stateOf(NODES), key).state.view);
+  expect(metrics.map(({ metric, logarithmic }) => metric + (logarithmic ? ' log' : ''))).toEqual([
+    'load',
+    'load log',
+    'memory',
+    'raw',
+    'speed',
+    'utilisation',
+  ]);
+  expect(['a', 'w', 'v', 'V'].map((key) => pressKeys(stateOf(NODES), key).state.view.labels)).toEqual([
+    'auto',
+    'wide',
+    'vertical',
+    'tight',
+  ]);
+});
+
+test.each([
+  ['q', { kind: 'quit' }],
+  ['Q', { kind: 'quit' }],
+  ['interrupt', { kind: 'interrupt', signal: 'SIGINT' }],
+  ['quit-signal', { kind: 'interrupt', signal: 'SIGQUIT' }],
+  ['suspend', { kind: 'suspend' }],
+  ['redraw', { kind: 'redraw' }],
+  ['l', undefined],
+])('the effect of %s', (key, effect) => {
+  expect(pressKeys(stateOf(NODES), key).effect).toEqual(effect);
+});
+
+const viewportAfter = (...keys: readonly string[]): string => {
+  const { state } = pressKeys(stateOf(NODES), ...keys);
+  return `${trimmedLines(state, 24, 80)[0]?.split(' ').slice(-3)[0] ?? ''} ${state.view.selected}`;
+};
+const repeatKey = (count: number, key: string): string[] => Array.from({ length: count }, () => key);
+
+test('arrows select a node and scroll when the next one is not on the screen', () => {
+  expect(viewportAfter('right')).toBe('1-72 1');
+  expect(viewportAfter(...repeatKey(72, 'right'))).toBe('1-72 72');
+  expect(viewportAfter(...repeatKey(73, ']'))).toBe('2-73 73');
+  expect(viewportAfter(...repeatKey(300, 'right'))).toBe('129-200 200');
+  expect(viewportAfter(...repeatKey(300, 'right'), ...repeatKey(72, 'left'))).toBe('128-199 128');
+  expect(viewportAfter('right', 'left', '[')).toBe('1-72 1');
+  expect(viewportAfter('left')).toBe('1-72 72');
+  expect(viewportAfter('right', 'escape')).toBe('1-72 0');
+});
+
+test('up, down and their larger sisters scroll by a screen, with what is selected', () => {
+  expect(viewportAfter('down')).toBe('73-144 0');
+  expect(viewportAfter('pagedown', 'pagedown', 'pagedown', 'pageup')).toBe('57-128 0');
+  expect(viewportAfter('end')).toBe('129-200 0');
+  expect(viewportAfter('end', 'home')).toBe('1-72 0');
+  expect(viewportAfter('right', 'down')).toBe('73-144 73');
+});
+
+test('dead nodes are not in the way of the arrows until they are shown', () => {
+  const nodes = [sampleNode(), sampleNode({ id: 2, state: 'dead' }), sampleNode({ id: 3 })];
+  expect(pressKeys(stateOf(nodes), 'right', 'right').state.view.selected).toBe(3);
+  expect(pressKeys(stateOf(nodes), 'd', 'right', 'right').state.view.selected).toBe(2);
+});
+
+test('the help closes with any key but those that scroll it, and q quits', () => {
+  const help = pressKeys(stateOf(NODES), 'h').state;
+  expect(help.view.help).toBe(true);
+  expect(pressKeys(help, 'h').state.view).toEqual(INITIAL_VIEW);
+  expect(pressKeys(help, 'm').state.view).toEqual(INITIAL_VIEW);
+  expect(pressKeys(help, 'q').effect).toEqual({ kind: 'quit' });
+  const pressOnSmallScreen = (state: State, key: string): State =>
+    handleKey(state, key, { rows: 10, columns: 40 }).state;
+  expect(repeatKey(50, 'down').reduce(pressOnSmallScreen, help).view.helpFirst).toBe(8);
+  expect(
+    repeatKey(2, 'up').reduce(pressOnSmallScreen, repeatKey(50, 'down').reduce(pressOnSmallScreen, help)).view
+      .helpFirst,
+  ).toBe(6);
+});
+
+const PROCESSES = [
+  sampleProcess({ pid: 65601, comm: 'bash', cpuMs: 900, cantmove: 'it is a session leader' }),
+  sampleProcess({ pid: 131073, comm: 'awk', cpuMs: 10, load: 1, home: 2, nmigs: 3 }),
+  sampleProcess({ pid: 65602, comm: 'make', cpuMs: 20, load: 0.5 }),
+];
+const detailState = withProcesses(pressKeys(stateOf(NODES), 'right', 'enter').state, 1, PROCESSES);
+
+test('Enter shows the selected node and its processes: who computes first, then by CPU time', () => {
+  expect(pressKeys(stateOf(NODES), 'enter')).toMatchObject({
+    effect: { kind: 'look' },
+    state: { detail: { nodeId: 1, source: 'asked' } },
+  });
+  expect(trimmedLines(pressKeys(stateOf(NODES), 'enter').state, 24, 80)[4]).toBe(
+    'asking for its processes ...',
+  );
+  const lines = trimmedLines(detailState, 24, 80);
+  expect(lines.slice(0, 8)).toEqual([
+    'n1  node 1  10.77.0.1:7077  online',
+    'load 0.00, 0.00 of it guests; 1 CPU of speed 1.00, 0.00 computing',
+    'memory 2.0G of 8.0G, 4.0G with caches; guests 0, away 0',
+    'automatic migration on; krg 0.1.0, boot b',
+    '   PID HOME NMIGS LOAD  RSS STAT     TIME CANTMOVE               COMMAND',
+    ' 65602 n1       0 0.50 1024 S    00:00:00 -                      make',
+    '131073 n2       3 1.00 1024 S    00:00:00 -                      awk',
+    ' 65601 n1       0 0.00 1024 S    00:00:00 it is a session leader bash',
+  ]);
+  expect(lines[23]).toBe('up down process  M move  [ ] node  Esc back  h help  q quit');
+});
+
+test('a narrow and low terminal shows the node in one line, and of processes what fits', () => {
+  const lines = trimmedLines(detailState, 10, 40);
+  expect(lines.slice(0, 3)).toEqual([
+    'n1  node 1  10.77.0.1:7077  online',
+    '   PID HOME LOAD COMMAND',
+    ' 65602 n1   0.50 make',
+  ]);
+});
+
+test('the cursor stays on its process when the list changes, and says the whole reason why it cannot move', () => {
+  const { state } = pressKeys(detailState, 'down', 'down');
+  expect(trimmedLines(state, 24, 80)[22]).toBe('65601: it is a session leader');
+  const later = withProcesses(state, 1, [...PROCESSES, sampleProcess({ pid: 65700, cpuMs: 5000 })]);
+  expect(trimmedLines(later, 24, 80)[22]).toBe('65601: it is a session leader');
+  const ended = withProcesses(later, 1, PROCESSES.slice(1));
+  expect(pressKeys(ended, 'm').state.prompt).toMatchObject({ pid: 131073 });
+});
+
+test('a list that is longer than the screen scrolls with the cursor', () => {
+  const long = withProcesses(
+    detailState,
+    1,
+    Array.from({ length: 100 }, (_, index) => sampleProcess({ pid: 65600 + index })),
+  );
+  expect(trimmedLines(long, 24, 80)[4]).toMatch(/ 1-17 of 100$/);
+  expect(trimmedLines(pressKeys(long, 'end').state, 24, 80)[4]).toMatch(/ 84-100 of 100$/);
+  expect(trimmedLines(pressKeys(long, 'pagedown', 'pagedown', 'up').state, 24, 80)[4]).toMatch(
+    / 19-35 of 100$/,
+  );
+  expect(pressKeys(long, 'end', 'home', 'm').state.prompt?.pid).toBe(65600);
+});
+
+test('a node that does not answer keeps its last list, which is said to be old', () => {
+  expect(trimmedLines(withProcesses(detailState, 1, undefined), 24, 80).slice(5, 23)).toEqual(
+    expect.arrayContaining([
+      ' 65602 n1       0 0.50 1024 S    00:00:00 -                      make',
+      'it did not answer when asked last; these are old',
+    ]),
+  );
+  expect(trimmedLines(withProcesses(pressKeys(stateOf(NODES), 'enter').state, 1, undefined), 24, 80)[4]).toBe(
+    'it did not answer when asked for its processes',
+  );
+});
+
+test('processes of a node that is not looked at any more are not shown', () => {
+  expect(withProcesses(detailState, 2, [])).toBe(detailState);
+  expect(withProcesses(stateOf(NODES), 1, PROCESSES).detail).toBeUndefined();
+});
+
+test('brackets and arrows go to the node beside it, Escape back to the bars', () => {
+  expect(pressKeys(detailState, ']').state).toMatchObject({
+    detail: { nodeId: 2, source: 'asked' },
+    view: { selected: 2 },
+  });
+  expect(pressKeys(detailState, '[')).toEqual({ state: detailState });
+  expect(pressKeys(detailState, ']', 'left').state.detail?.nodeId).toBe(1);
+  expect(pressKeys(detailState, 'escape').state).toMatchObject({ detail: undefined, view: { selected: 1 } });
+});
+
+const lastLine = (state: State): string => trimmedLines(state, 24, 80).at(-1) ?? '';
+
+test.each<[string, readonly string[], string]>([
+  ['a name', ['n', '2', 'x', 'backspace'], 'n2'],
+  ['a number', ['2', '0'], '20'],
+  ['best', ['b'], 'balance'],
+  ['best, in full', [...'best'], 'balance'],
+  ['home', ['h'], 'home'],
+  ['home, in full', [...'home'], 'home'],
+  ['what begins with h', [...'host1'], 'host1'],
+  ['typed anew', ['x', 'y', 'kill-line', 'b'], 'balance'],
+])('M asks for the target and moves the process there: %s', (_label, typedKeys, target) => {
+  const prompted = pressKeys(detailState, 'M');
+  expect(lastLine(prompted.state)).toBe('move 65602 (make) to: _  node, b best, h home, Esc no');
+  const { state, effect } = pressKeys(prompted.state, ...typedKeys, 'enter');
+  expect(effect).toEqual({ kind: 'move', pid: 65602, target });
+  expect(lastLine(state)).toBe('moving 65602 (make) ...');
+});
+
+test('a node that is called b or h is meant by that', () => {
+  const nodes = [sampleNode({ name: 'h' }), sampleNode({ id: 2, name: 'b' })];
+  const state = withProcesses(pressKeys(stateOf(nodes), 'enter').state, 1, PROCESSES);
+  expect(pressKeys(state, 'm', 'b', 'enter').effect).toMatchObject({ target: 'b' });
+  expect(pressKeys(state, 'm', 'h', 'enter').effect).toMatchObject({ target: 'h' });
+});
+
+test('no answer, or Escape, moves nothing; letters are no commands meanwhile, and what cannot be printed is not taken', () => {
+  expect(pressKeys(detailState, 'm', 'enter')).toEqual({ state: detailState });
+  expect(pressKeys(detailState, 'm', 'n', '2', 'escape')).toEqual({ state: detailState });
+  expect(lastLine(pressKeys(detailState, 'm', 'q', '\x1b[1;5A', '\u202e', 'up').state)).toContain('to: q_ ');
+  expect(pressKeys(detailState, 'm', ...repeatKey(100, 'x')).state.prompt?.text).toHaveLength(64);
+  expect(pressKeys(withProcesses(detailState, 1, []), 'm').state.prompt).toBeUndefined();
+});
+
+test('what became of a move stays until the next key', () => {
+  const said = { ...detailState, statusMessage: '65602 runs on n2' };
+  expect(lastLine(said)).toBe('65602 runs on n2');
+  expect(lastLine(pressKeys(said, 'down').state)).toBe(
+    'up down process  M move  [ ] node  Esc back  h help  q quit',
+  );
+});

@@ -1,0 +1,21 @@
+// The command line of restart.
+import { requestFor } from '../../../../../cli/standalone/processes/restart';
+
+test.each([
+  [['65602'], undefined, { pid: 65_602, version: 0, directory: '' }],
+  [['65602', '2'], '/saved', { pid: 65_602, version: 2, directory: '/saved' }],
+  [['/saved/65602/v1'], undefined, { pid: 0, version: 0, directory: '/saved/65602/v1' }],
+])('restart %j, --dir %s', (args, dir, expected) =>
+  expect(requestFor(args, dir)).toEqual({ ok: true, value: expected }),
+);
+
+test.each([
+  [[], /^no program was named; /],
+  [['sleep'], /^"sleep" is not a PID; /],
+  [['65602', 'v2'], /^"v2" is no version; /],
+])('restart %j says what is wrong', (args, sentence) =>
+  expect(requestFor(args, undefined)).toMatchObject({
+    ok: false,
+    error: { kind: 'bad-input', message: expect.stringMatching(sentence) as string },
+  }),
+);

@@ -1,0 +1,119 @@
+// Commands of MOSIX and bproc as those of krg.
+import { bpshArguments, bpstatTable } from '../../../../../cli/standalone/shell/bpsh-arguments';
+import { CLASSIC_NAMES } from '../../../../../cli/standalone/shell/classic-names';
+import {
+  homeArguments,
+  mosrunArguments,
+  runonArguments,
+} from '../../../../../cli/standalone/shell/mosrun-arguments';
+import { captureTerminal } from '../captured-terminal';
+
+const nodes = [
+  { id: 1, name: 'n1', isUp: true },
+  { id: 2, name: 'n2', isUp: true },
+  { id: 3, name: 'n3', isUp: false },
+];
+const lowRandom = (): number => 0;
+const highRandom = (): number => 0.999;
+
+test.each([
+  [['make'], lowRandom, ['--', 'make']],
+  [['-h', 'make', '-j4'], lowRandom, ['--home', '--lock', '--', 'make', '-j4']],
+  [['-h', '-l', 'make'], lowRandom, ['--home', '--', 'make']],
+  [['-b', '-L', 'make'], lowRandom, ['--best', '--lock', '--', 'make']],
+  [['-2', 'make'], lowRandom, ['--node', '2', '--lock', '--', 'make']],
+  [['-j1-3', 'make'], lowRandom, ['--node', '1', '--lock', '--', 'make']],
+  [['-j1-3', 'make'], highRandom, ['--node', '2', '--lock', '--', 'make']],
+  [['-j', 'n2,3', '-l', 'make'], highRandom, ['--node', '2', '--', 'make']],
+  [['-3', '-F', 'make'], lowRandom, ['--best', '--lock', '--', 'make']],
+  [['-c', '-n', '-t', '5', '-d', '900', '-i', '--', '-odd'], lowRandom, ['--', '-odd']],
+])('mosrun %j', (argv, rng, args) => {
+  expect(mosrunArguments(argv, nodes, rng)).toEqual({ ok: true, value: args });
+});
+
+test.each([
+  [['-3', 'make'], 'unreachable', 'n3: not up; -F would start it anywhere'],
+  [['-h', '-2', 'make'], 'bad-input', '-h, -b and a node exclude each other: wanted one place to begin'],
+  [
+    ['-k', 'make'],
+    'bad-input',
+    '-k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)',
+  ],
+  [['-m100', 'make'], 'bad-input', '-m: krg sees for itself how much memory a program uses; leave it out'],
+  [
+    ['-Y', 'make'],
+    'bad-input',
+    '-Y is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L',
+  ],
+  [['-h'], 'bad-input', 'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'],
+])('mosrun %j is refused', (argv, code, message) => {
+  expect(mosrunArguments(argv, nodes, lowRandom)).toMatchObject({
+    ok: false,
+    error: { kind: code, message },
+  });
+});
+
+test('runon, nomig and runhome lock a program where it begins', () => {
+  expect(runonArguments(['n2', 'make'], nodes)).toEqual({
+    ok: true,
+    value: ['--node', '2', '--files', 'node', '--lock', '--', 'make'],
+  });
+  expect(homeArguments(['make'])).toEqual({ ok: true, value: ['--home', '--lock', '--', 'make'] });
+  expect(runonArguments(['n2'], nodes)).toMatchObject({
+    ok: false,
+    error: { message: 'a command is missing: runon NODE COMMAND...' },
+  });
+  expect(homeArguments(['-z', 'x'])).toMatchObject({ ok: false });
+});
+
+test.each([
+  [
+    ['1,3', 'uptime'],
+    ['1,3', 'uptime'],
+  ],
+  [
+    ['-ap', 'uptime', '-p'],
+    ['-p', '-a', 'uptime', '-p'],
+  ],
+  [
+    ['-s', '-n', '-L', '0-3', 'uptime'],
+    ['-s', '0-3', 'uptime'],
+  ],
+])('bpsh %j is krgsh %j', (argv, args) => {
+  expect(bpshArguments(argv)).toEqual({ ok: true, value: args });
+});
+
+test.each([
+  [['-1', 'uptime'], '-1: krg has no master node; name nodes such as 1,3-5, or -a for all'],
+  [['-k', '1', 'x'], "-k: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing"],
+  [['2'], 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...'],
+])('bpsh %j is refused', (argv, message) => {
+  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
+});
+
+test('bpstat puts nodes of one state together', () => {
+  const nodeStates = [
+    [1, 'online'],
+    [3, 'online'],
+    [2, 'online'],
+    [5, 'dead'],
+    [7, 'online'],
+  ].map(([id, state]) => ({ id: Number(id), state: String(state) }));
+  expect(bpstatTable(nodeStates)).toBe(
+    [
+      'Node(s)                        Status     Mode       User       Group',
+      '1-3,7                          up         ---x--x--x root       root',
+      '5                              down       ---x--x--x root       root',
+      '',
+    ].join('\n'),
+  );
+});
+
+test('mps becomes krgps with the column NODE, and hands options on', async () => {
+  const terminal = captureTerminal('mps');
+  expect(await CLASSIC_NAMES['mps']?.([], terminal)).toBe(0);
+  expect(await CLASSIC_NAMES['mps']?.(['-p', '7'], terminal)).toBe(0);
+  expect(terminal.out()).toMatch(
+    /^exec \S+\/bin\/krgps -o pid,tty,node=NODE,stat,time,argsexec \S+\/bin\/krgps -p 7$/,
+  );
+});

@@ -1,0 +1,164 @@
+// The command line of krgsh.
+import { parseKrgsh, type KrgshRequest } from '../../../../../cli/standalone/shell/krgsh-arguments';
+import { quote } from '../../../../../cli/standalone/shell-plan';
+
+const nodes = [
+  { id: 1, name: 'n1', address: '10.0.0.1' },
+  { id: 2, name: 'n2', address: '10.0.0.2' },
+  { id: 3, name: 'fast', address: '10.0.0.3' },
+];
+const [n1, n2, fast] = nodes;
+
+test.each<[string[], KrgshRequest]>([
+  [[], { form: 'one', node: undefined, isRemote: false, files: 'home', network: 'home', command: [] }],
+  [['-n', '2'], { form: 'one', node: n2, isRemote: false, files: 'node', network: 'node', command: [] }],
+  [
+    ['-n', 'fast', 'awk', '{ print }'],
+    {
+      form: 'one',
+      node: fast,
+      isRemote: false,
+      files: 'node',
+      network: 'node',
+      command: ['awk', '{ print }'],
+    },
+  ],
+  [
+    ['-n', 'fast', 'cd x; make'],
+    { form: 'one', node: fast, isRemote: true, files: 'node', network: 'node', command: ['cd x; make'] },
+  ],
+  [
+    ['make', '-j4'],
+    {
+      form: 'one',
+      node: undefined,
+      isRemote: false,
+      files: 'home',
+      network: 'home',
+      command: ['make', '-j4'],
+    },
+  ],
+  [['--', 'n2'], { form: 'one', node: n2, isRemote: true, files: 'node', network: 'node', command: [] }],
+  [
+    ['n2', 'uptime', '-p'],
+    { form: 'one', node: n2, isRemote: true, files: 'node', network: 'node', command: ['uptime', '-p'] },
+  ],
+  [
+    ['10.0.0.3', 'uptime'],
+    { form: 'one', node: fast, isRemote: true, files: 'node', network: 'node', command: ['uptime'] },
+  ],
+  [
+    ['root@n2', 'uptime'],
+    { form: 'one', node: n2, isRemote: true, files: 'node', network: 'node', command: ['uptime'] },
+  ],
+  [
+    [
+      '-x',
+      '-q',
+      '-l',
+      'ann',
+      '-t',
+      '-p',
+      '22',
+      '-o',
+      'BatchMode=yes',
+      '-oStrictHostKeyChecking=no',
+      'n2',
+      'uptime',
+    ],
+    { form: 'one', node: n2, isRemote: true, files: 'node', network: 'node', command: ['uptime'] },
+  ],
+  [
+    ['n2', '-l', 'ann', '-n', 'uptime'],
+    { form: 'one', node: n2, isRemote: true, files: 'node', network: 'node', command: ['uptime'] },
+  ],
+  [
+    ['-a', 'uptime'],
+    {
+      form: 'many',
+      nodes: 'all',
+      isPrefixed: false,
+      isSequential: false,
+      files: 'node',
+      network: 'node',
+      command: ['uptime'],
+    },
+  ],
+  [
+    ['-a', '-p', '-s', 'uptime', '-p'],
+    {
+      form: 'many',
+      nodes: 'all',
+      isPrefixed: true,
+      isSequential: true,
+      files: 'node',
+      network: 'node',
+      command: ['uptime', '-p'],
+    },
+  ],
+  [
+    ['1-2', 'uptime'],
+    {
+      form: 'many',
+      nodes: [n1, n2],
+      isPrefixed: false,
+      isSequential: false,
+      files: 'node',
+      network: 'node',
+      command: ['uptime'],
+    } as KrgshRequest,
+  ],
+  [
+    ['-p', '2', 'uptime'],
+    {
+      form: 'many',
+      nodes: [n2],
+      isPrefixed: true,
+      isSequential: false,
+      files: 'node',
+      network: 'node',
+      command: ['uptime'],
+    } as KrgshRequest,
+  ],
+  [
+    ['--files', 'home', 'n2', './ring'],
+    { form: 'one', node: n2, isRemote: true, files: 'home', network: 'node', command: ['./ring'] },
+  ],
+  [
+    ['n2', '--files', 'home', '-x', './ring'],
+    { form: 'one', node: n2, isRemote: true, files: 'home', network: 'node', command: ['./ring'] },
+  ],
+  [
+    ['--files', 'home', '--network', 'home', 'n2', 'ping'],
+    { form: 'one', node: n2, isRemote: true, files: 'home', network: 'home', command: ['ping'] },
+  ],
+])('krgsh %j', (argv, request) => {
+  expect(parseKrgsh(argv, nodes)).toEqual({ ok: true, value: request });
+});
+
+test.each([
+  [['-n', 'n9', 'true'], '-n n9: there is no such node; krgadm nodes lists them'],
+  [['-a'], 'a command is missing: on several nodes at once krgsh runs commands, not shells'],
+  [['-p', 'true'], '-p and -s are about several nodes; name them, or -a for all'],
+  [['--files', 'node', 'true'], '--files node is about a node; name one'],
+  [['--files', 'n2', 'true'], '--files wants home or node: whose files the command has'],
+  [['--network', 'node', 'true'], '--network node is about a node; name one'],
+  [['--network', 'n2', 'true'], '--network wants home or node: whose network the command has'],
+  ...[['n2'], ['-a']].map((where): [string[], string] => [
+    [...where, '--network', 'home', 'true'],
+    '--network home wants --files home: what sees the files of a node has its network',
+  ]),
+  [['--nosuch', 'true'], '--nosuch is no option of krgsh; see krgsh --help'],
+])('krgsh %j is refused', (argv, message) => {
+  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
+});
+
+test('a word is one word for a shell whatever is in it', () => {
+  expect(['plain-1.2', '', 'a b', "it's", '$(x)'].map(quote)).toEqual([
+    'plain-1.2',
+    "''",
+    "'a b'",
+    `'it'\\''s'`,
+    "'$(x)'",
+  ]);
+});

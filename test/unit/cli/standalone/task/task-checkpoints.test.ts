@@ -1,0 +1,59 @@
+// The files in which krgrun keeps the states of a task.
+import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { TaskCheckpoints } from '../../../../../cli/standalone/task/task-checkpoints';
+
+let scratch: string;
+let directory: string;
+beforeEach(() => {
+  scratch = mkdtempSync(join(tmpdir(), 'krg-kept-'));
+  directory = join(scratch, 'made', 'here');
+});
+afterEach(() => rmSync(scratch, { recursive: true }));
+
+const openStore = (isRestart = false): TaskCheckpoints => {
+  const result = TaskCheckpoints.open(directory, 'count.ts', isRestart);
+  if (!result.ok) throw new Error(result.error.message);
+  return result.value;
+};
+const refusalMessage = (isRestart: boolean): string | undefined => {
+  const result = TaskCheckpoints.open(directory, 'count.ts', isRestart);
+  return result.ok ? undefined : result.error.message;
+};
+
+test('the last one is there for a restart, with the same key, and nobody else reads either', () => {
+  const first = openStore();
+  expect(first.read()).toBeUndefined();
+  first.save([Buffer.from('old')]);
+  first.save([Buffer.from('ne'), Buffer.from('w')]);
+  const second = openStore(true);
+  expect(second.read()?.toString()).toBe('new');
+  expect(second.key.equals(first.key)).toBe(true);
+  expect(readdirSync(directory).map((name) => [name, statSync(join(directory, name)).mode & 0o777])).toEqual([
+    ['count.ts.checkpoint', 0o600],
+    ['key', 0o600],
+  ]);
+  second.remove();
+  expect(refusalMessage(false)).toBeUndefined();
+});
+
+test('one that is there is not written over by a task that begins anew', () => {
+  openStore().save([Buffer.from('hours of work')]);
+  expect(refusalMessage(false)).toMatch(
+    /there is a checkpoint already: go on from it with --restart, or remove .*count\.ts\.checkpoint/,
+  );
+  expect(refusalMessage(true)).toBeUndefined();
+});
+
+test('a directory or a key that is open to others is not trusted', () => {
+  openStore();
+  chmodSync(directory, 0o770);
+  expect(refusalMessage(true)).toMatch(/has to be yours, and nobody else may write there/);
+  chmodSync(directory, 0o755);
+  chmodSync(join(directory, 'key'), 0o640);
+  expect(refusalMessage(true)).toMatch(/nobody but you may read it/);
+  writeFileSync(join(directory, 'key'), '');
+  chmodSync(join(directory, 'key'), 0o600);
+  expect(refusalMessage(true)).toMatch(/has to have 32 bytes/);
+});

@@ -1,0 +1,20 @@
+// A command as a process, when nobody reads what it says any more.
+import { join } from 'node:path';
+import { TestProcess } from '../../../helpers/running';
+
+const DIST_DIR = join(__dirname, '../../../../dist');
+
+test('what a command has begun is taken back when its reader is gone', async () => {
+  const script = `const { interruptible } = require('${DIST_DIR}/lab/interruption');
+    require('${DIST_DIR}/cli/standalone/tool').run('test', (argv, terminal) => interruptible(async (signal) => {
+      const timer = setInterval(() => terminal.print('on\\n'), 10);
+      await new Promise((resolve) => signal.addEventListener('abort', resolve));
+      clearInterval(timer);
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      terminal.warn('taken back');
+      return 0;
+    }));`;
+  const command = new TestProcess(process.execPath, ['-e', script]);
+  command.child.stdout?.destroy();
+  expect((await command.result()).stderr).toBe('taken back');
+});

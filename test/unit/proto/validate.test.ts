@@ -1,0 +1,51 @@
+// What is refused of a message before anybody reads it, and that nothing is that real ones say.
+import { validateMessage, requestTypes } from '../../../proto/validate';
+
+const unit = { pid: 131_172, generation: 1, migrationId: 12 };
+
+test.each<[string, object, string | undefined]>([
+  ['UnitRef', unit, undefined],
+  ['UnitRef', { ...unit, pid: 2 ** 30 }, 'pid is no PID'],
+  ['UnitRef', { ...unit, migrationId: NaN }, 'move is no number of an attempt'],
+  ['UnitRef', { ...unit, migrationId: 0.5 }, 'move is no number of an attempt'],
+  [
+    'PrepareRequest',
+    {
+      description: {
+        tree: unit,
+        processes: [{ pid: 131_172, args: ['a', ''] }],
+        files: [{ path: '/a', inode: 2 ** 64 }],
+      },
+      limitRunnable: Infinity,
+    },
+    undefined,
+  ], // some file systems number so
+  [
+    'PrepareRequest',
+    { description: { tree: unit, members: [{ pid: 131_172, args: ['a\0b'] }] } },
+    'description.members.args has a zero in it',
+  ],
+  [
+    'PrepareRequest',
+    { description: { tree: unit, criuVersion: 'x'.repeat(131_073) } },
+    'description.criuVersion is too long',
+  ],
+  ['PrepareRequest', { limitRunnable: NaN }, 'limitRunnable is no number'],
+  ['TaskStart', { environment: { A: 'a', 'B\0': '' } }, 'environment has a zero in it'],
+  ['TaskStart', { environment: { A: 'a'.repeat(131_073) } }, 'environment is too long'],
+  ['TaskStart', { directory: 'a\ud800' }, 'directory is no text'],
+  ['StealRequest', { cpus: Infinity }, 'cpus is no number'],
+  ['StealRequest', { from: 256 }, 'from is no node'],
+  ['ListRequest', { pids: new Array(65_537).fill(1) }, 'pids has too many entries'],
+  ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined], // the alias of a process from before krg
+  // a user may have any number
+  ['ActRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
+  ['Empty', {}, undefined],
+])('%s %j: %j', (type, message, expectedError) => {
+  expect(validateMessage(type, message)).toBe(expectedError);
+});
+
+test('the messages of every call are known', () => {
+  expect(Object.keys(requestTypes('Peer')).length).toBeGreaterThan(30);
+  expect(requestTypes('Local')['Migrate']).toBe('MigrateRequest');
+});

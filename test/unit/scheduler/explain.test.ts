@@ -1,0 +1,91 @@
+// The answer to "why is it there?", sentence by sentence.
+import type { ProcessSample } from '../../../scheduler/load/samples';
+import { createScheduler } from '../../../scheduler/state/state';
+import { explainPlacement } from '../../../scheduler/explain';
+import { CONFIG, SchedulerDriver, aProcess, busyProcesses } from './fixtures';
+
+function node(processes: readonly ProcessSample[], peerLoad = 2): SchedulerDriver {
+  const driver = new SchedulerDriver(
+    createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, pull: false } }),
+  );
+  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  for (let second = 0; second < 3; second += 1) {
+    driver.sampleSecond(processes);
+    driver.receiveLoad(2, peerLoad);
+  }
+  return driver;
+}
+
+const explain = ({ state, now }: SchedulerDriver, pid = 65_601): string[] =>
+  explainPlacement(state, pid, now);
+
+test('where it is since when, what its node has, how the best other node compares, and what would have to change', () => {
+  expect(explain(node(busyProcesses(3)))).toEqual([
+    '65601 (awk) was born on n1 63 s ago and has not left it',
+    'n1 has 3.0 runnable on 1 CPU of speed 1.0; it uses 0.3 CPUs, has used 20 s of CPU, and a move would cost it about 100 ms (1.0 MiB)',
+    'The best other node is no better: n2 would have 3.0 on 1 CPU of speed 1.0: a second of work takes 3.0 s here and 3.3 s there, margin included; with 20 s still to do it would lose 5.1 s by moving',
+    'It would go once n2 has fewer than 1.7 runnable; with n2 empty, once n1 has more than 1.5',
+  ]);
+});
+
+test('a gain that is too little where programs are started through the scheduler is told as such', () => {
+  const driver = node(busyProcesses(2, { migrationCostMs: 10_000 }));
+  driver.send({ kind: 'place', id: 1, spec: { mode: 'auto', rssBytes: 0 } });
+  driver.receiveLoad(2, 0);
+  expect(explain(driver)[2]).toMatch(
+    /but with 20 s still to do it would gain 5\.0 s, and a move that costs 10 s is made from 70 s on$/,
+  );
+});
+
+test('what it says would have to change is what makes it go', () => {
+  const driver = node(busyProcesses(3));
+  const migratesAt = (peerLoad: number): boolean => {
+    driver.receiveLoad(2, peerLoad);
+    return driver.sampleSecond(busyProcesses(3)).some(({ kind }) => kind === 'reserve');
+  };
+  expect(migratesAt(1.8)).toBe(false);
+  expect(migratesAt(1.7)).toBe(true);
+});
+
+test.each<[string, Partial<ProcessSample>, string]>([
+  [
+    'it cannot',
+    { migratable: false, blockedReason: 'holds a device open' },
+    'It cannot move: holds a device open',
+  ],
+  [
+    'it is idle',
+    { load: 0 },
+    'It uses hardly any CPU, so moving it would gain nothing: it would have to use 25 % of a fair share',
+  ],
+  ['it is young', { arrivedAtMs: 2_500 }, 'It is younger than 1 s'],
+  [
+    'it came lately',
+    { lastMigratedAtMs: 2_000, migrationCount: 3, migrationCostMs: 500 },
+    'It came less than 64 s ago: after 3 moves it stays 64 s where it came to, so until 63 s from now',
+  ],
+])('%s', (_, process, message) => {
+  expect(explain(node(busyProcesses(1, process)))[2]).toBe(message);
+});
+
+test('balancing off, other policies, and strangers are named', () => {
+  const driver = node(busyProcesses(3));
+  driver.send({ kind: 'configure', policy: 'none', options: {} });
+  expect(explain(driver)[2]).toBe(
+    'The policy is none: it stays until another is set or somebody migrates it',
+  );
+  driver.send({ kind: 'balance', on: false });
+  expect(explain(driver)[2]).toBe(
+    'Balancing is off on n1: it stays until `krgadm cluster start` or a migrate by hand',
+  );
+  expect(explain(driver, 1)).toEqual([
+    'n1 does not balance 1: it is not here, has ended, is younger than the last look, or may not move (CAN_MIGRATE)',
+  ]);
+  expect(explainPlacement(createScheduler(CONFIG), 1, 0)).toEqual(['n1 has not looked at its processes yet']);
+});
+
+test('where it may not run is no better node', () => {
+  expect(explain(node([aProcess(65_601, { allow: [1] }), ...busyProcesses(3).slice(1)], 0))[2]).toMatch(
+    /^None of the 1 nodes heard of may run it/,
+  );
+});

@@ -1,0 +1,83 @@
+// What moves by itself though nobody gave it CAN_MIGRATE, by what is known of a program.
+import { classifyProgram, type ProgramTraits } from '../../../../scheduler/rules/auto-migration';
+
+const SESSION = '/user.slice/user-1000.slice/session-3.scope';
+const DESKTOP = '/user.slice/user-1000.slice/user@1000.service/app.slice';
+
+/** A loop that somebody typed over ssh a minute ago, on a node with three others. */
+const LOOP: ProgramTraits = {
+  comm: 'simulate',
+  uid: 1000,
+  cgroup: SESSION,
+  hasLoginUid: true,
+  hasTerminal: true,
+  isSessionLeader: false,
+  isNonDumpable: false,
+  descendants: [],
+  cpuMs: 15_000,
+  busyMs: 59_000,
+  ageMs: 60_000,
+};
+const AWK = { comm: 'awk', isSessionLeader: false, isNonDumpable: false };
+const CRON = { ...LOOP, cgroup: '/system.slice/cron.service', hasTerminal: false };
+
+test.each<[string, Partial<ProgramTraits>]>([
+  ['typed in a session', {}],
+  ['in the background, its session long closed', { hasTerminal: false }],
+  ['in a session, by a kernel that keeps no account of logins', { hasLoginUid: false }],
+  ['after a login without systemd', { cgroup: '/' }],
+  ['in a window of the desktop', { cgroup: `${DESKTOP}/vte-spawn-1.scope` }],
+  ['as all that a terminal was opened for (tmux new -d ./simulate)', { isSessionLeader: true }],
+  ['as a script that is (tmux new -d ./job.sh)', { isSessionLeader: true, comm: 'job.sh' }],
+  ["a user's job of cron or at", CRON],
+  ['with what it has started', { descendants: [AWK] }],
+])('with sessions it moves: %s', (_, facts) => {
+  expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({
+    mayMigrate: true,
+    reason: 'what users but root start in login sessions, by cron or at moves by itself',
+  });
+});
+
+test.each<[string, Partial<ProgramTraits>]>([
+  [
+    'it belongs to the system service slurmd.service',
+    { ...CRON, hasLoginUid: false, cgroup: '/system.slice/slurmd.service/job_1' },
+  ],
+  ['it belongs to the system service openrc.nginx', { ...CRON, hasLoginUid: false, cgroup: '/openrc.nginx' }],
+  ["it runs as the system's user 105", { uid: 105 }],
+  ["it is root's and has no terminal, as system services", { ...CRON, uid: 0 }],
+  ['it is the shell of a terminal', { isSessionLeader: true, comm: 'bash' }],
+  ['it guards its memory, as what holds keys or passwords', { isNonDumpable: true }],
+  [
+    'what it has started (ssh-agent) guards its memory, as what holds keys or passwords',
+    { descendants: [AWK, { ...AWK, comm: 'ssh-agent', isNonDumpable: true }] },
+  ],
+  [
+    'what it has started (zsh) is the shell of a terminal',
+    { descendants: [{ ...AWK, comm: 'zsh', isSessionLeader: true }] },
+  ],
+  ['it has used only 900 ms of CPU yet', { cpuMs: 900 }],
+  ['it has waited more than computed, as what somebody sits at', { comm: 'emacs', busyMs: 20_000 }],
+])('under no setting does it move: %s', (reason, facts) => {
+  for (const mode of ['sessions', 'everything'] as const)
+    expect(classifyProgram({ ...LOOP, ...facts }, mode)).toEqual({ mayMigrate: false, reason });
+});
+
+test.each<[string, Partial<ProgramTraits>]>([
+  [
+    "it belongs to its user's desktop or services",
+    { cgroup: `${DESKTOP}/render.service`, hasTerminal: false },
+  ],
+  [
+    'it was not started in a login session, nor by cron or at',
+    { cgroup: '/system.slice/slurmstepd.scope/job_1', hasLoginUid: false },
+  ],
+  ["it is root's, and may look after this machine", { uid: 0, comm: 'dpkg' }],
+])('only with everything does it move: %s', (reason, facts) => {
+  expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({ mayMigrate: false, reason });
+  expect(classifyProgram({ ...LOOP, ...facts }, 'everything').mayMigrate).toBe(true);
+});
+
+test('with asked nothing does', () => {
+  expect(classifyProgram(LOOP, 'asked')).toEqual({ mayMigrate: false, reason: 'it has not CAN_MIGRATE' });
+});

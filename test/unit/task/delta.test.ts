@@ -1,0 +1,71 @@
+// Changes between two checkpoints of a task.
+import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
+import { deriveKey, verifyCheckpoint, seal } from '../../../task/signed-checkpoint';
+import { mulberry32 } from '../../helpers/random';
+
+const signingOptions = {
+  key: deriveKey(Buffer.from('secret'), 'one'),
+  bundleHash: 'ab'.repeat(32),
+  generation: 1,
+};
+const random = mulberry32(7);
+const cells = Float64Array.from({ length: 40_000 }, random);
+const signState = (state: unknown): Buffer => seal(state, signingOptions);
+const withZeroAt = (...indices: number[]): Float64Array =>
+  cells.map((cell, index) => (indices.includes(index) ? 0 : cell));
+const copy = (bytes: Buffer): Buffer => Buffer.from(bytes);
+
+test.each([
+  ['a cell here and there', { at: 1, cells: withZeroAt(9, 30_000) }, 20_000],
+  ['a longer value in front of all others', { at: 2 ** 40, words: 'more', cells }, 10_000],
+  ['nothing', { at: 1, cells }, 10_000],
+])('%s changes: that is told, and the other end has the very checkpoint', (_label, state, maxBytes) => {
+  const before = signState({ at: 1, cells });
+  const after = signState(state);
+  const delta = computeDelta(before, after);
+  if (delta === undefined) throw new Error('no change');
+  expect(delta.length).toBeLessThan(maxBytes);
+  expect([isDelta(delta), isDelta(after), isDeltaApplicable(before, delta)]).toEqual([true, false, true]);
+  const original = copy(before);
+  expect(applyDelta(before, delta).equals(after)).toBe(true);
+  expect(before.equals(original)).toBe(true);
+  const inPlace = applyDelta(before, delta, true);
+  expect(inPlace.equals(after)).toBe(true);
+  expect(verifyCheckpoint(inPlace, signingOptions).ok).toBe(true);
+});
+
+test('what is new for the most part travels whole', () => {
+  expect(
+    computeDelta(signState({ cells }), signState({ cells: cells.map((cell) => cell + 1) })),
+  ).toBeUndefined();
+});
+
+test('a change fits the checkpoint that was before it and no other, and nonsense fits none', () => {
+  const before = signState({ cells });
+  const delta = computeDelta(before, signState({ cells: withZeroAt(0) })) ?? Buffer.alloc(0);
+  expect([
+    isDeltaApplicable(undefined, delta),
+    isDeltaApplicable(signState({ cells }), delta),
+    isDeltaApplicable(before, delta.subarray(0, -1)),
+    isDeltaApplicable(before, delta.subarray(0, 14)),
+  ]).toEqual([false, false, false, false]);
+  const forgeDelta = (runs: unknown): Buffer => {
+    const header = Buffer.from(JSON.stringify({ base: before.toString('hex', 224, 256), runs }));
+    const length = Buffer.alloc(4);
+    length.writeUInt32LE(header.length);
+    return Buffer.concat([Buffer.from('krgdiff\n'), length, header]);
+  };
+  expect(isDeltaApplicable(before, forgeDelta([[0, before.length]]))).toBe(true);
+  const many = new Array(20_000).fill([0, before.length]); // gigabytes of a few bytes
+  for (const runs of [
+    many,
+    [[0, before.length + 1]],
+    [[-2, 10]],
+    [[0.5, 10]],
+    [[0, -10]],
+    [[-1, 10]],
+    7,
+    [[0]],
+  ])
+    expect(isDeltaApplicable(before, forgeDelta(runs))).toBe(false);
+});

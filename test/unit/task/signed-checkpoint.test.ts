@@ -1,0 +1,172 @@
+// Signed checkpoints of tasks: damaged, forged, and by other versions.
+import fc from 'fast-check';
+import {
+  HEADER_BYTES,
+  deriveKey,
+  verifyCheckpoint,
+  seal,
+  signCheckpoint,
+  unseal,
+} from '../../../task/signed-checkpoint';
+import { mulberry32 } from '../../helpers/random';
+
+const key = deriveKey(Buffer.from('secret of a cluster'), 'uid 1000');
+const bundleHash = 'ab'.repeat(32);
+const signed = seal({ i: 1, name: 'x'.repeat(300) }, { key, bundleHash, generation: 3 });
+
+test('a checkpoint says who wrote it and gives the state again', () => {
+  expect(unseal(signed, { key })).toEqual({
+    ok: true,
+    value: {
+      state: { i: 1, name: 'x'.repeat(300) },
+      bundleHash,
+      generation: 3,
+      writer: { node: process.versions.node, v8: process.versions.v8 },
+    },
+  });
+});
+
+test('each kind of no is told apart', () => {
+  const flipBitAt = (offset: number): Buffer => {
+    const bytes = Buffer.from(signed);
+    bytes[offset] = (bytes[offset] ?? 0) ^ 1;
+    return bytes;
+  };
+  const errorMessageOf = (bytes: Buffer, verifyKey = key): string | undefined => {
+    const opened = verifyCheckpoint(bytes, { key: verifyKey });
+    return opened.ok ? undefined : opened.error.message;
+  };
+  expect(errorMessageOf(Buffer.from('{}'))).toBe('this is no checkpoint of a task');
+  expect(errorMessageOf(flipBitAt(8 + 1))).toMatch(
+    /^the checkpoint has format 257, and this krg reads formats up to 1/,
+  );
+  expect(errorMessageOf(signed, deriveKey(Buffer.from('secret of a cluster'), 'uid 1001'))).toMatch(
+    /^the checkpoint was not written by this cluster/,
+  );
+  expect(errorMessageOf(flipBitAt(24))).toMatch(/^the checkpoint was not written by this cluster/);
+  expect(errorMessageOf(flipBitAt(HEADER_BYTES + 9))).toMatch(/^the checkpoint is damaged/);
+  expect(errorMessageOf(signed.subarray(0, -1))).toMatch(
+    /^the checkpoint is damaged: it should have \d+ bytes of state, and has \d+$/,
+  );
+});
+
+test('what a newer V8 wrote is refused by both versions', () => {
+  const newer = Buffer.from(signed);
+  newer[HEADER_BYTES + 1] = 99; // the version V8 gives its format
+  const opened = verifyCheckpoint(
+    signCheckpoint(newer, { key, bundleHash, generation: 3, writer: { node: '40.1.0', v8: '20.1' } }),
+    { key, reader: { node: '20.0.0', v8: '11.3' } },
+  );
+  expect(opened).toMatchObject({
+    ok: false,
+    error: {
+      message: expect.stringContaining(
+        'written by Node.js 40.1.0 (V8 20.1), and Node.js 20.0.0 (V8 11.3) here is too old',
+      ) as string,
+    },
+  });
+});
+
+test('of 100,000 checkpoints that were damaged or forged none is taken', () => {
+  const random = mulberry32(1);
+  const randomBelow = (limit: number): number => Math.floor(random() * limit);
+  const forgerKey = Buffer.alloc(32, 9);
+  const corruptions: ReadonlyArray<(bytes: Buffer) => Buffer> = [
+    (bytes) => {
+      const offset = randomBelow(bytes.length);
+      bytes[offset] = (bytes[offset] ?? 0) ^ (1 + randomBelow(255));
+      return bytes;
+    },
+    (bytes) => bytes.subarray(0, randomBelow(bytes.length)),
+    (bytes) => Buffer.concat([bytes, Buffer.alloc(1 + randomBelow(9))]),
+    (bytes) => {
+      bytes.writeUInt32LE(randomBelow(2 ** 32), randomBelow(bytes.length - 4));
+      return bytes;
+    },
+    (bytes) => signCheckpoint(bytes, { key: forgerKey, bundleHash, generation: randomBelow(9) }),
+  ];
+  let acceptedCount = 0;
+  for (let round = 0; round < 100_000; round++) {
+    const bytes = corruptions[round % corruptions.length]?.(Buffer.from(signed)) ?? signed;
+    if (verifyCheckpoint(bytes, { key }).ok && !bytes.equals(signed)) acceptedCount++;
+  }
+  expect(acceptedCount).toBe(0);
+}, 30_000);
+
+const shortLength = { maxLength: 4 };
+const leaf = fc.oneof(
+  fc.string(),
+  fc.double(),
+  fc.bigInt(),
+  fc.boolean(),
+  fc.constant(undefined),
+  fc.constant(null),
+  fc.date(),
+  fc.constant(/a+b/giu),
+  fc.uint8Array(shortLength),
+  fc.float64Array(shortLength),
+  fc.uint8Array(shortLength).map((bytes) => Buffer.from(bytes)),
+  fc.uint8Array(shortLength).map((bytes) => bytes.buffer),
+);
+const { state: anyState } = fc.letrec<{ state: unknown }>((tie) => ({
+  state: fc.oneof(
+    { maxDepth: 3 },
+    leaf,
+    fc.array(tie('state'), shortLength),
+    fc.sparseArray(tie('state'), { maxNumElements: 4 }),
+    fc.dictionary(fc.string(shortLength), tie('state'), { maxKeys: 4 }),
+    fc.array(fc.tuple(tie('state'), tie('state')), shortLength).map((entries) => new Map(entries)),
+    fc.array(tie('state'), shortLength).map((values) => new Set(values)),
+  ),
+}));
+
+/**
+ * Objects in the order in which they are met, each once: the places at which they are met again make up the
+ * identities.
+ */
+function shapeOf(value: unknown, visited = new Map<object, number>()): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  const visitIndex = visited.get(value);
+  if (visitIndex !== undefined) return { again: visitIndex };
+  visited.set(value, visited.size);
+  const name =
+    Object.prototype.toString.call(value) +
+    String(Object.getPrototypeOf(value) === null) +
+    String(Buffer.isBuffer(value));
+  if (ArrayBuffer.isView(value))
+    return [name, Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('hex')];
+  if (name.startsWith('[object ArrayBuffer]'))
+    return [name, Buffer.from(value as ArrayBuffer).toString('hex')];
+  if (name.startsWith('[object Map]'))
+    return [
+      name,
+      [...(value as Map<unknown, unknown>)].map(([key, inner]) => [
+        shapeOf(key, visited),
+        shapeOf(inner, visited),
+      ]),
+    ];
+  if (name.startsWith('[object Set]'))
+    return [name, [...(value as Set<unknown>)].map((inner) => shapeOf(inner, visited))];
+  if (name.startsWith('[object Date]')) return [name, (value as Date).getTime()];
+  if (name.startsWith('[object RegExp]')) return [name, (value as RegExp).source];
+  return [name, Object.entries(value).map(([key, inner]) => [key, shapeOf(inner, visited)])];
+}
+
+test('any state comes back the same, with its identities and cycles', () => {
+  fc.assert(
+    fc.property(
+      fc.array(anyState, { minLength: 1, maxLength: 6 }),
+      fc.array(fc.tuple(fc.nat(), fc.nat()), shortLength),
+      (parts, ties) => {
+        const state: { parts: unknown[]; ties: unknown[]; self?: unknown } = {
+          parts,
+          ties: ties.map(([left, right]) => [parts[left % parts.length], parts[right % parts.length]]),
+        };
+        state.self = new Map([[state, parts]]);
+        const restored = unseal(seal(state, { key, bundleHash, generation: 0 }), { key });
+        expect(restored.ok && shapeOf(restored.value.state)).toEqual(shapeOf(state));
+      },
+    ),
+    { numRuns: 100 },
+  );
+}, 30_000);
