@@ -58,6 +58,21 @@ import { readWaits } from '../migration/source/thread-waits';
 import { foreignSandboxOf, sandboxOf } from '../migration/trees/tree-sandbox';
 import { WarmWorkers } from '../platform/criu/warm-workers';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'homeLocks'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'sleepTimes'
+  | 'table'
+>;
+
 const DETACH_TIMEOUT_MS = 10_000;
 const SPACE_FACTOR_SPLIT = 2; // of its memory: what it writes to meanwhile is copied again
 const SPACE_FACTOR_MERGED = 3; // then all is put together
@@ -92,7 +107,7 @@ export class CheckpointWriter {
   };
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly deps: CheckpointWriterDeps,
   ) {
     this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));

@@ -29,6 +29,26 @@ import { isJobCheckpoint, collectJobFileNames } from './read-write-files';
 import { SentCheckpoints } from './sent-checkpoints';
 import { CheckpointWriter, checkCapacity, type CheckpointWriterDeps } from './checkpoint-writer';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'homeLocks'
+  | 'identity'
+  | 'journal'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'sleepTimes'
+  | 'table'
+>;
+
 const CHECKPOINT_TIMEOUT_MS = 600_000; // a disk may be slow; the program stands still for a part of it only
 
 /** Where checkpoints go that nobody named a directory for. */
@@ -45,7 +65,7 @@ export class Checkpoints {
   private readonly perUserMutex = new KeyedMutex(); // one after the other, so that each sees what the others take
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     parts: CheckpointWriterDeps,
   ) {
     this.writer = new CheckpointWriter(agent, parts);

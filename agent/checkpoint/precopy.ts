@@ -5,6 +5,8 @@ import type { NodeProcess } from '../platform/linux/process-table';
 import { trackMemory } from '../migration/source/track-memory';
 import type { AgentContext } from '../context';
 
+type Dependencies = Pick<AgentContext, 'failpoints' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
+
 const TARGET_FINAL_COPY_MS = 5;
 const PRECOPY_TIMEOUT_MS = 60_000; // nobody waits for a program that writes faster than it can be copied
 
@@ -13,7 +15,7 @@ const PRECOPY_TIMEOUT_MS = 60_000; // nobody waits for a program that writes fas
  * written while it stands still. Rejects with a MemoryFailure.
  */
 export async function precopyMemory(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   paths: PrecopyOutput,
   tracksWrites: boolean,
@@ -29,7 +31,7 @@ export async function precopyMemory(
 }
 
 // Until so little is written between two rounds that the program hardly notices the rest.
-async function runRounds({ failpoints }: AgentContext, memory: PrecopyHelper): Promise<void> {
+async function runRounds({ failpoints }: Dependencies, memory: PrecopyHelper): Promise<void> {
   const startMs = performance.now();
   const rounds: Round[] = [];
   let bytesPerS = 1;

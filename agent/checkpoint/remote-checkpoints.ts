@@ -47,6 +47,20 @@ import {
 } from './store';
 import { findExtraPrivilege } from './restart-permissions';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'identity'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const CHECKPOINT_TIMEOUT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
 const ARRIVAL_TIMEOUT_MS = 5000; // its host has heard that all is here
 const SAVEPOINT_TIMEOUT_MS = 5000; // the program stands still meanwhile
@@ -57,7 +71,7 @@ const NO_SAVEPOINT_MESSAGE =
 
 /** At its home: has `node` save the program, and resolves when that would survive a loss of power here. */
 export async function fetchRemoteCheckpoint(
-  agent: AgentContext,
+  agent: Dependencies,
   node: number,
   request: CheckpointRequest__Output,
   paths: CheckpointPaths,
@@ -147,7 +161,7 @@ function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefine
 
 // On another node it has this one's files only if they are served to it, and its host could name any.
 async function copyReadWriteFiles(
-  agent: AgentContext,
+  agent: Dependencies,
   copies: JobFileSnapshotter,
   node: number,
   homeFacts: HomeFacts | undefined,
@@ -162,7 +176,7 @@ async function copyReadWriteFiles(
 
 /** What has come from `node` counts from now on; refused when it is not what its home knows. */
 export async function acceptCheckpoint(
-  agent: AgentContext,
+  agent: Dependencies,
   { pid, kill }: CheckpointRequest__Output,
   homeFacts: HomeFacts | undefined,
   node: number,
@@ -227,7 +241,7 @@ export async function requestFileSavepoint(
 
 /** On the node where it runs: resolves when its home has these images whole. */
 export async function sendCheckpoint(
-  agent: AgentContext,
+  agent: Dependencies,
   { pid, generation, port, token }: CheckpointRequest__Output,
   directory: string,
 ): Promise<void> {

@@ -22,6 +22,11 @@ import { guestTaskRow } from '../../migration/tasks/task-sample';
 import { terminalName } from '../../platform/linux/terminal';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  'cgroups' | 'files' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+>;
+
 const MAX_CHILDREN = 100; // that are told with their parent
 const STATE_WAITING_FOR_NODE = 'F'; // it waits for its home, or its home for its host
 const STATE_POSTCOPY = 'm'; // part of its memory is still on the node it came from
@@ -52,7 +57,7 @@ export interface MigrationState {
 
 export class ProcessListing {
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     private readonly treeInspector: TreeInspector,
     private readonly capabilities: CapabilityStore,
     private readonly loadOf: (pid: number) => number,

@@ -24,6 +24,11 @@ import type { MigrationOptions, Migrator } from '../../migration/common/operatio
 import { treeProcessesAtHome } from '../../migration/trees/processes-at-home';
 import type { ClusterRequests } from './cluster-requests';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  'config' | 'fileServers' | 'files' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table' | 'tasks'
+>;
+
 const MIGRATE_TIMEOUT_MS = 600_000;
 const DESTINATIONS_TIMEOUT_MS = 11_000; // the home waits for the unit's node, and then for all others
 const MAX_REASON_LENGTH = 100;
@@ -32,7 +37,7 @@ export class MigrationRequests implements Migrator {
   private readonly destinationQueries = new RequestCoalescer<DestinationsReply>();
 
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     private readonly coordinator: Pick<Coordinator, 'migrate' | 'resolveTarget'>,
     private readonly processes: Pick<ClusterRequests, 'localProcesses' | 'clusterProcesses'>,
   ) {}

@@ -20,6 +20,11 @@ import type { AgentContext } from '../../context';
 import { ClusterRequests } from './cluster-requests';
 import type { ProcessListing } from './listing';
 
+type Dependencies = Pick<
+  AgentContext,
+  'gossip' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'table'
+>;
+
 const RPC_TIMEOUT_MS = 2000;
 
 /** Looks at what is executed on this node, while capabilities and balancing ask for it. */
@@ -30,7 +35,7 @@ export interface ExecPlacementControl {
 
 export class ProcessRequests extends ClusterRequests {
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly listing: ProcessListing,
     balancer: Balancer,
     private readonly capabilities: CapabilityStore,

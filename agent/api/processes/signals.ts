@@ -15,6 +15,11 @@ import type { PrioritySync } from '../../migration/trees/priority-sync';
 import { outerGroupOf, outerPidOf, responsibleNodeOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 
+type Dependencies = Pick<
+  AgentContext,
+  'guestNamespace' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+>;
+
 const PROCESS_CONTROL_TIMEOUT_MS = 5_000;
 const { ESRCH } = constants.errno;
 const NOBODY_ID = 65534;
@@ -29,7 +34,7 @@ export class Signals {
   readonly threadResolver: ThreadResolver;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly priorities: PrioritySync,
   ) {
     this.threadResolver = new ThreadResolver(agent);

@@ -9,6 +9,20 @@ import { ClusterView } from './cluster-view';
 import { ViewServer } from './server';
 import { ViewSource } from './node-view';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'epoch'
+  | 'files'
+  | 'guests'
+  | 'log'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'table'
+  | 'tasks'
+>;
+
 export class ClusterProcfs {
   /** This node's own part, for others. */
   readonly source: ViewSource;
@@ -16,7 +30,7 @@ export class ClusterProcfs {
   readonly server: ViewServer;
 
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     listing: ProcessListing,
   ) {
     this.source = new ViewSource(agent, listing);

@@ -29,6 +29,11 @@ import { hasSingleOwner, includesPrivateFiles, RESTRICTED_KIND } from './access'
 import { encodeRow, partNumberOf, type ViewRow } from './row-format';
 import { ownerOf, rewriteStatus, splitStat, type Relations } from './rewrite';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  'cgroups' | 'epoch' | 'files' | 'guests' | 'peers' | 'table' | 'tasks'
+>;
+
 const BATCH_SIZE = 200; // processes read in one turn of the event loop: about 10 ms
 // what others can change of a process that sleeps (allowed CPUs, pending signals) is not older than this
 const MAX_CACHE_AGE_MS = 2000;
@@ -81,7 +86,7 @@ export class ViewSource {
   private expiryTimer: NodeJS.Timeout | undefined;
 
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     private readonly listing: ProcessListing,
   ) {}
 

@@ -4,6 +4,11 @@ import type { NodeStatus } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { renderMetrics, type Metric, type Sample } from '../../platform/daemon/prometheus-text';
 
+type Dependencies = Pick<
+  AgentContext,
+  'bandwidth' | 'config' | 'guests' | 'identity' | 'journal' | 'migrationMetrics' | 'peers' | 'remoteTrees'
+>;
+
 const MAX_CONNECTIONS = 8;
 const REQUEST_TIMEOUT_MS = 5000;
 
@@ -18,7 +23,7 @@ export interface MetricSources {
  * Serves until what it returns is called. An address that cannot be had is said in the journal and done
  * without: figures are no reason not to look after programs.
  */
-export function serveMetrics(agent: AgentContext, sources: MetricSources): () => void {
+export function serveMetrics(agent: Dependencies, sources: MetricSources): () => void {
   const endpoint = agent.config.metrics;
   if (endpoint === undefined) return () => undefined;
   const server = createServer(
@@ -53,7 +58,7 @@ export function serveMetrics(agent: AgentContext, sources: MetricSources): () =>
   };
 }
 
-function collectMetrics(agent: AgentContext, sources: MetricSources): Metric[] {
+function collectMetrics(agent: Dependencies, sources: MetricSources): Metric[] {
   return [
     ...agent.migrationMetrics.metrics,
     ...nodeMetrics(agent, sources),
@@ -62,7 +67,7 @@ function collectMetrics(agent: AgentContext, sources: MetricSources): Metric[] {
   ];
 }
 
-function nodeMetrics(agent: AgentContext, sources: MetricSources): Metric[] {
+function nodeMetrics(agent: Dependencies, sources: MetricSources): Metric[] {
   const localStatus = sources.nodes().find(({ id }) => id === agent.peers.self.id) ?? {};
   return [
     {
@@ -109,7 +114,7 @@ function nodeMetrics(agent: AgentContext, sources: MetricSources): Metric[] {
   ];
 }
 
-function peerMetrics(agent: AgentContext, nodes: readonly NodeStatus[]): Metric[] {
+function peerMetrics(agent: Dependencies, nodes: readonly NodeStatus[]): Metric[] {
   const peers = nodes.filter(({ id }) => id !== agent.peers.self.id);
   const samplePerPeer = (value: (node: NodeStatus) => number): Sample[] =>
     peers.map((node) => ({ labels: { node: String(node.name ?? '') }, value: value(node) }));

@@ -50,8 +50,24 @@ import { unary } from '../../cluster/rpc/handlers';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  | 'fileServers'
+  | 'gossip'
+  | 'guests'
+  | 'homeLocks'
+  | 'homeSockets'
+  | 'log'
+  | 'peers'
+  | 'remoteTrees'
+  | 'roster'
+  | 'sandboxes'
+  | 'taskHost'
+  | 'tasks'
+>;
+
 export interface PeerServiceDeps {
-  readonly agent: RootAgentContext;
+  readonly agent: Dependencies;
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
   readonly inventory: Inventory;

@@ -14,6 +14,11 @@ import type { JobRecord, JobStore } from './job-store';
 import type { DiskCapacity } from '../disk-capacity';
 import { ensureQuota } from './quota';
 
+type Dependencies = Pick<
+  AgentContext,
+  'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
+>;
+
 const TIMESTAMP_TOLERANCE_MS = 2000; // times of files are, and that of a start
 const RETAINED_VERSIONS = 2; // beside the one that is being made
 
@@ -26,7 +31,7 @@ export interface JobCheckpointResult {
 
 /** Resolves when it would survive a loss of power. Whatever goes wrong, the program and its earlier saves stay. */
 export async function checkpointJob(
-  agent: AgentContext,
+  agent: Dependencies,
   checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
   store: JobStore,
   record: JobRecord,
@@ -77,7 +82,7 @@ export async function checkpointJob(
 }
 
 async function runCheckpoint(
-  agent: AgentContext,
+  agent: Dependencies,
   checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
   pid: number,
   baseDirectory: string,
@@ -97,7 +102,7 @@ async function runCheckpoint(
 
 // One that is away had that done before the save counted.
 async function preserveOpenFiles(
-  agent: AgentContext,
+  agent: Dependencies,
   pid: number,
   directory: string,
 ): Promise<string | undefined> {
@@ -112,7 +117,7 @@ async function preserveOpenFiles(
 
 // By the time it is saved it is not krgrun any more.
 function locateJob(
-  { remoteTrees, peers, table }: AgentContext,
+  { remoteTrees, peers, table }: Dependencies,
   { pid, comm }: JobRecord,
 ): { readonly tree: readonly NodeProcess[]; readonly comm: string; readonly isRemote: boolean } {
   const remoteRecord = remoteTrees.findByProcess(pid)?.record;

@@ -14,6 +14,8 @@ import type { CapabilityChanger } from '../../migration/common/operations';
 import type { CapabilityStore } from '../../migration/trees/capability-store';
 import type { AgentContext } from '../../context';
 
+type Dependencies = Pick<AgentContext, 'files' | 'journal' | 'log' | 'peers' | 'remoteTrees' | 'table'>;
+
 const RPC_TIMEOUT_MS = 2000;
 const GRANT_SURVIVE = ['effective', 'inheritable_effective'].map((set) => ({ set, spec: '+SURVIVE' }));
 const SCAN_INTERVAL_MS = 60_000;
@@ -72,7 +74,7 @@ export class LongRunningJobDetector {
   private nextScanMs = 0;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly capabilities: CapabilityStore,
     private readonly treeInspector: TreeInspector,
     private readonly requests: CapabilityChanger,

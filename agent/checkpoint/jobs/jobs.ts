@@ -35,6 +35,21 @@ import { findPossibleLiveCopy } from './split-brain-check';
 import { listReadWriteFilesOfJobs } from './file-rollback';
 import { checkpointJob } from './checkpoint-job';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'fileServers'
+  | 'files'
+  | 'gossip'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const RPC_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 1000;
 const EXCLUSIVE_SLOT_MS = 10_000;
@@ -87,7 +102,7 @@ export class Jobs {
   private exclusiveUntilMs = 0;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly deps: JobsDeps,
   ) {
     this.store = openJobStore(agent.config.paths);

@@ -21,6 +21,8 @@ import { toRefusalMessage } from '../rpc/peer-client';
 import { failure } from '../../../proto/errors';
 import type { RosterExchange } from './roster-exchange';
 
+type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'peers' | 'roster'>;
+
 /** What the node with the authority has besides. */
 export interface AuthorityServices {
   readonly authority: Authority;
@@ -30,7 +32,7 @@ export interface AuthorityServices {
 
 export class AdminRequests {
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly exchange: RosterExchange,
     private readonly authorityServices: AuthorityServices | undefined,
   ) {}

@@ -22,6 +22,8 @@ import { signRemoval, type SignedRemoval } from '../rpc/signed-removal';
 import type { Roster } from '../rpc/roster';
 import type { JoinClaim } from './token-format';
 
+type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
+
 /** What a machine or an agent says of itself when it joins. */
 export interface AdmissionClaim extends JoinClaim {
   /** It is the agent of a user, to host his tasks in a cluster of machines. */
@@ -49,7 +51,7 @@ export class Authority {
   private admissionQueue: Promise<unknown> = Promise.resolve();
 
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly roster: Roster,
     private readonly keyFile: string,
   ) {

@@ -29,6 +29,8 @@ import { isSealedKey } from './sealed-key';
 import { parseToken } from './token-format';
 import { WaitingList } from './waiting-list';
 
+type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
+
 type Call = ServerWritableStream<ApprovalRequest__Output, ApprovalReply>;
 
 interface Waiting {
@@ -80,7 +82,7 @@ export class JoinRequests {
 
   /** `admitted` is called when another machine was taken in. */
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly authority: Authority,
     private readonly onAdmitted: () => void,
   ) {

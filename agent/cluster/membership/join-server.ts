@@ -22,6 +22,8 @@ import { HandshakeLimiter } from '../rpc/handshake-limiter';
 import { verifyProof } from './token-format';
 import { addServices, unary, type MethodsOf } from '../rpc/handlers';
 
+type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
+
 /** The port for joining is this much above that of the nodes. */
 export const JOIN_PORT_OFFSET = 1;
 
@@ -45,7 +47,7 @@ export class JoinServer {
 
   /** `admitted` is called when another machine was taken in. */
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly authority: Authority,
     private readonly joinRequests: JoinRequests,
     private readonly tls: TlsFiles,

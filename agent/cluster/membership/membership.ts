@@ -21,6 +21,11 @@ import { Roster } from '../rpc/roster';
 import { RosterExchange } from './roster-exchange';
 import { CertificateRenewal } from './renewal';
 
+type Dependencies = Pick<
+  ClusterContext,
+  'config' | 'gossip' | 'identity' | 'journal' | 'log' | 'peers' | 'roster'
+>;
+
 const EXCHANGE_INTERVAL_MS = 30_000; // for who missed what everybody else was told; mostly 32 bytes
 const TOKEN_INTERVAL_MS = 10_000; // how long the port stays open after the last token has expired
 
@@ -70,7 +75,7 @@ function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roste
  * called when this node was removed and nothing is left that needs an agent.
  */
 export async function startMembership(
-  agent: ClusterContext,
+  agent: Dependencies,
   isIdle: () => boolean,
   onRemoved: () => void,
 ): Promise<Membership> {
@@ -115,7 +120,7 @@ export async function startMembership(
 }
 
 function createAuthorityServices(
-  agent: ClusterContext,
+  agent: Dependencies,
   exchange: RosterExchange,
 ): AuthorityServices | undefined {
   const keyFile = agent.config.tls.authority_key;

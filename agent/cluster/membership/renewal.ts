@@ -5,6 +5,8 @@ import type { ClusterContext } from './cluster-context';
 import type { Authority } from './authority';
 import { refusalIn } from '../rpc/peer-client';
 
+type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'log' | 'peers' | 'roster'>;
+
 const RENEW_TIMEOUT_MS = 15_000;
 const RENEW_AT_FRACTION = 2 / 3; // four months of a year are left: nobody is away for so long unnoticed
 const WARN_BEFORE_EXPIRY_MS = 14 * 86_400_000; // from then on it is said in the journal, at each try
@@ -16,7 +18,7 @@ export function isRenewalDue(validFromMs: number, expiresMs: number, nowMs: numb
 
 export class CertificateRenewal {
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly authority: Authority | undefined,
   ) {}
 

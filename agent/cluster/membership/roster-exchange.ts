@@ -4,11 +4,13 @@ import type { Roster as RosterMessage, Roster__Output } from '../../../proto';
 import type { ClusterContext } from './cluster-context';
 import type { SignedRemoval } from '../rpc/signed-removal';
 
+type Dependencies = Pick<ClusterContext, 'gossip' | 'peers' | 'roster'>;
+
 const ROSTER_TIMEOUT_MS = 2000;
 const EMPTY_ROSTER: RosterMessage = { digest: Buffer.alloc(0), certificates: [], removals: [] };
 
 export class RosterExchange {
-  constructor(private readonly agent: ClusterContext) {
+  constructor(private readonly agent: Dependencies) {
     agent.gossip.streams.on('opened', (peer) => void this.syncWithNode(peer));
   }
 

@@ -20,6 +20,8 @@ import { FILE_PORT, writeBootFiles } from './boot-files';
 import { BootServers, type BootSetup } from './boot-servers';
 import { checkPrerequisites, findBootInterface, missingFilesReason } from './prerequisites';
 
+type Dependencies = Pick<ClusterContext, 'config' | 'journal' | 'peers'>;
+
 /** Whether machines may ask to join, and where (AdminRequests.asking); only the first node can say. */
 type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
 
@@ -31,7 +33,7 @@ export class Netboot {
   private readonly interfaceFile: string; // a file with the interface, which is there while it is on
 
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly controlJoinRequests: JoinRequestControl,
   ) {
     const { lib, run } = agent.config.paths;

@@ -8,6 +8,11 @@ import { readStatus } from '../../platform/linux/proc/proc';
 import { sandboxOf } from '../trees/tree-sandbox';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
+type Dependencies = Pick<
+  AgentContext,
+  'bandwidth' | 'cgroups' | 'config' | 'criuFeatures' | 'dirtyRates' | 'guests'
+>;
+
 /** A unit that is to move, as far as the choice of its way goes. */
 export interface MigrationCandidate {
   readonly root: NodeProcess;
@@ -22,7 +27,7 @@ export interface MigrationCandidate {
 
 /** The way it takes. May be asked while the unit runs: `memory` is an estimate then. */
 export function chooseModeFor(
-  agent: AgentContext,
+  agent: Dependencies,
   candidate: MigrationCandidate,
   memory = estimateMemory(candidate.processes),
 ): Result<ModeChoice> {
@@ -31,7 +36,7 @@ export function chooseModeFor(
 
 /** The way it takes after pre-copy was tried in vain, and why it was. */
 export function chooseFallbackMode(
-  agent: AgentContext,
+  agent: Dependencies,
   candidate: MigrationCandidate,
   precopyFailure: string,
 ): ModeChoice {
@@ -46,7 +51,7 @@ export function chooseFallbackMode(
 }
 
 function buildModeInput(
-  agent: AgentContext,
+  agent: Dependencies,
   { root, target, wanted, noPostcopyReason, hasRestrictedFiles }: MigrationCandidate,
   memory: TreeMemory,
 ): ModeInput {

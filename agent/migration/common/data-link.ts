@@ -6,6 +6,8 @@ import { commonNameOf } from '../../cluster/rpc/member-names';
 import { FRAME } from '../../platform/native/frames';
 import { PagesLink } from '../../platform/native/pages-link';
 
+type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
+
 const CONNECT_TIMEOUT_MS = 10_000; // nothing is frozen yet
 const OPEN_MEMORY_TIMEOUT_MS = 5000;
 
@@ -21,14 +23,14 @@ export interface DataLink {
 }
 
 /** The certificates that krg-pages proves itself with, and the node it wants at the other end. */
-export function tlsArgumentsFor(agent: AgentContext, peer: number): string[] {
+export function tlsArgumentsFor(agent: Dependencies, peer: number): string[] {
   const { cert, key } = agent.identity.files;
   const peerNode = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
   return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(peerNode)}`];
 }
 
 /** Starts the sending side; it goes on trying to reach the target. */
-export async function openSender(agent: AgentContext, link: DataLink): Promise<PagesLink> {
+export async function openSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const address = await resolveAddress(
     agent.peers.nodes.find((node) => node.id === link.target)?.address ?? '',
   );
@@ -43,7 +45,7 @@ export async function openSender(agent: AgentContext, link: DataLink): Promise<P
 }
 
 /** The same for a move that begins: resolves when both sides are connected. */
-export async function connectSender(agent: AgentContext, link: DataLink): Promise<PagesLink> {
+export async function connectSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const pages = await openSender(agent, link);
   try {
     await pages.until(

@@ -21,6 +21,20 @@ import { truncateAppendedFiles } from './appended-files';
 import type { MigrationSource } from './migration-source';
 import { recreateOpenFiles } from './open-file-backups';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'config'
+  | 'fileServers'
+  | 'files'
+  | 'identity'
+  | 'journal'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const IMAGES_TIMEOUT_MS = 300_000;
 
 type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
@@ -30,7 +44,7 @@ export class CheckpointSource implements MigrationSource {
   readonly streams: readonly StreamPosition[];
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly plan: MigrationPlan,
     private readonly checkpoint: CheckpointRecord,
   ) {

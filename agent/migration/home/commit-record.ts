@@ -11,6 +11,8 @@ import type {
 import type { AgentContext } from '../../context';
 import { outerPidsOf } from '../trees/nested-trees';
 
+type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>;
+
 /** Where it has its home's files from now on; undefined: they are the node's own. */
 interface TargetFileServer {
   readonly fileServer: number | undefined;
@@ -23,7 +25,7 @@ interface TargetFileServer {
  * back to, if it was begun again.
  */
 export function buildCommitRecord(
-  agent: AgentContext,
+  agent: Dependencies,
   { after, target }: MigrationPlan,
   tree: Pick<DumpReply__Output, 'processes' | 'channels' | 'ppid'> & {
     readonly limits: HomeRecord['limits'] | null;
@@ -54,7 +56,7 @@ export function buildCommitRecord(
 
 // What it does at home nobody notes: of that no server is known.
 function checkpointFields(
-  { peers }: AgentContext,
+  { peers }: Dependencies,
   target: number,
   checkpoint: CheckpointRecord | undefined,
   savepoints: readonly FileServerSavepoint[],
@@ -85,7 +87,7 @@ type CarriedFields = Pick<
 >;
 
 function initialFields(
-  agent: AgentContext,
+  agent: Dependencies,
   { processes, channels }: Pick<DumpReply__Output, 'processes' | 'channels'>,
   migrationId: number,
 ): CarriedFields {
@@ -109,7 +111,7 @@ function initialFields(
 }
 
 // What the first move laid down, and who has ended at home since: also while this move was under way.
-function carriedFields(agent: AgentContext, previousRecord: HomeRecord): CarriedFields {
+function carriedFields(agent: Dependencies, previousRecord: HomeRecord): CarriedFields {
   const {
     pids: processes,
     unreportedKills,

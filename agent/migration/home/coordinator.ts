@@ -14,6 +14,26 @@ import { RunningTreeSource } from './migration-source';
 import { CheckpointSource } from './checkpoint-source';
 import { TreeMigration, type FrozenOriginals } from './tree-migration';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'homeCooldowns'
+  | 'homeLocks'
+  | 'homeSockets'
+  | 'identity'
+  | 'journal'
+  | 'log'
+  | 'migrationMetrics'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const MEMORY_TIMEOUT_MS = 300_000;
 const SYSTEM_REQUEST_DEFAULTS = {
   actor: SYSTEM_ACTOR,
@@ -40,7 +60,7 @@ export class Coordinator {
   private readonly activeMigrations = new Map<number, UnderWay>(); // by PID
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly originals: FrozenOriginals,
     private readonly chooseTarget: TargetChooser,
   ) {}

@@ -7,10 +7,12 @@ import type { AgentContext } from '../../context';
 import { assertTargetServices, considerTarget } from './prepare-target';
 import { readDescription } from './migration-source';
 
+type Dependencies = Pick<AgentContext, 'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees'>;
+
 const DESCRIBE_TIMEOUT_MS = 5_000;
 
 /** Where it could go, in the words of a move that fails. */
-export async function listDestinations(agent: AgentContext, pid: number): Promise<DestinationsReply> {
+export async function listDestinations(agent: Dependencies, pid: number): Promise<DestinationsReply> {
   const { remoteTrees, peers } = agent;
   const record = remoteTrees.get(pid)?.record;
   const source = record?.node ?? peers.self.id;
@@ -28,7 +30,7 @@ export async function listDestinations(agent: AgentContext, pid: number): Promis
 }
 
 async function checkDestination(
-  agent: AgentContext,
+  agent: Dependencies,
   target: ClusterNode,
   source: number,
   description: TreeDescription__Output,

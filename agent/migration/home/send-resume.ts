@@ -10,7 +10,7 @@ const RESUME_RETRY_DELAY_MS = 300;
 
 /** False when it has not answered. */
 export async function sendResume(
-  agent: ClusterContext,
+  agent: Pick<ClusterContext, 'log' | 'peers'>,
   node: ClusterNode,
   tree: Required<TreeRef>,
 ): Promise<boolean> {

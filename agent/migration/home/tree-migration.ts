@@ -24,6 +24,20 @@ import type { MigrationSource } from './migration-source';
 import { buildCommitRecord } from './commit-record';
 import { sendResume } from './send-resume';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'homeLocks'
+  | 'homeSockets'
+  | 'log'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const RPC_TIMEOUT_MS = 5_000;
 const AWAIT_PAUSED_TIMEOUT_MS = 420_000; // with all memory of a unit that is held until it is across
 const PAUSED_RECHECK_AFTER_MS = 5; // asking once more takes about as long
@@ -49,7 +63,7 @@ export class TreeMigration {
 
   /** `old`: the home's record of the unit, if it is away. */
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly originals: FrozenOriginals,
     private readonly plan: MigrationPlan,
     private readonly source: MigrationSource,

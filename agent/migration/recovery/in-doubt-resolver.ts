@@ -13,13 +13,32 @@ import { killUnreachablePages } from './leftovers';
 import { PagesLink } from '../../platform/native/pages-link';
 import { needsSenderRestart, restartSender } from '../source/send-images';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'guests'
+  | 'identity'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'sandboxes'
+  | 'table'
+>;
+
 const RPC_TIMEOUT_MS = 2000;
 const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU that dumps it has ended';
 const SENDER_RESTART_DELAY_MS = 10_000; // longer than it takes to start krg-pages
 
 export class InDoubtResolver {
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
     private readonly sourceOutcome: SourceOutcome,
     private readonly postcopyServer: PostcopyServer,

@@ -8,6 +8,11 @@ import type { AgentContext } from '../../context';
 import type { FrozenTrees } from '../source/frozen-trees';
 import type { PostcopyServer } from '../source/postcopy-server';
 
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'fileServers' | 'files' | 'guests' | 'sandboxes' | 'table'
+>;
+
 /** What an earlier agent has left records of, besides bodies. */
 interface AdoptedState {
   readonly frozen: FrozenTrees;
@@ -18,7 +23,7 @@ interface AdoptedState {
  * Ends restores that were under way (they never ran) with their shims, lets go on what was about to be frozen,
  * and removes images. Call it after bodies, frozen units and kept memory were adopted.
  */
-export async function removeLeftovers(agent: AgentContext, adopted: AdoptedState): Promise<void> {
+export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState): Promise<void> {
   const recordedGuests = new Set([
     ...agent.guests.recordedNames(),
     ...adopted.postcopyServer.all().map(({ cgroup }) => cgroup.replace(/^bodies\//, '')),
@@ -36,7 +41,7 @@ export async function removeLeftovers(agent: AgentContext, adopted: AdoptedState
 
 // The peer of a krg-pages finds that nobody answers and is ended likewise, by whoever started it.
 function killStrayHelpers(
-  agent: AgentContext,
+  agent: Dependencies,
   recordedGuests: ReadonlySet<string>,
   { frozen, postcopyServer }: AdoptedState,
 ): void {
@@ -58,12 +63,12 @@ function killStrayHelpers(
 }
 
 /** Ends a krg-pages that an earlier agent started and that cannot be spoken to: it had only just begun. */
-export function killUnreachablePages(agent: AgentContext, id: string): void {
+export function killUnreachablePages(agent: Dependencies, id: string): void {
   for (const { outerPid, program, args } of listHelpers(agent))
     if (program === 'krg-pages' && args[1] === id) process.kill(outerPid, 'SIGKILL');
 }
 
-function listHelpers({ table }: AgentContext): { outerPid: number; program: string; args: string[] }[] {
+function listHelpers({ table }: Dependencies): { outerPid: number; program: string; args: string[] }[] {
   return table
     .all()
     .filter(({ kind }) => kind === 'krg')
@@ -76,7 +81,7 @@ function listHelpers({ table }: AgentContext): { outerPid: number; program: stri
 // The record is written before anything is frozen, so a frozen cgroup without one belongs to a move that was
 // not made.
 function thawUnrecordedCgroups(
-  { guests, cgroups }: AgentContext,
+  { guests, cgroups }: Dependencies,
   { frozen, postcopyServer }: AdoptedState,
 ): void {
   const recordedPaths = new Set([
@@ -97,7 +102,7 @@ function thawUnrecordedCgroups(
   }
 }
 
-function removeImages({ guests, config }: AgentContext, { frozen }: AdoptedState): void {
+function removeImages({ guests, config }: Dependencies, { frozen }: AdoptedState): void {
   const images = join(config.paths.run, 'images');
   const recordedPaths = new Set([
     ...frozen.all().map((tree) => tree.directory),

@@ -8,6 +8,11 @@ import { tryReadFile, replaceFile } from '../../platform/daemon/replace-file';
 import { execFile } from '../../platform/linux/child-process';
 import { largestFreeRange } from '../../platform/linux/pid-cursor';
 
+type Dependencies = Pick<
+  AgentContext,
+  'config' | 'guestNamespace' | 'journal' | 'peers' | 'pidCursor' | 'remoteTrees'
+>;
+
 const STARTUP_QUERY_TIMEOUT_MS = 300; // nobody is served meanwhile
 const QUERY_TIMEOUT_MS = 2_000;
 const SET_CURSOR_TIMEOUT_MS = 5_000;
@@ -21,7 +26,7 @@ export class ReservedPids {
 
   /** `hasPast`: whether an agent has run with this disk before. */
   private constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly hasRunBefore: boolean,
   ) {}
 
@@ -29,7 +34,7 @@ export class ReservedPids {
    * Asks for the first time, before anybody is told that this node does not know a body: it would be ended at
    * once, and yet be there for a moment.
    */
-  static async start(agent: AgentContext): Promise<ReservedPids> {
+  static async start(agent: Dependencies): Promise<ReservedPids> {
     const reservedPids = new ReservedPids(agent, recordAgentStart(agent));
     await reservedPids.poll(reservedPids.startedMs, () => undefined, STARTUP_QUERY_TIMEOUT_MS);
     return reservedPids;
@@ -99,7 +104,7 @@ export class ReservedPids {
 }
 
 // Whether an earlier start was noted; where this one cannot be, the next could not tell, so each counts as a later one.
-function recordAgentStart({ config }: AgentContext): boolean {
+function recordAgentStart({ config }: Dependencies): boolean {
   const file = join(config.paths.lib, 'started');
   if (tryReadFile(file) !== undefined) return true;
   try {

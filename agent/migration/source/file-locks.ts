@@ -26,6 +26,8 @@ import type { IgnoredLocks, TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { foreignSandboxOf, hasHomeFiles, sandboxRefOf } from '../trees/tree-sandbox';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'homeLocks' | 'peers' | 'table'>;
+
 const RPC_TIMEOUT_MS = 2000;
 const HANDOVER_TIMEOUT_MS = 5000;
 const MAX_LOCK_POLLS = 100;
@@ -55,7 +57,7 @@ export type BlockingLockFinder = () => Promise<BlockingLock | undefined>;
  * with the home's server. `files`: how the target has its home's.
  */
 export async function createBlockingLockFinder(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   files: TargetFiles__Output | null,
   homeLockQuery = new HomeLockQuery(agent, root),
@@ -76,7 +78,7 @@ export async function createBlockingLockFinder(
 }
 
 /** So that `keepingLocks` has less to wait for, some ms before it. */
-export function warmUpLockTable(agent: AgentContext, root: NodeProcess): void {
+export function warmUpLockTable(agent: Dependencies, root: NodeProcess): void {
   if (!hasHomeFiles(agent, root)) void warmUpProcLocks();
 }
 
@@ -89,7 +91,7 @@ export function canLeaveLocksAtHome(
 }
 
 function findLocalPosixLock(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   weakestKind: 'READ' | 'WRITE',
 ): BlockingLock | undefined {
@@ -103,7 +105,7 @@ function findLocalPosixLock(
 
 /** The POSIX locks that the unit cannot do without: none when it was without for a moment, within some tenths of a second. */
 export async function classifyPersistentLocks(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
 ): Promise<'none' | 'READ' | 'WRITE'> {
   let weakestKind: 'READ' | 'WRITE' = 'WRITE';
@@ -157,7 +159,7 @@ export interface LockHandover {
 
 /** Has the home's server for the target hold the locks of a frozen unit. Rejects with why they cannot go. */
 export async function handOverLocks(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   facts: TreeFacts,
   tree: TreeRef,
@@ -199,7 +201,7 @@ export async function handOverLocks(
 
 // What programs lock in memory that they share is for those alone who share it.
 async function handOverLocalLocks(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   { processes, transferredLocks, ownLocked }: TreeFacts,
   lmdbLocks: readonly LmdbLockHolder[],
@@ -225,7 +227,7 @@ async function handOverLocalLocks(
 
 // Its home, which coordinates the move, is not where they are held.
 function assertNoForeignLocks(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   [lock]: readonly FileLock__Output[],
 ): void {
@@ -249,7 +251,7 @@ export class HomeLockQuery {
   private lastQuery: Promise<LocksAtHome> | undefined;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly root: NodeProcess,
   ) {}
 
@@ -270,7 +272,7 @@ export class HomeLockQuery {
   }
 }
 
-async function queryLocksAtHome(agent: AgentContext, root: NodeProcess): Promise<LocksAtHome> {
+async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise<LocksAtHome> {
   const sandbox = sandboxRefOf(agent, root);
   const reply = await agent.peers.call(sandbox?.home ?? 0, 'FileLocks', { id: sandbox?.id }, RPC_TIMEOUT_MS);
   if (!reply.ok) throw new RefusalError(reply.error);

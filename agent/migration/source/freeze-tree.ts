@@ -20,6 +20,11 @@ import type { StepTimer } from '../../platform/daemon/step-timer';
 import { recordInterruptedWaits } from './thread-waits';
 import { hasEnded, type TreeFacts } from '../preflight/tree-facts';
 
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'files' | 'guests' | 'peers' | 'sleepTimes' | 'table'
+>;
+
 const MAX_GATHER_ROUNDS = 100; // 5 s: a unit that forks faster than it can be gathered this often is left alone
 const ROUNDS_WITHOUT_DELAY = 3; // after so many at once, others get the CPU in between
 const POLL_DELAY_MS = 1;
@@ -31,7 +36,7 @@ const RETRY_DELAY_MS = 4;
 
 /** Why the unit must not be frozen now: it is another one than meant, somebody has it already, or the disk is full. */
 export function checkCanFreeze(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   ref: TreeRef__Output,
   root: NodeProcess,
@@ -57,7 +62,7 @@ export function checkCanFreeze(
 
 // A unit frozen here for a move of its own that has members in common with the one below `root`, or lives in it.
 function findOverlappingTree(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: readonly FrozenTree[],
   root: NodeProcess,
 ): FrozenTree | undefined {
@@ -70,7 +75,7 @@ function findOverlappingTree(
   );
 }
 
-function isAtOrigin(agent: AgentContext, root: NodeProcess): boolean {
+function isAtOrigin(agent: Dependencies, root: NodeProcess): boolean {
   return root.kind === 'native' || isNestedRoot(agent, root);
 }
 
@@ -79,7 +84,7 @@ function isAtOrigin(agent: AgentContext, root: NodeProcess): boolean {
  * `directory`: for its images, where that is not the agent's own.
  */
 export function beginFreezing(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   ref: TreeRef__Output,
   root: NodeProcess,
@@ -119,7 +124,7 @@ export function beginFreezing(
  * frozen then. `findLock`: a lock that it must not have then.
  */
 export async function freezeTree(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   tree: FrozenTree,
   root: NodeProcess,
@@ -140,7 +145,7 @@ export async function freezeTree(
 
 // New children are born into the cgroup of their parent, so it ends when no member is left outside.
 async function gatherInFreezeCgroup(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   tree: FrozenTree,
   root: NodeProcess,
@@ -172,7 +177,7 @@ function inheritOrigins(table: ProcessTable, frozen: FrozenTrees, tree: FrozenTr
   if (Object.keys(origins).length > Object.keys(tree.record.origins).length) frozen.update(tree, { origins });
 }
 
-function readOriginCgroups(agent: AgentContext, processes: readonly NodeProcess[]): Record<number, string> {
+function readOriginCgroups(agent: Dependencies, processes: readonly NodeProcess[]): Record<number, string> {
   const found = processes.map(({ outerPid }) => [outerPid, agent.cgroups.pathOf(outerPid)] as const);
   return Object.fromEntries(
     found.filter((entry): entry is readonly [number, string] => entry[1] !== undefined),
@@ -181,7 +186,7 @@ function readOriginCgroups(agent: AgentContext, processes: readonly NodeProcess[
 
 // A process that waits for its vfork child counts as frozen, but no tracer can stop it: CRIU would wait for it
 // in vain. Tries for about 5 s, and freezes no more often than it must: epoll_wait(2) fails each time.
-async function freezeWhenDumpable(agent: AgentContext, cgroup: string, root: NodeProcess): Promise<void> {
+async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: NodeProcess): Promise<void> {
   const { table } = agent;
   for (let round = 1; round <= MAX_FREEZE_ROUNDS; round++) {
     table.refreshChanged();
@@ -205,7 +210,7 @@ async function freezeWhenDumpable(agent: AgentContext, cgroup: string, root: Nod
 }
 
 // It will be frozen again in a moment.
-function thawBriefly({ sleepTimes, table }: AgentContext, cgroup: string, root: NodeProcess): void {
+function thawBriefly({ sleepTimes, table }: Dependencies, cgroup: string, root: NodeProcess): void {
   recordInterruptedWaits(
     sleepTimes,
     table.treeOf(root).map(({ outerPid }) => outerPid),
@@ -215,7 +220,7 @@ function thawBriefly({ sleepTimes, table }: AgentContext, cgroup: string, root: 
 
 // Somebody has connected to a socket of theirs and is not accepted yet: what he has sent CRIU cannot read.
 async function hasUnacceptedConnection(
-  { files }: AgentContext,
+  { files }: Dependencies,
   processes: readonly NodeProcess[],
 ): Promise<boolean> {
   const [root] = processes;
@@ -229,7 +234,7 @@ async function hasUnacceptedConnection(
 }
 
 // Its shim is the parent of both; what was born here has none.
-function isRestorerStillRunning({ table, guests }: AgentContext, root: NodeProcess): boolean {
+function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProcess): boolean {
   return (
     guests.get(root.pid) !== undefined &&
     table

@@ -10,6 +10,8 @@ import type { AgentContext } from '../../context';
 import { hasHomeFiles } from '../trees/tree-sandbox';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'log' | 'table'>;
+
 /** A process that has such a database open, and the descriptor of its lock file. */
 export interface LmdbLockHolder extends Pick<NodeProcess, 'pid' | 'outerPid'> {
   readonly fd: Pick<ProcFd, 'fd' | 'link' | 'inode'>;
@@ -20,7 +22,7 @@ export interface LmdbLockHolder extends Pick<NodeProcess, 'pid' | 'outerPid'> {
  * has one open.
  */
 export async function lockLmdbExclusively(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   tree: FrozenTree,
   root: NodeProcess,
@@ -56,7 +58,7 @@ export async function lockLmdbExclusively(
 
 /** Others at home may open them again. Before the unit runs on: its next move takes them for itself. */
 export async function restoreSharedLmdbLocks(
-  { files, log }: AgentContext,
+  { files, log }: Dependencies,
   { record }: FrozenTree,
 ): Promise<void> {
   const { pid, lmdbLocks = [] } = record;

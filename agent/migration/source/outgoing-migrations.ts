@@ -52,6 +52,31 @@ import { writeManifest } from '../common/tree-manifest';
 import { WarmWorkers } from '../../platform/criu/warm-workers';
 import { readWaits } from './thread-waits';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'bandwidth'
+  | 'cgroups'
+  | 'config'
+  | 'criuFeatures'
+  | 'dirtyRates'
+  | 'failpoints'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'homeLocks'
+  | 'homeSockets'
+  | 'identity'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'sandboxes'
+  | 'sleepTimes'
+  | 'table'
+>;
+
 const DETACH_TIMEOUT_MS = 10_000;
 const DUMP_WAIT_TIMEOUT_MS = 3000; // its home waits for 5 s
 
@@ -83,7 +108,7 @@ export class OutgoingMigrations {
   private readonly warmWorkers: WarmWorkers;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
     private readonly treeInspector: TreeInspector,
     private readonly sourceOutcome: SourceOutcome,

@@ -18,6 +18,23 @@ import {
   type MemoryHolder,
 } from './frozen-trees';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'bandwidth'
+  | 'cgroups'
+  | 'config'
+  | 'files'
+  | 'guests'
+  | 'identity'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 export interface RetainedMemoryRecord {
   readonly pid: number;
   readonly comm: string;
@@ -53,7 +70,7 @@ export class PostcopyServer {
   private readonly retained = new Map<number, RetainedMemory>();
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
   ) {
     this.recordStore = new RecordStore(join(agent.config.paths.state, 'following'), 'agent');

@@ -34,6 +34,23 @@ import { freezeTree } from './freeze-tree';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { imageBytes, sendRound } from '../common/round-transfer';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'bandwidth'
+  | 'cgroups'
+  | 'config'
+  | 'criuFeatures'
+  | 'dirtyRates'
+  | 'failpoints'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'sleepTimes'
+  | 'table'
+>;
+
 const ROUND_TIMEOUT_MS = 120_000;
 const MAX_ATTEMPTS = 25;
 const MIN_PRESCAN_BYTES = 32 << 20;
@@ -62,7 +79,7 @@ export interface PrecopyOutcome {
  * here.
  */
 export async function runPrecopy(
-  agent: AgentContext,
+  agent: Dependencies,
   context: PrecopyContext,
   stepTimer: StepTimer,
 ): Promise<PrecopyOutcome> {
@@ -88,7 +105,7 @@ export async function runPrecopy(
  * takes long. CRIU can do without.
  */
 export async function prescanMappings(
-  agent: AgentContext,
+  agent: Dependencies,
   context: PrecopyContext,
   stepTimer: StepTimer,
 ): Promise<void> {
@@ -127,7 +144,7 @@ export function stopPrecopy(tree: FrozenTree | undefined): void {
 }
 
 async function runRounds(
-  agent: AgentContext,
+  agent: Dependencies,
   context: PrecopyContext,
   stepTimer: StepTimer,
 ): Promise<PrecopyOutcome & { rounds: readonly Round[] }> {
@@ -160,7 +177,7 @@ async function runRounds(
 
 // Nothing of the unit stands still for it.
 async function runTrackedRound(
-  agent: AgentContext,
+  agent: Dependencies,
   context: PrecopyContext,
   memory: PrecopyHelper,
   round: number,
@@ -172,7 +189,7 @@ async function runTrackedRound(
 }
 
 async function runPreDumpRound(
-  agent: AgentContext,
+  agent: Dependencies,
   context: PrecopyContext,
   round: number,
 ): Promise<{ bytes: number; releasedAtMs: number }> {
@@ -200,7 +217,7 @@ async function runPreDumpRound(
 // CRIU works in the main thread of each process, whose wait with a time limit ends with EINTR when it leaves.
 // So the unit is frozen again until no main thread is in such a wait, which stays so while it is frozen.
 async function freezeOutsideTimedWait(
-  agent: AgentContext,
+  agent: Dependencies,
   { frozen, tree, root }: PrecopyContext,
 ): Promise<void> {
   for (let attempts = 1; attempts <= MAX_ATTEMPTS; attempts++) {
@@ -243,7 +260,7 @@ async function preDump(
 }
 
 function startWorker(
-  { nativeDirectory, guestNamespace, failpoints, config }: AgentContext,
+  { nativeDirectory, guestNamespace, failpoints, config }: Dependencies,
   inGuest: boolean,
 ): CriuWorker {
   return new CriuWorker({
@@ -270,7 +287,7 @@ function onCriuDetached(directory: string, callback: () => void): () => void {
 }
 
 async function transferRound(
-  agent: AgentContext,
+  agent: Dependencies,
   { tree, targetRef }: PrecopyContext,
   round: number,
   directory: string,

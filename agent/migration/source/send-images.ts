@@ -13,6 +13,11 @@ import { readStatus } from '../../platform/linux/proc/proc';
 import { refusalIn } from '../../cluster/rpc/peer-client';
 import type { TreeFacts } from '../preflight/tree-facts';
 
+type Dependencies = Pick<
+  AgentContext,
+  'config' | 'failpoints' | 'identity' | 'journal' | 'nativeDirectory' | 'nativeSockets' | 'peers'
+>;
+
 const IMAGES_TIMEOUT_MS = 300_000;
 // of a unit that is held anyway: less is across in the images before CRIU could be told
 const MIN_LAZY_BYTES = 4 << 20;
@@ -59,7 +64,7 @@ export function needsSenderRestart({ record, pages }: FrozenTree): boolean {
 
 /** Starts another krg-pages for such a unit; the memory is still there. */
 export async function restartSender(
-  agent: AgentContext,
+  agent: Dependencies,
   frozen: FrozenTrees,
   tree: FrozenTree,
 ): Promise<void> {
@@ -74,7 +79,7 @@ export async function restartSender(
 
 /** After the dump: resolves when the target has all images, or with why it never will. */
 export async function finishSending(
-  agent: AgentContext,
+  agent: Dependencies,
   { record, pages, directory }: FrozenTree,
 ): Promise<Refusal | undefined> {
   await agent.failpoints.trigger('source-dumped');
@@ -85,7 +90,7 @@ export async function finishSending(
 }
 
 async function callFinishTransfer(
-  agent: AgentContext,
+  agent: Dependencies,
   { pid, generation, migrationId, target }: FrozenRecord,
 ): Promise<Refusal | undefined> {
   const targetRef = { pid, generation: generation + 1, migrationId };

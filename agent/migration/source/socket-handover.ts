@@ -8,6 +8,8 @@ import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 import { formatSocketArg } from '../common/socket-argument';
 
+type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'sandboxes'>;
+
 const HANDOVER_TIMEOUT_MS = 12_000;
 
 /**
@@ -25,7 +27,7 @@ export async function disconnectSyslog(
 
 /** Resolves when they can be had at the target. Rejects with why not. */
 export async function handOverSockets(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   facts: TreeFacts,
   tree: TreeRef,

@@ -19,11 +19,27 @@ import { injectDeputies, type InjectFailure } from './inject-deputies';
 import { settleSocketFiles } from './socket-files';
 import { resumeWaitsLocally } from './thread-waits';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'failpoints'
+  | 'files'
+  | 'guests'
+  | 'homeLocks'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const INJECT_RETRY_DELAY_MS = 10_000;
 
 export class SourceOutcome {
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
     private readonly postcopyServer: PostcopyServer,
   ) {}

@@ -5,6 +5,8 @@ import { readStatus } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { pickThreadToInterrupt } from './thread-waits';
 
+type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'sleepTimes' | 'table'>;
+
 const MIN_TRACKED_BYTES = 8 << 20; // of a process: less is written sooner than watched
 
 /**
@@ -12,7 +14,7 @@ const MIN_TRACKED_BYTES = 8 << 20; // of a process: less is written sooner than 
  * MemoryFailure where that cannot be.
  */
 export function trackMemory(
-  agent: AgentContext,
+  agent: Dependencies,
   root: NodeProcess,
   location: PrecopyOutput,
   tracksWrites = true,

@@ -52,6 +52,20 @@ import {
   type TreeFacts,
 } from '../preflight/tree-facts';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'fileServers'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'homeLocks'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const GLOBAL_MUTEX_KEY = 0; // key of what is done for one at a time
 const MAX_SOCKET_SCANS = 10; // at sockets: who opens and closes them all the time
 const NOBODY_UID = 65_534; // whoever it was, it is not root
@@ -70,7 +84,7 @@ export class TreeInspector {
   private readonly scanMutex = new KeyedMutex();
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly frozen: FrozenTrees,
     private readonly postcopyClient: { problemOf(pid: number): string | undefined },
     private readonly autoMigration: Pick<AutoMigrationPolicy, 'mayMigrate'>,

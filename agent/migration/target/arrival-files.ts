@@ -11,6 +11,11 @@ import { findSharedMounts, visibleMounts } from '../sandbox/shared-mounts';
 import type { AgentContext } from '../../context';
 import { checkArrival, checkLocalFiles } from './arrival-checks';
 
+type Dependencies = Pick<
+  AgentContext,
+  'config' | 'criuFeatures' | 'files' | 'guestNamespace' | 'nativeDirectory' | 'peers' | 'sandboxes' | 'table'
+>;
+
 export interface ArrivalFiles {
   /** Undefined: this node's own are its home's, and it needs nothing else of that. */
   readonly sandbox: SandboxRecord | undefined;
@@ -22,7 +27,7 @@ export interface ArrivalFiles {
 
 /** `wants-files`: it would be taken, and its home has to serve its files. Else why it cannot run here. */
 export async function resolveArrivalFiles(
-  agent: AgentContext,
+  agent: Dependencies,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
 ): Promise<Result<ArrivalFiles | 'wants-files'>> {
@@ -44,7 +49,7 @@ export async function resolveArrivalFiles(
 }
 
 async function openFileSandbox(
-  agent: AgentContext,
+  agent: Dependencies,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output,
   shared: readonly string[],

@@ -52,6 +52,27 @@ import { waitForImages, listenForData } from './receive-images';
 import { restorePaused, startShimEarly, checkStillPaused } from './restore';
 import { rollBackArrival } from './roll-back-arrival';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'criuFeatures'
+  | 'failpoints'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'homeLocks'
+  | 'identity'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'sandboxes'
+  | 'table'
+>;
+
 const RESUME_TIMEOUT_MS = 10_000;
 // the node it comes from and this one hear at the same time that all memory is across
 const OLD_COPY_TIMEOUT_MS = 3000;
@@ -76,7 +97,7 @@ export class IncomingMigrations {
 
   /** `scheduler` is a function, since the scheduler itself asks what is expected here. */
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly postcopyClient: PostcopyClient,
     private readonly oldCopies: OldCopies,
     private readonly scheduler: () => ArrivalScheduler,

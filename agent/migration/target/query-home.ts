@@ -5,11 +5,13 @@ import { awakeMs } from '../../platform/daemon/awake-clock';
 import { queryLocation } from '../common/query-location';
 import { toPendingRef, type IncomingTree } from './incoming-tree';
 
+type Dependencies = Pick<AgentContext, 'config' | 'peers' | 'remoteTrees'>;
+
 const RPC_TIMEOUT_MS = 2000;
 
 /** Asks once, and notes in the unit since when nobody answers. */
 export async function queryHomeForVerdict(
-  agent: AgentContext,
+  agent: Dependencies,
   incomingTree: IncomingTree,
 ): Promise<PausedVerdict> {
   const { generation } = incomingTree;

@@ -13,6 +13,8 @@ import { pagesId } from '../../platform/native/native-link';
 import type { ArrivedImages, IncomingTree } from './incoming-tree';
 import { readManifest } from '../common/tree-manifest';
 
+type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
+
 const LISTEN_TIMEOUT_MS = 5000;
 const IMAGES_TIMEOUT_MS = 300_000;
 const MEMORY_TIMEOUT_MS = 400_000; // of a unit that is held meanwhile; post-copy has none
@@ -30,7 +32,7 @@ export interface DataListener {
  * kept, and there is no more room; whoever sends more, or breaks off, is not heard again.
  */
 export async function listenForData(
-  agent: AgentContext,
+  agent: Dependencies,
   tree: TreeRef,
   source: number,
   directory: string,

@@ -34,6 +34,21 @@ import { setSocketOptions } from '../common/socket-options';
 import { readStreams } from '../common/tree-manifest';
 import { StepTimer } from '../../platform/daemon/step-timer';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'sandboxes'
+>;
+
 const RESTORE_TIMEOUT_MS = 120_000;
 const PAUSED_CHECK_TIMEOUT_MS = 3000; // within the patience of the home
 
@@ -41,7 +56,7 @@ const PAUSED_CHECK_TIMEOUT_MS = 3000; // within the patience of the home
  * Starts the shim while the source freezes and dumps. When that fails another one is started once the images
  * are here; only terminals of the unit's own must have their numbers before.
  */
-export async function startShimEarly(agent: AgentContext, plan: ShimPlan): Promise<Result<PlannedShim>> {
+export async function startShimEarly(agent: Dependencies, plan: ShimPlan): Promise<Result<PlannedShim>> {
   try {
     return ok(await planShim(agent, plan));
   } catch (error) {
@@ -58,7 +73,7 @@ export async function startShimEarly(agent: AgentContext, plan: ShimPlan): Promi
  * exception leaves it to the caller to take back what there is. `handed`: files that root opens for it.
  */
 export async function restorePaused(
-  agent: AgentContext,
+  agent: Dependencies,
   tree: IncomingTree,
   restoring: RestoringPhase,
   handedFiles: readonly InheritedFile[],

@@ -24,6 +24,11 @@ import { FRAME } from '../../platform/native/frames';
 import { pagesId, waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ClocksUs } from '../../platform/linux/proc/clocks';
 
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'config' | 'failpoints' | 'guestNamespace' | 'nativeDirectory' | 'nativeSockets'
+>;
+
 const FIRST_CHANNEL_FD = 200; // CRIU's own descriptors are far above or below; one number a channel
 const RESTORE_MEMORY_FACTOR = 1.5; // times the memory of a unit: what CRIU takes while it restores
 const PLAN_TIMEOUT_MS = 3000;
@@ -60,7 +65,7 @@ export interface PlannedShim {
  * Starts the shim of one incarnation, and CRIU in it. Rejects with what it said when it does not come up, or
  * cannot do what the plan says.
  */
-export async function planShim(agent: AgentContext, plan: ShimPlan): Promise<PlannedShim> {
+export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<PlannedShim> {
   if (plan.program === undefined) makePrivateDirectory(plan.directory);
   // CRIU goes back there from its room as its user, before the images are his
   if (plan.program === undefined && plan.description.user !== null) makeTraversable(plan.directory);
@@ -88,7 +93,7 @@ export async function planShim(agent: AgentContext, plan: ShimPlan): Promise<Pla
  * then another one.
  */
 export async function reuseOrStartShim(
-  agent: AgentContext,
+  agent: Dependencies,
   plan: ShimPlan,
   earlyShim: PlannedShim | undefined,
 ): Promise<PlannedShim> {
@@ -104,7 +109,7 @@ export async function reuseOrStartShim(
 }
 
 async function startShim(
-  { guestNamespace, nativeDirectory, nativeSockets }: AgentContext,
+  { guestNamespace, nativeDirectory, nativeSockets }: Dependencies,
   plan: ShimPlan,
 ): Promise<NativeLink> {
   const id = pagesId(plan);
@@ -121,7 +126,7 @@ function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
 }
 
 // What PLAN says: NUL-terminated strings.
-function planPayload(agent: AgentContext, plan: ShimPlan, cgroup: string): Buffer {
+function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffer {
   const { description, program, sandbox, handedFiles = [] } = plan;
   const openChannels = description.channels.filter((channel) => channel.fd >= 0);
   return encodeStrings([
@@ -144,7 +149,7 @@ function planPayload(agent: AgentContext, plan: ShimPlan, cgroup: string): Buffe
 }
 
 function criuLines(
-  { config, failpoints, nativeDirectory }: AgentContext,
+  { config, failpoints, nativeDirectory }: Dependencies,
   { description: { user, processes }, directory, clockOffsets, sandbox }: ShimPlan,
 ): string[] {
   const command = failpoints.command('criu-restore', config.criu.command);

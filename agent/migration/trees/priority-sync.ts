@@ -8,12 +8,14 @@ import type { RemoteTree } from './remote-tree';
 import { enclosingGuestOf } from './nested-trees';
 import { attempt } from '../../platform/linux/proc/proc';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'peers' | 'remoteTrees' | 'table'>;
+
 const RPC_TIMEOUT_MS = 2_000;
 
 export class PrioritySync {
   private polling = Promise.resolve();
 
-  constructor(private readonly agent: AgentContext) {}
+  constructor(private readonly agent: Dependencies) {}
 
   /**
    * Looks at all deputies and has the bodies of those that were changed follow. A node that cannot be told

@@ -6,6 +6,8 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import type { AgentContext } from '../../context';
 import { enclosingGuestOf } from './nested-trees';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'guestNamespace' | 'guests' | 'table'>;
+
 export interface TreeSandbox {
   /** PID of a process that lives there, in the guest namespace. */
   readonly sandboxPid: number;
@@ -70,7 +72,7 @@ export function whyUnserved(outerPids: readonly number[], user: FileUser | null)
 }
 
 /** A process of this node that has the namespaces the program was given, by its PID here. */
-export function namespaceReferenceOf(agent: AgentContext, process: NodeProcess): number | 'self' {
+export function namespaceReferenceOf(agent: Dependencies, process: NodeProcess): number | 'self' {
   if (process.kind !== 'guest') return 'self';
   const sandbox = sandboxOf(agent, process)?.sandboxPid;
   // one that an earlier version of krg has started is no program of this one's

@@ -24,6 +24,11 @@ import type { SchedulerSettings } from './scheduler-settings';
 import { filterLoadReports } from '../../cluster/rpc/untrusted-filter';
 import type { Workload } from './workload';
 
+type Dependencies = Pick<
+  ClusterContext,
+  'config' | 'epoch' | 'failpoints' | 'gossip' | 'identity' | 'journal' | 'log' | 'peers' | 'roster'
+>;
+
 const MAX_SAMPLING_CPU_SHARE = 0.05; // of a CPU
 
 type MigrationExecutor = (decision: MigrateDecision) => Promise<void>;
@@ -44,7 +49,7 @@ export class Balancer {
   private isWaitingForMinNodes: boolean; // before processes move by themselves
 
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     readonly settings: SchedulerSettings,
     private readonly workload: Workload,
     private readonly executeMigration: MigrationExecutor,

@@ -16,6 +16,8 @@ import { readBootId } from '../../platform/linux/proc/machine';
 import { agentVersion } from '../../platform/daemon/version';
 import { formatMac, MacAddressStore, localMacAddress } from './mac-addresses';
 
+type Dependencies = Pick<ClusterContext, 'config' | 'epoch' | 'gossip' | 'identity' | 'peers' | 'roster'>;
+
 const MIB = 1 << 20;
 
 /** What people see of this node and the scheduler does not need. */
@@ -36,7 +38,7 @@ export class ClusterLoad {
   private readonly mac: Buffer;
   private readonly macStore: MacAddressStore;
 
-  constructor(private readonly agent: ClusterContext) {
+  constructor(private readonly agent: Dependencies) {
     const { config, peers } = agent;
     this.mac = localMacAddress(peers.self.address);
     this.macStore = new MacAddressStore(join(config.paths.lib, 'network-cards.json'));

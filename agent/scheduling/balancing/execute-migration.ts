@@ -10,7 +10,7 @@ import { refusalIn } from '../../cluster/rpc/peer-client';
 
 /** Who moves things, and who learns by it. */
 export interface MigrationExecutorDeps {
-  readonly context: ClusterContext;
+  readonly context: Pick<ClusterContext, 'log' | 'peers'>;
   readonly balancer: Pick<Balancer, 'onMigrationFinished' | 'reservations'>;
   readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
   /** Told how long one stood still, in ms. */

@@ -24,6 +24,19 @@ import type { TreeInspector } from '../../migration/source/tree-inspector';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 import { userLockReason } from '../../migration/preflight/tree-facts';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  | 'bandwidth'
+  | 'files'
+  | 'guests'
+  | 'homeCooldowns'
+  | 'peers'
+  | 'remoteTrees'
+  | 'sandboxes'
+  | 'table'
+  | 'tasks'
+>;
+
 const BLOCKER_TTL_MS = 5000; // obstacles are looked up at most this often; the move itself checks again
 const TRAFFIC_RECHECK_MS = 1000; // only then it is known how much a program talks
 const NOT_INSPECTED_YET = 'it has just begun to compute';
@@ -50,7 +63,7 @@ export class MigratableProcesses {
   private readonly incompatibleNodes = new Map<number, readonly number[]>();
 
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     private readonly treeInspector: TreeInspector,
     private readonly capabilities: CapabilityStore,
     /** Instructions that programs of a node may rely on. */

@@ -24,11 +24,25 @@ import { encodeCodeMappings, requiredCpuFeatures } from '../../migration/source/
 import { readMaps } from '../../migration/preflight/tree-facts';
 import { SettingsRequests } from './settings-requests';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  | 'cgroups'
+  | 'files'
+  | 'guestNamespace'
+  | 'guests'
+  | 'journal'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+  | 'taskHost'
+  | 'tasks'
+>;
+
 const RPC_TIMEOUT_MS = 2000;
 
 export class SchedulerRequests extends SettingsRequests {
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     balancer: Balancer,
     private readonly capabilities: CapabilityStore,
   ) {

@@ -13,6 +13,11 @@ import type { ActiveProcess } from './load-history';
 import type { LoadSample, Sampler } from './sampler';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  'bandwidth' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+>;
+
 /** The last second. */
 export interface WorkloadSample {
   readonly load: Omit<LoadSample, 'usage'>;
@@ -60,7 +65,7 @@ export function taskToActiveProcess(
 /** That of an agent with root. */
 export class RootWorkload implements Workload {
   constructor(
-    private readonly agent: RootAgentContext,
+    private readonly agent: Dependencies,
     private readonly sampler: Sampler,
     private readonly migratable: MigratableProcesses,
     private readonly incomingMigrations: Pick<IncomingMigrations, 'expected'>,

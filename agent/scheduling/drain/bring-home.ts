@@ -7,6 +7,8 @@ import type { Balancer } from '../balancing/balancer';
 import type { RootAgentContext } from '../../root-context';
 import type { Migrator } from '../../migration/common/operations';
 
+type Dependencies = Pick<RootAgentContext, 'guests' | 'peers' | 'remoteTrees' | 'table' | 'tasks'>;
+
 const CONCURRENCY = 4;
 const MAX_ATTEMPTS = 3;
 const BUSY_TIMEOUT_MS = 60_000; // a move that is under way, or memory that still follows from the last one
@@ -15,7 +17,7 @@ const MAX_ROUNDS = 60;
 const POLL_INTERVAL_MS = 250; // the others hear within about a second that we take nobody, and we of them
 
 interface BringHomeDeps {
-  readonly agent: RootAgentContext;
+  readonly agent: Dependencies;
   readonly migrations: Pick<Migrator, 'migrateAsSystem'>;
 }
 

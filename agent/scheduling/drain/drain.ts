@@ -30,6 +30,11 @@ import type { Migrator } from '../../migration/common/operations';
 import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 
+type Dependencies = Pick<
+  RootAgentContext,
+  'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
+>;
+
 const MAX_ROUNDS = 20; // each looks who is left: children of what stayed, and who was born or came meanwhile
 const POLL_INTERVAL_MS = 250; // who was promised a place before is awaited, looking this often
 
@@ -37,7 +42,7 @@ type ReportEvent = (event: DrainEvent) => void;
 
 /** What is known of the node, and how its processes are moved. */
 export interface DrainDeps {
-  readonly agent: RootAgentContext;
+  readonly agent: Dependencies;
   readonly balancer: Balancer;
   readonly capabilities: CapabilityStore;
   readonly treeInspector: TreeInspector;

@@ -16,13 +16,15 @@ import { shutDownNode, POWER_ACTIONS, detectShutdownMethod, type PowerAction } f
 import { loadBootImage, checkBootImage } from './kexec-image';
 import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
 
+type Dependencies = Pick<ClusterContext, 'journal' | 'log' | 'peers'>;
+
 const RPC_TIMEOUT_MS = 3000;
 const REPLY_FLUSH_MS = 300; // for an answer to leave the node before it ends
 const CLIENT_EXIT_TIMEOUT_MS = 5000; // a tool that does not end, such as one that was stopped, keeps no node up
 
 export class PowerControl {
   constructor(
-    private readonly agent: ClusterContext,
+    private readonly agent: Dependencies,
     private readonly drainService: DrainService,
     /** Has the jobs of this home saved once more; never rejects. */
     private readonly checkpointJobs: () => Promise<void>,

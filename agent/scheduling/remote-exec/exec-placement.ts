@@ -14,6 +14,8 @@ import type { Balancer } from '../balancing/balancer';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { ExecMonitor } from '../../platform/native/exec-monitor';
 
+type Dependencies = Pick<AgentContext, 'cgroups' | 'journal' | 'log' | 'nativeDirectory' | 'peers' | 'table'>;
+
 const RESERVATION_TTL_MS = 5_000; // a reservation is held as long
 const MONITOR_RETRY_DELAY_MS = 600_000; // one that cannot start will not in a second either; one that was killed may
 const MAX_SENT_RULES = 4_000; // native/exec-watch/agent-pipe.c keeps 4096
@@ -34,7 +36,7 @@ export class ExecPlacement {
   private notBeforeMs = 0;
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly balancer: Pick<
       Balancer,
       'schedulerState' | 'place' | 'placeProgram' | 'onProcessExited'

@@ -19,6 +19,23 @@ import { refusalOfResult } from '../../cluster/rpc/peer-client';
 import { legacyRefusal, failure } from '../../../proto/errors';
 import type { RunClient } from './run-client';
 
+type Dependencies = Pick<
+  AgentContext,
+  | 'cgroups'
+  | 'config'
+  | 'failpoints'
+  | 'fileServers'
+  | 'files'
+  | 'guests'
+  | 'journal'
+  | 'log'
+  | 'nativeDirectory'
+  | 'nativeSockets'
+  | 'peers'
+  | 'remoteTrees'
+  | 'table'
+>;
+
 const RPC_TIMEOUT_MS = 5_000;
 const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files of a network file system may be slow to open
 // its connection ends when krgrun becomes the deputy; on a busy node a nice one may wait longer, and is found
@@ -48,7 +65,7 @@ interface Launch extends RemoteProgram {
 export class RemoteExec {
   private lastMigrationId = 0;
 
-  constructor(private readonly agent: AgentContext) {}
+  constructor(private readonly agent: Dependencies) {}
 
   /**
    * Resolves without a refusal when the program runs there, and krgrun is told that it is a deputy. After a

@@ -37,6 +37,11 @@ import {
   type RunRequest as RunRequest,
 } from './run-request';
 
+type Dependencies = Pick<
+  AgentContext,
+  'cgroups' | 'files' | 'guests' | 'journal' | 'nativeDirectory' | 'peers' | 'remoteTrees' | 'table'
+>;
+
 const FILTER_CHECK_TIMEOUT_MS = 2_000;
 const REQUEST_TIMEOUT_MS = 10_000; // krgrun has nothing else to do
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
@@ -85,7 +90,7 @@ export class RunServer {
   private readonly quota = new LaunchQuota();
 
   constructor(
-    private readonly agent: AgentContext,
+    private readonly agent: Dependencies,
     private readonly capabilities: Pick<CapabilityStore, 'sets' | 'nodeSets' | 'makeMigratable' | 'adopt'>,
     private readonly activeLaunches: RemoteExec,
     private readonly execPlacement: ExecPlacement,
