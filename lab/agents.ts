@@ -116,16 +116,16 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     criu: { command: criuCommand() },
     join: defaults.join,
     survive: defaults.survive,
-    rooms: { ...defaults.rooms, hidden: [...defaults.rooms.hidden] },
+    sandbox: { ...defaults.sandbox, hidden: [...defaults.sandbox.hidden] },
     // One machine: all its nodes are equally fast, and the terminals of whoever tries krg on it are no reason
     // to favour one.
-    balance: { ...defaults.balance, enabled: settings.balance, speed: 1, person: 'no' },
+    balance: { ...defaults.balance, enabled: settings.balance, speed: 1, interactive: 'no' },
     limits: {
       ...defaults.limits,
       ...(settings.deadAfterS === undefined
         ? {}
-        : { host_lost_s: settings.deadAfterS, home_lost_s: Math.ceil(0.75 * settings.deadAfterS) }),
+        : { remote_timeout_s: settings.deadAfterS, home_timeout_s: Math.ceil(0.75 * settings.deadAfterS) }),
     },
-    move: { ...defaults.move, mode: settings.mode ?? defaults.move.mode },
+    migration: { ...defaults.migration, mode: settings.mode ?? defaults.migration.mode },
   };
 }

@@ -51,10 +51,10 @@ export function buildProgram(setStatus: (status: number) => void): Command {
 function addLifecycle(program: Command): void {
   withName(program.command('start').description('start the nodes; returns when they see each other'))
     .option('--nodes <n>', 'how many', '3')
-    .option('--most-nodes <63|127|255>', 'for how many the cluster is made (default: the smallest that do)')
+    .option('--max-nodes <63|127|255>', 'for how many the cluster is made (default: the smallest that do)')
     .option('--cpus <list>', 'the CPUs they get, one each, in turn (default: all)')
     .option('--balance <on|off>', 'move processes automatically', 'on')
-    .option('--lost-after <seconds>', 'take a silent node for dead after so long (default: 60)')
+    .option('--dead-after <seconds>', 'take a silent node for dead after so long (default: 60)')
     .option(
       '--mode <mode>',
       'how memory travels in moves that do not say it: auto, copy, postcopy or precopy (default: auto)',
@@ -131,14 +131,14 @@ function addNodes(program: Command, setStatus: (status: number) => void): void {
 }
 
 function addNetwork(program: Command): void {
-  withName(program.command('cut').description('lose all packets between two nodes'))
+  withName(program.command('partition').description('lose all packets between two nodes'))
     .argument('<node>')
     .argument('<node>')
     .option('--one-way', 'only those from the first to the second')
     .action((from: string, to: string, flags: NameOption & { oneWay?: boolean }) => {
       partitionNodes(open(program, flags), from, to, flags.oneWay === true);
     });
-  withName(program.command('heal').description('end a cut, or all'))
+  withName(program.command('heal').description('end a partition, or all'))
     .argument('[node]')
     .argument('[node]')
     .action((from: string | undefined, to: string | undefined, flags: NameOption) => {
@@ -185,7 +185,7 @@ async function start(name: string, flags: StartFlags): Promise<void> {
 function secondsOf(text: string): number {
   return /^[1-9]\d{0,4}$/.test(text)
     ? Number(text)
-    : badFlag('--lost-after', text, 'a whole number of seconds from 1');
+    : badFlag('--dead-after', text, 'a whole number of seconds from 1');
 }
 
 function modeOf(text: string): RequestedMode {

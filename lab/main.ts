@@ -34,7 +34,7 @@ function report(error: unknown): number {
 function reportUsage(error: CommanderError): number {
   if (error.exitCode === 0) return 0; // --help
   if (error.code === 'commander.help')
-    return printError('say what to do: start, exec, status, stop, kill, boot, cut or heal', 2);
+    return printError('say what to do: start, exec, status, stop, kill, boot, partition or heal', 2);
   return printError(
     `${error.message.replace(/^error: |\. Expected .*$/g, '')}; krglab --help shows what there is`,
     2,

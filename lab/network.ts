@@ -1,4 +1,4 @@
-// krglab cut and heal: which packets between nodes are lost. A cut is a matter of the cable: it outlives the
+// krglab partition and heal: which packets between nodes are lost. A cut is a matter of the cable: it outlives the
 // nodes at both its ends.
 import { restorePacketsTo, dropPacketsTo } from './namespaces';
 import { legacyLabRefusal } from './refusal';

@@ -8,7 +8,7 @@ const HEADINGS = ['NODE', 'ADDRESS', 'CPUS', 'PID', 'STATE', 'SEES'];
 export function describeLab(lab: Lab): string {
   const rows = [HEADINGS, ...lab.nodes.map((node) => rowOf(lab, node))];
   const partitions = readPartitions(lab.name).map(
-    (partition) => `cut: what ${partition.from} sends to ${partition.to} is lost`,
+    (partition) => `partition: what ${partition.from} sends to ${partition.to} is lost`,
   );
   return [...alignColumns(rows), ...partitions].join('\n');
 }

@@ -1,9 +1,9 @@
 // Which programs move by themselves though nobody gave them CAN_MIGRATE: for all users, or for one user or group.
 
-export const AUTOMATIC_MODES = ['everything', 'sessions', 'asked'] as const;
+export const AUTOMATIC_MODES = ['everything', 'sessions', 'opt-in'] as const;
 export type AutomaticMode = (typeof AUTOMATIC_MODES)[number];
 
-/** By the names that `krgadm scheduler set` knows them by; where none says anything, it is `asked`. */
+/** By the names that `krgadm scheduler set` knows them by; where none says anything, it is `opt-in`. */
 export type AutomaticModes = Readonly<Record<string, AutomaticMode>>;
 
 /** What holds for everybody of whom nothing else was said. */
@@ -13,7 +13,7 @@ export const AUTOMATIC = 'automatic';
 export const AUTOMATIC_MODE_DESCRIPTIONS: Readonly<Record<AutomaticMode, string>> = {
   everything: 'all that people run moves by itself, but for system services',
   sessions: 'what users but root start in login sessions, by cron or at moves by itself',
-  asked: 'only what has CAN_MIGRATE moves by itself: from krgrun or krgcapset',
+  'opt-in': 'only what has CAN_MIGRATE moves by itself: from krgrun or krgcapset',
 };
 
 const SETTING_NAME = /^automatic-(?<kind>user|group)-(?<account>[\w.@\\$+][\w.@\\$+-]{0,63})$/;

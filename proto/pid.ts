@@ -28,7 +28,7 @@ let localBits = PID_BITS - 6;
 export function readClusterSize(text: string): Result<ClusterSize> {
   const size = CLUSTER_SIZES.find((candidate) => String(candidate) === text);
   return size === undefined
-    ? legacyRefuse('bad-input', `--most-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
+    ? legacyRefuse('bad-input', `--max-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
     : ok(size);
 }
 

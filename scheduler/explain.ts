@@ -106,11 +106,11 @@ function describeTemporaryBlocker(
   switch (ineligibilityOf(process, view, now, policy, residency)) {
     case 'resident':
       return `It ${blocker}: after ${process.migrationCount} moves it stays ${formatMs(residency)} where it came to, so until ${formatMs(residency - (now - (process.lastMigratedAtMs ?? now)))} from now`;
-    case 'resting':
+    case 'backoff':
       return `It ${blocker} and rests for another ${formatMs((state.processBackoffs.get(process.pid)?.untilMs ?? now) - now)}`;
     case 'idle':
       return `It ${blocker}, so moving it would gain nothing: it would have to use ${Math.round(policy.minFairShare * 100)} % of a fair share`;
-    case 'immovable':
+    case 'not-migratable':
       return `It cannot move: ${blocker}`;
     default:
       return `It ${blocker}`;

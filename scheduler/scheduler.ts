@@ -82,14 +82,14 @@ const HANDLERS: {
     ),
 
   // What nodes ask each other, and a launcher asks.
-  'reserve-asked': (state, event, now) => {
-    const lastPlacementAtMs = event.purpose === 'birth' ? now : state.lastPlacementAtMs;
+  'reserve-request': (state, event, now) => {
+    const lastPlacementAtMs = event.purpose === 'launch' ? now : state.lastPlacementAtMs;
     const reservations = withoutExpired(state.reservations, now);
     return handleReserveRequest(withChanges(state, { lastPlacementAtMs, reservations }), event, now);
   },
-  'reserve-answer': receiveReserveReply,
-  'steal-asked': handleStealRequest,
-  'steal-answer': (state, event, now) => withoutDecisions(withStealReply(state, event, now)),
+  'reserve-response': receiveReserveReply,
+  'steal-request': handleStealRequest,
+  'steal-response': (state, event, now) => withoutDecisions(withStealReply(state, event, now)),
   place: (state, event, now, rng) =>
     placeProgram(withChanges(state, { lastPlacementAtMs: now }), event, now, rng),
 
@@ -201,7 +201,7 @@ function expireOverdue(state: SchedulerState, now: number, rng: Rng): Step {
   );
   return overdueRequests(pendingRequests, now, config.policy.replyTimeoutMs).reduce((step, { id, to }) => {
     const reply = {
-      kind: 'reserve-answer',
+      kind: 'reserve-response',
       from: to,
       id,
       granted: false,
@@ -217,7 +217,7 @@ function receiveReserveReply(before: SchedulerState, reply: ReserveReplyEvent, n
   const state = reply.hints === undefined ? before : withLoadUpdates(before, reply.hints, now);
   const request = findPendingRequest(state, reply);
   if (request === undefined) return withoutDecisions(state); // too late: it was taken for unreachable
-  return request.cause === 'birth'
+  return request.cause === 'launch'
     ? handlePlacementReply(state, request, reply, now, rng)
     : handleMigrationReply(state, request, reply, now, rng);
 }

@@ -9,7 +9,7 @@ const esbuild = require('esbuild');
 
 const root = path.dirname(__dirname);
 const agent = path.join(root, 'dist/agent');
-const { CODE } = require('../dist/agent/bundle');
+const { CODE_CACHE_FILE } = require('../dist/agent/bundle');
 const { NODE_FLAGS } = require('../dist/agent/platform/config/node-flags');
 
 // Files that look for others beside them find them from where the one file lies.
@@ -27,11 +27,11 @@ const ownFolders = {
     }),
 };
 
-const compile = `const { CODE, load } = require(${JSON.stringify(path.join(agent, 'bundle'))});
-  require('node:fs').writeFileSync(CODE, load().script.createCachedData())`;
+const compile = `const { CODE_CACHE_FILE, loadBundle } = require(${JSON.stringify(path.join(agent, 'bundle'))});
+  require('node:fs').writeFileSync(CODE_CACHE_FILE, loadBundle().script.createCachedData())`;
 
 const main = async () => {
-  rmSync(CODE, { force: true }); // V8 takes that of any text of the same length
+  rmSync(CODE_CACHE_FILE, { force: true }); // V8 takes that of any text of the same length
   await esbuild.build({
     absWorkingDir: root,
     entryPoints: ['dist/agent/krgd.js'],

@@ -6,23 +6,23 @@ groups:
         expr: min by (node) (krg_peer_up) == 0
         for: 2m
         annotations:
-          summary: '{{ $labels.node }} is not online for some node; what runs there is given up after host_lost_s'
+          summary: '{{ $labels.node }} is not online for some node; what runs there is given up after remote_timeout_s'
       - alert: KrgOldNews
         expr: krg_gossip_age_seconds > 30
         for: 1m
         annotations:
           summary: '{{ $labels.instance }} has heard nothing of {{ $labels.node }} for half a minute and decides without it'
       - alert: KrgUnitsStandStill
-        expr: min_over_time(krg_frozen_units[5m]) > 0
+        expr: min_over_time(krg_frozen_trees[5m]) > 0
         annotations:
           summary: 'something on {{ $labels.instance }} has been frozen for minutes: krgps shows it with state F, krgadm log says what it waits for'
       - alert: KrgMovesFail
-        expr: sum by (instance) (rate(krg_moves_total{result!~"moved|no-room|busy|cannot-move"}[15m])) > 0.01
+        expr: sum by (instance) (rate(krg_migrations_total{result!~"moved|no-room|busy|cannot-move"}[15m])) > 0.01
         for: 15m
         annotations:
           summary: 'moves from {{ $labels.instance }} fail again and again: krgadm log'
       - alert: KrgLongFreezes
-        expr: histogram_quantile(0.95, sum by (instance, le) (rate(krg_freeze_seconds_bucket[1h]))) > 1
+        expr: histogram_quantile(0.95, sum by (instance, le) (rate(krg_downtime_seconds_bucket[1h]))) > 1
         for: 1h
         annotations:
           summary: 'programs of {{ $labels.instance }} stand still for more than a second when they move'

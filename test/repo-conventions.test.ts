@@ -185,8 +185,8 @@ const skipped = 'test.'.concat("skip('later', () => {});");
 const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   ['notKebabCase', notKebabCase, file('agent/pageServer.ts'), file('agent/page-server.test.ts')],
   ['notKebabCase', notKebabCase, file('scripts/Build', '#!/bin/sh\n'), file('scripts/lib/build.sh')],
-  ['namelessDrawers', catchAllFileNames, file('agent/utils.ts'), file('proto/index.ts')],
-  ['namelessDrawers', catchAllFileNames, file('agent/index.ts'), file('agent/reindex.ts')],
+  ['catchAllFileNames', catchAllFileNames, file('agent/utils.ts'), file('proto/index.ts')],
+  ['catchAllFileNames', catchAllFileNames, file('agent/index.ts'), file('agent/reindex.ts')],
   [
     'defaultExports',
     defaultExports,
@@ -206,12 +206,7 @@ const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
     file('README.md'),
     file('CHANGELOG.md', '# Changelog\n\n## Unreleased\n'),
   ],
-  [
-    'switchedOffTests',
-    disabledTests,
-    file('test/a.test.ts', skipped),
-    file('test/a.test.ts', "test('a', f);"),
-  ],
+  ['disabledTests', disabledTests, file('test/a.test.ts', skipped), file('test/a.test.ts', "test('a', f);")],
   ['commandsWithoutManual', commandsWithoutManual, file('bin/krgps'), file('docs/reference/man/krgps.1')],
   [
     'withoutOpeningComment',

@@ -78,7 +78,7 @@ export class Checkpoints {
     table.refreshChanged();
     const home = homeNode(request.pid);
     // One that was started again on another node than its own has nobody else to ask.
-    if (home === peers.self.id || table.byPid(request.pid)?.kind === 'native')
+    if (home === peers.self.id || table.byPid(request.pid)?.kind === 'local')
       return this.checkpointAtHome(request);
     if (home === undefined || parseAlias(request.pid) !== undefined)
       return {
@@ -317,7 +317,7 @@ export class Checkpoints {
   }
 
   private async availableCapacity(base: string, uid: number | undefined): Promise<DiskCapacity> {
-    const percent = this.agent.config.limits.saved_percent;
+    const percent = this.agent.config.limits.checkpoint_disk_percent;
     return readDiskCapacity(
       base,
       uid === undefined ? undefined : { usedBytes: await userCheckpointBytes(base, uid), percent },

@@ -89,7 +89,7 @@ export async function fetchRemoteCheckpoint(
     findWrittenByOthers(agent, [pid], paths),
   );
   const takeSavepoint = async (names: JobFileNames): Promise<void> => {
-    await agent.failpoints.trigger('home-marking');
+    await agent.failpoints.trigger('home-savepoint');
     if (isJobCheckpoint(request)) await copyReadWriteFiles(agent, copies, node, homeFacts, names);
     fileSavepoints = await agent.fileServers.setSavepoint(homeFacts?.fileServer, pid);
   };
@@ -107,7 +107,7 @@ export async function fetchRemoteCheckpoint(
         return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
       const timeoutMessage = `${agent.peers.name(node)} has not sent all of it`;
       await pages.until(() => pages.hasArrived, ARRIVAL_TIMEOUT_MS, timeoutMessage);
-      await agent.failpoints.trigger('save-arrived');
+      await agent.failpoints.trigger('checkpoint-arrived');
       if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
         return legacyRefuse('failed', NO_SAVEPOINT_MESSAGE);
       const accepted = await acceptCheckpoint(

@@ -19,7 +19,7 @@ export const READ_WRITE_DIRECTORY = 'rewritten';
 /** The one with copies of its temporary files (temporary-files.ts). */
 export const TEMPORARY_DIRECTORY = 'temporary';
 /** Of the manifest. */
-export const MANIFEST_FORMAT = 2;
+export const MANIFEST_FORMAT = 3;
 
 /** What a checkpoint is of, beside CRIU's images. */
 export interface Manifest {

@@ -12,7 +12,7 @@ const ROUND_TRIP_MS = 0.2; // there and back
 const COLD_CACHE_NOTE = 'Each time in a new room, which has nothing of these files yet.';
 /** Otherwise a room stays for a minute after its last program. */
 const DISABLE_CACHE_SCRIPT =
-  "sed -i 's/^keep_s.*/keep_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -f agent/main.js)";
+  "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -f agent/main.js)";
 const NO_NETEM_REASON = 'not measured: this kernel has no netem';
 const WORK_SHARE = 0.7; // of the time; the rest is for moves
 

@@ -9,7 +9,7 @@ const COLUMNS: readonly TableColumn[] = [
   { header: 'PID', align: 'right' },
   { header: 'USER', align: 'left' },
   { header: 'NODE', align: 'left' },
-  { header: 'SAVED', align: 'right' },
+  { header: 'CKPT', align: 'right' },
   { header: 'SIZE', align: 'right' },
   { header: 'NEXT', align: 'right' },
   { header: 'COMMAND', align: 'left', shrinks: true },

@@ -16,7 +16,7 @@ const COLUMNS: readonly TableColumn[] = [
   right('SPEED'),
   right('MEM'),
   right('GUESTS'),
-  right('AWAY'),
+  right('REMOTE'),
 ];
 
 /**
@@ -83,7 +83,7 @@ function cells(node: NodeStatus): string[] {
 // runs.
 function stateText({ state, admission, untrusted }: NodeStatus): string {
   if (state !== 'online') return state;
-  return admission !== 'open' && admission !== '' ? admission : untrusted ? 'host' : state;
+  return admission !== 'open' && admission !== '' ? admission : untrusted ? 'untrusted' : state;
 }
 
 function memory(node: NodeStatus): string {

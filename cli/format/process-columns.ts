@@ -95,7 +95,7 @@ export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
   column('deny', 'DENY', (process) => process.deny.join(','), {
     text: (process, names) => nodeNames(process.deny, names) ?? 'none',
   }),
-  column('saved', 'SAVED', (process) => process.checkpointAgeMs || Infinity, {
+  column('ckpt', 'CKPT', (process) => process.checkpointAgeMs || Infinity, {
     ...number({ text: ({ checkpointAgeMs }) => (checkpointAgeMs === 0 ? '-' : formatAge(checkpointAgeMs)) }),
   }),
   column('load', 'LOAD', (process) => process.load, number({ text: (process) => process.load.toFixed(2) })),
@@ -116,8 +116,8 @@ export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
     number({ text: ({ progress }) => (progress === 0 ? '-' : `${Math.floor(progress * 100)}%`) }),
   ),
   column(
-    'unit',
-    'UNIT',
+    'tree',
+    'TREE',
     (process) => process.treeRoot,
     number({ text: (process) => String(process.treeRoot || '-') }),
   ),

@@ -121,7 +121,7 @@ async function fetchListing(
   // Reasons cost the agents a look at every descriptor of every process: ask only when they are shown.
   const request = { pids: [...listOptions.pids], withReasons: uses(listOptions, 'cantmove'), node: 0 };
   const [list, nodes] = await Promise.all([
-    uses(listOptions, 'saved') ? listWithCheckpointAges(agent, request) : agent.listProcesses(request),
+    uses(listOptions, 'ckpt') ? listWithCheckpointAges(agent, request) : agent.listProcesses(request),
     uses(listOptions, 'node', 'home', 'allow', 'deny') ? agent.nodes() : undefined,
   ]);
   if (!list.ok) return list;

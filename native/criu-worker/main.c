@@ -60,7 +60,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu) {
         {"clocks-of", required_argument, NULL, 'c'},
         {"user", required_argument, NULL, 'u'},
         {"place", required_argument, NULL, 'd'},
-        {"room", required_argument, NULL, 'r'},
+        {"sandbox", required_argument, NULL, 'r'},
         {"freezer", required_argument, NULL, 'f'},
         {0},
     };

@@ -73,7 +73,7 @@ _Noreturn static void report_deputy_killed(void) {
 _Noreturn static void run_sentinel(const int fds[FD_COUNT], char **arguments, pid_t deputy) {
     pid_t sentinel_pid = getpid();
     char byte;
-    set_process_title(arguments, "krg-witness");
+    set_process_title(arguments, "krg-sentinel");
     if (!keep_only_fds(fds) || chdir("/") != 0 ||
         send(DEPUTY_FD, &sentinel_pid, sizeof sentinel_pid, MSG_NOSIGNAL) < 0)
         _exit(1);

@@ -53,7 +53,7 @@ static bool is_interpreter_of_script(pid_t pid) {
 static void handle_exec_from_krgrun(pid_t pid, const char *name) {
     bool is_remote = strcmp(name, "krg-deputy") == 0;
     long elapsed_ms = is_remote ? mark_process_remote(pid) : -1;
-    if (elapsed_ms >= 0) queue_for_agent("born %d %ld\n", pid, elapsed_ms);
+    if (elapsed_ms >= 0) queue_for_agent("launched %d %ld\n", pid, elapsed_ms);
     if (!is_remote && !is_tracked(pid)) track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, false);
 }
 

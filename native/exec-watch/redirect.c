@@ -38,7 +38,7 @@ bool request_placement(const struct pending_exec *exec) {
         if (placement_requests[i].id != 0) continue;
         placement_requests[i] =
             (struct placement_request){.exec = *exec, .id = ++last_id, .since_ms = now_ms()};
-        send_to_agent("ask %lu %d %s %ld\n", last_id, exec->pid, exec->name, max_cpu_time_ms(exec->name));
+        send_to_agent("query %lu %d %s %ld\n", last_id, exec->pid, exec->name, max_cpu_time_ms(exec->name));
         return true;
     }
     return false;
@@ -61,7 +61,7 @@ static void redirect_to_krgrun(const struct pending_exec *exec) {
     clear_failure();
     if (slot == NULL || !start_redirect(&slot->redirect, exec->pid, exec->is_script)) {
         if (slot != NULL) slot->redirect.pid = 0;
-        send_to_agent("kept %d %s\n", exec->pid, slot == NULL ? "too many are on their way" : failure());
+        send_to_agent("stayed %d %s\n", exec->pid, slot == NULL ? "too many are on their way" : failure());
         return;
     }
     slot->deadline_ms = now_ms() + EXEC_TIMEOUT_MS;
@@ -105,7 +105,7 @@ void poll_redirects(const char *krgrun) {
         clear_failure();
         enum redirect_result result = advance_redirect(&slot->redirect, status, krgrun);
         if (result == REDIRECT_PENDING) continue;
-        if (result == REDIRECT_FAILED) send_to_agent("kept %d %s\n", pid, failure());
+        if (result == REDIRECT_FAILED) send_to_agent("stayed %d %s\n", pid, failure());
         slot->redirect.pid = 0;
     }
 }

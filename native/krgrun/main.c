@@ -212,7 +212,7 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
     if (!open_agent_client(&client)) return start_without_agent();
     snprintf(
         text, sizeof text,
-        "run pid=%d fd=%d lock=%d survive=%d held=%d filter=%d wish=%s node=%s files=%s network=%s allow=%s deny=%s\n",
+        "run pid=%d fd=%d lock=%d survive=%d held=%d filter=%d placement=%s node=%s files=%s network=%s allow=%s deny=%s\n",
         getpid(), client.fd, options.lock, options.survive, options.buffer_output, filtered,
         options.placement, options.node, options.files, options.network, options.allow, options.deny);
     if (!call_agent(&client, text)) return start_without_agent();

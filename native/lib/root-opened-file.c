@@ -79,7 +79,7 @@ int reopen_root_opened(const char *text, int *target_fd) {
     bool root_controlled;
     if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", target_fd, &flags, &offset, &device, &inode, &used) != 5 ||
         used == 0) {
-        fail("entrusted=%s: wanted <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
+        fail("root-opened=%s: wanted <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
         return -1;
     }
     const char *path = text + used;

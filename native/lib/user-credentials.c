@@ -152,7 +152,7 @@ static bool export_sandbox_fds(const char *pid) {
     for (int i = 0; i < SANDBOX_NS_COUNT; i++) fcntl(namespace_fds[i], F_SETFD, 0);
     snprintf(fd_list, sizeof fd_list, "%d:%d:%d:%d", namespace_fds[SANDBOX_NS_NET],
              namespace_fds[SANDBOX_NS_UTS], namespace_fds[SANDBOX_NS_MOUNT], images_fd);
-    return setenv("KRG_ROOM", fd_list, 1) == 0;
+    return setenv("KRG_SANDBOX", fd_list, 1) == 0;
 }
 
 /* What root does before it takes the rights of a user. */

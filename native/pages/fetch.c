@@ -204,7 +204,7 @@ static void handle_listen(struct fetch *fetch, const struct frame *frame) {
     if (fetch->acceptor.listener >= 0) return report_listening(fetch);
     while (next_pair(&pairs, &key, &value)) {
         if (strcmp(key, "directory") == 0) directory = value;
-        if (strcmp(key, "most") == 0) fetch->store.quota_bytes = strtoull(value, NULL, 10);
+        if (strcmp(key, "quota") == 0) fetch->store.quota_bytes = strtoull(value, NULL, 10);
         if (!parse_endpoint(&endpoint, key, value)) fetch_abort(fetch, failure());
     }
     if (directory == NULL) fetch_abort(fetch, "directory= must be given");

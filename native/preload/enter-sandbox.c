@@ -50,7 +50,7 @@ static bool enter_sandbox(const char *fd_list) {
 
 ssize_t recv(int fd, void *buffer, size_t size, int flags) {
     static bool checked;
-    const char *fd_list = checked ? NULL : preload_getenv("KRG_ROOM=");
+    const char *fd_list = checked ? NULL : preload_getenv("KRG_SANDBOX=");
     checked = true;
     if (fd_list != NULL && !enter_sandbox(fd_list)) {
         static const char ERROR_TEXT[] = "Error (krg): it cannot enter the room of its home's files\n";

@@ -36,7 +36,7 @@ static bool smaps_copy_path(int dir_fd, char *copy) {
                            : preload_syscall(SYS_readlink, (long)preload_fd_path(path, dir_fd), (long)link,
                                              sizeof link, 0),
          name = size;
-    if (file == NULL || size <= 0 || preload_getenv("KRG_ROOM=") != NULL)
+    if (file == NULL || size <= 0 || preload_getenv("KRG_SANDBOX=") != NULL)
         return false; /* names are a user's there */
     while (name > 0 && link[name - 1] >= '0' && link[name - 1] <= '9') name--;
     for (; file[length] != '\0' && length < MAX_PATH - sizeof link; length++) copy[length] = file[length];

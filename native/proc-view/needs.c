@@ -11,7 +11,7 @@ static const char COMMON_COLUMNS[] =
     " pid ppid stat time cputime comm ucmd ucomm args command cmd uid euid user uname euser rss rsz rssize etime tty tt tname ";
 /* And those that no ps knows. */
 static const char KRG_ONLY_COLUMNS[] =
-    " node where home nmigs cantmove lock saved load unit allow deny progress ";
+    " node where home nmigs cantmove lock ckpt load tree allow deny progress ";
 /* What ps has from stat, status and cmdline. */
 static const char PLAIN_COLUMNS[] =
     " pid ppid pgid pgrp sid sess session tid lwp spid tty tt tname user uname euser ruser suser uid euid ruid suid gid egid rgid sgid group egroup rgroup comm ucmd ucomm cmd args "

@@ -117,7 +117,7 @@ static void read_root_opened(struct plan *plan, const char *text) {
 
 static void read_sched_attributes(struct plan *plan, const char *text) {
     if (plan->sched_attribute_count == MAX_SCHED_ATTRIBUTES)
-        die(EXIT_USAGE, "rank= is said more than %d times", MAX_SCHED_ATTRIBUTES);
+        die(EXIT_USAGE, "sched= is said more than %d times", MAX_SCHED_ATTRIBUTES);
     plan->sched_attributes[plan->sched_attribute_count++] = text;
 }
 
@@ -134,7 +134,7 @@ static void read_truncation(struct plan *plan, const char *text) {
 
 static void read_rollback(struct plan *plan, const char *text) {
     if (plan->rollback_count == MAX_ROLLBACK_FILES)
-        die(EXIT_USAGE, "back= is said more than %d times", MAX_ROLLBACK_FILES);
+        die(EXIT_USAGE, "rollback= is said more than %d times", MAX_ROLLBACK_FILES);
     plan->rollbacks[plan->rollback_count++] = text;
 }
 
@@ -158,16 +158,16 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "preload")) != NULL) plan->preload = value;
         else if (value_of(*next, "leader") != NULL) plan->leader = true;
         else if ((value = value_of(*next, "stream")) != NULL) read_stream(plan, value);
-        else if ((value = value_of(*next, "entrusted")) != NULL) read_root_opened(plan, value);
+        else if ((value = value_of(*next, "root-opened")) != NULL) read_root_opened(plan, value);
         else if ((value = value_of(*next, "directory")) != NULL)
             parse_number(value, 0, INT_MAX, &plan->directory);
-        else if ((value = value_of(*next, "rank")) != NULL) read_sched_attributes(plan, value);
+        else if ((value = value_of(*next, "sched")) != NULL) read_sched_attributes(plan, value);
         else if ((value = value_of(*next, "report")) != NULL) parse_number(value, 3, INT_MAX, &plan->report);
-        else if ((value = value_of(*next, "cut")) != NULL) read_truncation(plan, value);
+        else if ((value = value_of(*next, "truncate")) != NULL) read_truncation(plan, value);
         else if ((value = value_of(*next, "copies")) != NULL) plan->copies_dir = value;
         else if ((value = value_of(*next, "booted")) != NULL)
             parse_number(value, 0, LONG_MAX, &plan->booted_ms);
-        else if ((value = value_of(*next, "back")) != NULL) read_rollback(plan, value);
+        else if ((value = value_of(*next, "rollback")) != NULL) read_rollback(plan, value);
         else if ((value = value_of(*next, "pids")) != NULL) read_pids(plan, value);
         else if ((value = value_of(*next, "lost")) != NULL) read_lost_socket(plan, value);
         else if ((value = value_of(*next, "request")) != NULL) read_request(plan, value);

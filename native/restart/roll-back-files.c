@@ -33,7 +33,7 @@ void open_checkpoint_copies(const char *directory, const char *const *texts, int
         struct file *file = &files[count];
         int number, used = 0;
         if (sscanf(texts[count], "%d:%u:%n", &number, &file->mode, &used) != 2 || used == 0)
-            die(EXIT_USAGE, "back=%s is not COPY:MODE:FILE", texts[count]);
+            die(EXIT_USAGE, "rollback=%s is not COPY:MODE:FILE", texts[count]);
         file->path = texts[count] + used;
         snprintf(copy, sizeof copy, "%s/open-%d", directory, number);
         file->checkpoint_fd = number < 0 ? -1 : open(copy, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);

@@ -57,7 +57,7 @@ static void wait_for_release(int socket) {
 
 _Noreturn static void run_launched_child(const struct plan *plan, const struct ends *ends, int socket) {
     struct launch_spec program;
-    prctl(PR_SET_NAME, "krg-newborn"); /* the agent knows it by that: it is no shim */
+    prctl(PR_SET_NAME, "krg-launching"); /* the agent knows it by that: it is no shim */
     bool ok = parse_launch_spec(&program, plan->program, plan->program_size) && enter_cgroup(plan) &&
               apply_leadership(&program, ends) &&
               (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&

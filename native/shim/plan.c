@@ -155,11 +155,11 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "tty") == 0) return parse_terminal(plan, value);
     if (strcmp(name, "arg") == 0) return parse_argument(plan, value);
     if (strcmp(name, "socket") == 0) return parse_socket(plan, value);
-    if (strcmp(name, "entrusted") == 0) return parse_root_opened(plan, value);
+    if (strcmp(name, "root-opened") == 0) return parse_root_opened(plan, value);
     if (strcmp(name, "directory") == 0)
         return parse_number(value, 3, INT32_MAX, &plan->directory) ||
                fail("directory=%s: wanted a descriptor", value);
-    if (strcmp(name, "rank") == 0) return parse_sched_attributes(plan, value);
+    if (strcmp(name, "sched") == 0) return parse_sched_attributes(plan, value);
     if (strcmp(name, "request") == 0) return parse_request(plan, value);
     if (strcmp(name, "own") == 0) return parse_internal_pty(plan, value);
     if (strcmp(name, "size") == 0) return parse_internal_pty_size(plan, value);
@@ -169,14 +169,14 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
         return parse_relation(plan->master_holders, &plan->master_holder_count, MAX_MASTER_HOLDERS, value);
     if (strcmp(name, "detached") == 0) plan->detached = value;
     if (strcmp(name, "preload") == 0) plan->preload = value;
-    if (strcmp(name, "birth") == 0) plan->is_launch = true;
+    if (strcmp(name, "launch") == 0) plan->is_launch = true;
     if (strcmp(name, "cgroup") == 0) plan->cgroup = value;
     if (strcmp(name, "log") == 0) plan->log = value;
     if (strcmp(name, "user") == 0) plan->criu.user = value;
     if (strcmp(name, "place") == 0) plan->criu.images_dir = value;
     if (strcmp(name, "clocks") == 0) plan->criu.clock_offsets = value;
     if (strcmp(name, "filter") == 0) plan->criu.seccomp_filter = true;
-    if (strcmp(name, "room") == 0) plan->criu.sandbox_pid = value;
+    if (strcmp(name, "sandbox") == 0) plan->criu.sandbox_pid = value;
     return true;
 }
 

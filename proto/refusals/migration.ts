@@ -109,15 +109,15 @@ export const MIGRATION_REFUSALS = {
   'root-files-not-exported': {
     kind: 'cannot-move',
     message: ({ node, homeName }: { node: string; homeName: string }) =>
-      `the process runs as root and cannot migrate to ${node}, because ${homeName} does not export root's files ([rooms] root is false)`,
+      `the process runs as root and cannot migrate to ${node}, because ${homeName} does not export root's files ([sandbox] allow_root is false)`,
     summary: "The home node does not export root's files.",
-    remedy: 'Run the program as an ordinary user, or set `[rooms] root` to true.',
+    remedy: 'Run the program as an ordinary user, or set `[sandbox] allow_root` to true.',
   },
   'file-hidden': {
     kind: 'cannot-move',
-    message: ({ file }: { file: string }) => `${file} is hidden from other nodes ([rooms] hidden)`,
+    message: ({ file }: { file: string }) => `${file} is hidden from other nodes ([sandbox] hidden)`,
     summary: 'A file in use is hidden from other nodes.',
-    remedy: 'Move the file, or remove its path from `[rooms] hidden`.',
+    remedy: 'Move the file, or remove its path from `[sandbox] hidden`.',
   },
   'file-node-local': {
     kind: 'cannot-move',
@@ -289,7 +289,7 @@ export const MIGRATION_REFUSALS = {
     kind: 'cannot-move',
     message: () => 'the process tree has network sockets open, but its home node does not proxy its network',
     summary: "Open sockets need the home node's network proxy.",
-    remedy: 'Set `[rooms] network` to true on the home node, and do not use `krgrun --network node`.',
+    remedy: 'Set `[sandbox] network` to true on the home node, and do not use `krgrun --network node`.',
   },
   'home-node-unknown': {
     kind: 'failed',
@@ -383,7 +383,7 @@ export const MIGRATION_REFUSALS = {
     kind: 'cannot-move',
     message: () => "the process uses root's files of another node, which no longer exports them",
     summary: "A node no longer exports root's files.",
-    remedy: 'Set `[rooms] root` to true on the node with the files.',
+    remedy: 'Set `[sandbox] allow_root` to true on the node with the files.',
   },
   'files-not-exported-to-untrusted': {
     kind: 'cannot-move',
@@ -413,7 +413,7 @@ export const MIGRATION_REFUSALS = {
       subject: string;
       mode: string;
       blocker: string;
-      listAlternatives: string;
+      alternative: string;
     }) => `${subject} cannot migrate by ${mode}: ${blocker}`,
     advice: ({ alternative }: { alternative: string }) => `Use ${alternative} instead.`,
     summary: 'The requested memory transfer mode is unavailable.',

@@ -209,11 +209,11 @@ export function switchRows(switches: NodeSwitches): SettingRow[] {
 }
 
 /** What moves by itself unasked, as knobs: for all, then for those of whom something else was said. */
-export function autoModeRows({ [AUTOMATIC]: defaultMode = 'asked', ...rest }: AutomaticModes): SettingRow[] {
+export function autoModeRows({ [AUTOMATIC]: defaultMode = 'opt-in', ...rest }: AutomaticModes): SettingRow[] {
   return Object.entries({ [AUTOMATIC]: defaultMode, ...rest }).map(([name, mode]) => ({
     name,
     value: mode,
-    defaultValue: name === AUTOMATIC ? 'asked' : defaultMode,
+    defaultValue: name === AUTOMATIC ? 'opt-in' : defaultMode,
     reason: AUTOMATIC_MODE_DESCRIPTIONS[mode],
   }));
 }

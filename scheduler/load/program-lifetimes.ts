@@ -97,7 +97,7 @@ const ALWAYS_LOCAL: ReadonlySet<string> = new Set([
   ...INTERACTIVE_PROGRAMS,
 ]);
 const KRG_PROGRAM =
-  /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|enter|inject|deputy|shim|files|criu|exec|pages|view|procfs))$/;
+  /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|pages|proc-view|procfs))$/;
 /**
  * Parts of a compiler hand each other files in /tmp, which nodes need not share: they go with their driver.
  */

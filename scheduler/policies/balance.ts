@@ -45,7 +45,11 @@ export function chooseMigration(
     return { kind: 'stay', cause: 'not-loaded', reason: stayReason('not-loaded', sustainedSummary(view)) };
   const targets = balanceTargets(view, now, config);
   if (targets.length === 0)
-    return { kind: 'stay', cause: 'no-news', reason: stayReason('no-news', sustainedSummary(view)) };
+    return {
+      kind: 'stay',
+      cause: 'no-fresh-reports',
+      reason: stayReason('no-fresh-reports', sustainedSummary(view)),
+    };
   const currentStretch = localStretch(view, config) * (1 - EPSILON);
   const better = targets.filter(
     (target) =>
@@ -62,8 +66,8 @@ export function chooseMigration(
     const detail = describeBusiestBlocked(view, now, config, (process) => residencyMs(process, config));
     return {
       kind: 'stay',
-      cause: 'nothing-movable',
-      reason: stayReason('nothing-movable', sustainedSummary(view), detail),
+      cause: 'nothing-migratable',
+      reason: stayReason('nothing-migratable', sustainedSummary(view), detail),
     };
   }
   const best = findBestMigration(processes, better, currentStretch, view, now, config, rng);

@@ -61,7 +61,7 @@ function compareByAge(left: ProcessSample, right: ProcessSample): number {
 }
 
 /** What keeps a process here now, wherever it might go. */
-export type Ineligibility = 'immovable' | 'leaving' | 'idle' | 'resident' | 'young' | 'resting';
+export type Ineligibility = 'not-migratable' | 'leaving' | 'idle' | 'resident' | 'young' | 'backoff';
 
 /** What keeps a process here now; undefined: nothing. `residencyMs` is how long it stays where it came to. */
 export function ineligibilityOf(
@@ -72,12 +72,12 @@ export function ineligibilityOf(
   residencyMs = config.minResidencyMs,
 ): Ineligibility | undefined {
   const { pid, lastMigratedAtMs } = process;
-  if (!process.migratable) return 'immovable';
+  if (!process.migratable) return 'not-migratable';
   if (leaving.has(pid)) return 'leaving';
   if ((smoothedLoads.get(pid) ?? 0) < config.minFairShare * fairShare(node.runnable, node)) return 'idle';
   if (lastMigratedAtMs !== undefined && now - lastMigratedAtMs < residencyMs) return 'resident';
   if (now - process.arrivedAtMs < config.minAgeMs) return 'young';
-  return isBackingOff(processBackoffs, pid, now) ? 'resting' : undefined;
+  return isBackingOff(processBackoffs, pid, now) ? 'backoff' : undefined;
 }
 
 /** Why a process is not moved now, in a few words that fit after its name; undefined when it may be. */
@@ -91,7 +91,7 @@ export function ineligibleReason(
   switch (ineligibilityOf(process, input, now, config, residencyMs)) {
     case undefined:
       return undefined;
-    case 'immovable':
+    case 'not-migratable':
       return process.blockedReason ?? 'cannot be moved';
     case 'leaving':
       return 'is leaving';
@@ -101,7 +101,7 @@ export function ineligibleReason(
       return `came less than ${formatSeconds(residencyMs)} s ago`;
     case 'young':
       return `is younger than ${formatSeconds(config.minAgeMs)} s`;
-    case 'resting':
+    case 'backoff':
       return 'was refused a short while ago';
   }
 }

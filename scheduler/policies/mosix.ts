@@ -44,8 +44,8 @@ export function chooseMigration(
   if (!hasReason) return stayChoice('not-loaded', view);
   const candidates = chooseCandidates(view, now, config);
   if (candidates.length === 0)
-    return stayChoice('nothing-movable', view, describeBusiestBlocked(view, now, config));
-  if (targets.length === 0) return stayChoice('no-news', view);
+    return stayChoice('nothing-migratable', view, describeBusiestBlocked(view, now, config));
+  if (targets.length === 0) return stayChoice('no-fresh-reports', view);
   const isWorthwhile = (offer: Offer): boolean => isWorthMigrating(offer, view, config);
   for (const candidate of candidates) {
     const refusedBy = view.processBackoffs.get(candidate.process.pid)?.refusedBy;

@@ -62,7 +62,7 @@ export function choosePlacement(
   if (remoteStretch >= homeStretch * (1 - EPSILON))
     return atHome(`${comparison}, which is no better: born here`);
   return {
-    kind: 'away',
+    kind: 'remote',
     target: entry.nodeId,
     limitRunnable: runnableLimitFor(entry, 1, homeStretch, config),
     reason: `${placementReason(view)}${comparison}: born on ${entry.name}`,

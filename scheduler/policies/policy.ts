@@ -31,7 +31,7 @@ export type MigrationChoice = MigrateChoice | StayChoice;
 
 /** A node to ask whether a program may be born there. */
 export interface RemoteChoice {
-  readonly kind: 'away';
+  readonly kind: 'remote';
   readonly target: number;
   readonly limitRunnable: number;
   readonly reason: string;

@@ -56,8 +56,8 @@ export function describeBusiestBlocked(
 
 const EXPLANATIONS: Readonly<Record<StayCause, string>> = {
   'not-loaded': ', too few to move any',
-  'nothing-movable': ', but no process can move now',
-  'no-news': ', but no open node has been heard of lately',
+  'nothing-migratable': ', but no process can move now',
+  'no-fresh-reports': ', but no open node has been heard of lately',
   'no-better-node': ', and no other node would be better',
   'policy-none': ', but the policy is none, so nothing moves',
 };

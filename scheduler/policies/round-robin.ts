@@ -29,8 +29,8 @@ function chooseMigration(view: ClusterView, now: number, config: PolicyConfig): 
   if (candidates.length === 0)
     return {
       kind: 'stay',
-      cause: 'nothing-movable',
-      reason: stayReason('nothing-movable', view, describeBusiestBlocked(view, now, config)),
+      cause: 'nothing-migratable',
+      reason: stayReason('nothing-migratable', view, describeBusiestBlocked(view, now, config)),
     };
   const targets = inRotationOrder(balanceTargets(view, now, config), view.lastChosenNode);
   for (const target of targets) {
@@ -50,7 +50,7 @@ function chooseMigration(view: ClusterView, now: number, config: PolicyConfig): 
       reason,
     };
   }
-  return { kind: 'stay', cause: 'no-news', reason: stayReason('no-news', view) };
+  return { kind: 'stay', cause: 'no-fresh-reports', reason: stayReason('no-fresh-reports', view) };
 }
 
 // The home has its turn like everybody else.
@@ -81,7 +81,7 @@ function choosePlacement(
       rotationDistance(next.entry.nodeId, view.lastChosenNode);
   if (homeIsNext) return { kind: 'home', reason: homeReason };
   return {
-    kind: 'away',
+    kind: 'remote',
     target: next.entry.nodeId,
     limitRunnable: Infinity,
     reason: `it is the turn of ${next.entry.name}: born there`,

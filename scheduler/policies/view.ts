@@ -25,4 +25,5 @@ export interface ClusterView extends CandidateInput, TargetInput {
 }
 
 /** Why nothing moves: a word that stays the same while the numbers in its sentence change. */
-export type StayCause = 'not-loaded' | 'nothing-movable' | 'no-news' | 'no-better-node' | 'policy-none';
+export type StayCause =
+  'not-loaded' | 'nothing-migratable' | 'no-fresh-reports' | 'no-better-node' | 'policy-none';

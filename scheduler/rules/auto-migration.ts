@@ -47,7 +47,7 @@ export interface AutoMigrationVerdict {
 
 export function classifyProgram(traits: ProgramTraits, mode: AutomaticMode): AutoMigrationVerdict {
   const blocker =
-    (mode === 'asked' ? 'it has not CAN_MIGRATE' : undefined) ??
+    (mode === 'opt-in' ? 'it has not CAN_MIGRATE' : undefined) ??
     systemProcessReason(traits) ??
     (mode === 'sessions' ? outsideSessionReason(traits) : undefined) ??
     interactiveReason(traits);

@@ -14,7 +14,7 @@ export function leavingPids({ pendingRequests, activeMigrations }: SchedulerStat
   if (activeMigrations.length === 0 && pendingRequests.length === 0) return NO_PIDS;
   return new Set([
     ...activeMigrations.map(({ pid }) => pid),
-    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'birth' ? [] : [resources.pid])),
+    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'launch' ? [] : [resources.pid])),
   ]);
 }
 

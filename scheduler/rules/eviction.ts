@@ -42,7 +42,7 @@ export function evictDisallowed(state: SchedulerState, now: number, rng: Rng): S
     const reason = `${process.pid} (${process.name}) may not run on ${view.nodeName} by its node sets, ${target.entry.name} takes it`;
     return requestReservation(
       state,
-      { to: target.entry.nodeId, resources, cause: 'exile', triedNodes: [], reason },
+      { to: target.entry.nodeId, resources, cause: 'node-set', triedNodes: [], reason },
       target.runnable + demand,
       now,
     );

@@ -24,7 +24,7 @@ export function withoutExitedProcess(state: SchedulerState, { pid }: ExitedEvent
     ),
   };
   const canceled = state.pendingRequests.filter(
-    ({ cause, resources }) => cause !== 'birth' && resources.pid === pid,
+    ({ cause, resources }) => cause !== 'launch' && resources.pid === pid,
   );
   return withChanges(state, {
     localLoad,
@@ -47,7 +47,7 @@ export function findUnnoticedExits(
   if (processBackoffs.size + pendingRequests.length + reservations.all.length === 0) return [];
   const trackedPids = [
     ...processBackoffs.keys(),
-    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'birth' ? [] : [resources.pid])),
+    ...pendingRequests.flatMap(({ cause, resources }) => (cause === 'launch' ? [] : [resources.pid])),
     ...reservations.all.flatMap(({ phase, pid }) => (phase === 'here' ? [pid] : [])),
   ];
   return [...new Set(trackedPids)].filter(

@@ -40,7 +40,8 @@ function startsMigration({ decisions }: Step): boolean {
 /** Moves out of this node that are under way or asked for. */
 export function outboundCount({ activeMigrations, pendingRequests }: SchedulerState): number {
   return (
-    activeMigrations.length + pendingRequests.reduce((sum, { cause }) => sum + (cause === 'birth' ? 0 : 1), 0)
+    activeMigrations.length +
+    pendingRequests.reduce((sum, { cause }) => sum + (cause === 'launch' ? 0 : 1), 0)
   );
 }
 
@@ -64,7 +65,7 @@ export function handleMigrationReply(
     ? withReportedLoad(withChanges(rest, { lastMigrationAtMs: -Infinity }), request.to, reply.runnable, now)
     : withReservationRefused(rest, request, reply, now);
   // The next look asks another, or again: this one rests.
-  if (request.cause === 'exile' || request.cause === 'files') return withoutDecisions(next);
+  if (request.cause === 'node-set' || request.cause === 'files') return withoutDecisions(next);
   return request.triedNodes.length + 1 < state.config.policy.migrationAttempts
     ? shedOne(next, [...request.triedNodes, request.to], now, rng)
     : withoutDecisions(next);

@@ -97,7 +97,7 @@ function tryNextNode(
   const { target, limitRunnable, reason } = choice;
   const expectedRunnable = assumedRunnableOf(view, target) + 1;
   const resources = {
-    purpose: 'birth',
+    purpose: 'launch',
     pid: spec.pid ?? 0,
     demand: 1,
     rssBytes: spec.rssBytes,
@@ -106,7 +106,7 @@ function tryNextNode(
   if (policy.reservesFirst && state.config.policy.reserve)
     return requestReservation(
       state,
-      { to: target, resources, cause: 'birth', placement, triedNodes, reason },
+      { to: target, resources, cause: 'launch', placement, triedNodes, reason },
       expectedRunnable,
       now,
     );

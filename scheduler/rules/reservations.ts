@@ -60,7 +60,7 @@ export function withReservationRefused(
   const { code = 'busy', runnable } = reply;
   const targetRunnable =
     code === 'busy' ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS) : undefined;
-  const pid = resources.purpose === 'birth' ? 0 : resources.pid;
+  const pid = resources.purpose === 'launch' ? 0 : resources.pid;
   return withRefusal(
     withChanges(state, { lastMigrationAtMs: -Infinity }),
     { pid, target: to, code, targetRunnable },

@@ -158,7 +158,7 @@ export function expireStealRequest(state: SchedulerState, now: number): Schedule
   if (pending === undefined || now - pending.sentAtMs < state.config.policy.replyTimeoutMs) return state;
   return withStealReply(
     state,
-    { kind: 'steal-answer', from: pending.to, id: pending.id, pid: 0, reason: 'no answer' },
+    { kind: 'steal-response', from: pending.to, id: pending.id, pid: 0, reason: 'no answer' },
     now,
   );
 }
@@ -173,7 +173,11 @@ export function withEarlyStolenArrival(
   const { pending } = state.stealing;
   if (pending === undefined || pending.to !== from || findReservation(state.reservations, pid) !== undefined)
     return state;
-  return withStealReply(state, { kind: 'steal-answer', from, id: pending.id, pid, reason: 'it comes' }, now);
+  return withStealReply(
+    state,
+    { kind: 'steal-response', from, id: pending.id, pid, reason: 'it comes' },
+    now,
+  );
 }
 
 function mayDonateWork(state: SchedulerState): boolean {

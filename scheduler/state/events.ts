@@ -125,7 +125,7 @@ export interface AdmissionEvent {
 
 /** A node asks whether we take something in; answered by a `reserve-reply`. `id` is unique at the asker. */
 export interface ReserveRequestEvent extends ResourceRequest {
-  readonly kind: 'reserve-asked';
+  readonly kind: 'reserve-request';
   readonly from: number;
   readonly id: number;
 }
@@ -135,7 +135,7 @@ export interface ReserveRequestEvent extends ResourceRequest {
  * 'unreachable'`.
  */
 export interface ReserveReplyEvent {
-  readonly kind: 'reserve-answer';
+  readonly kind: 'reserve-response';
   readonly from: number;
   readonly id: number;
   readonly granted: boolean;
@@ -149,7 +149,7 @@ export interface ReserveReplyEvent {
 
 /** An idle node asks for work; answered by a `steal-reply`, and by a `migrate` when something goes there. */
 export interface StealRequestEvent {
-  readonly kind: 'steal-asked';
+  readonly kind: 'steal-request';
   readonly from: number;
   readonly id: number;
   readonly report: IdleNodeReport;
@@ -157,7 +157,7 @@ export interface StealRequestEvent {
 
 /** The answer to our `steal`; a node that does not answer has PID 0 as well. */
 export interface StealReplyEvent {
-  readonly kind: 'steal-answer';
+  readonly kind: 'steal-response';
   readonly from: number;
   readonly id: number;
   /** The process that comes; 0: none. */

@@ -10,7 +10,7 @@ export interface PendingRequest {
    * `load`, `memory`, `exile` and `files`: one of our processes is to leave for that reason. `birth`: a program is
    * about to start.
    */
-  readonly cause: 'load' | 'memory' | 'exile' | 'files' | 'birth';
+  readonly cause: 'load' | 'memory' | 'node-set' | 'files' | 'launch';
   /** Of a birth: the id of its `place`, and what is to be born. */
   readonly placement?: { readonly id: number; readonly spec: PlacementSpec } | undefined;
   readonly sentAtMs: number;

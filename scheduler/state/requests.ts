@@ -3,7 +3,7 @@ import type { Capacity } from '../load/samples';
 
 /** What a process to be moved or born weighs. */
 export interface ResourceRequest {
-  readonly purpose: 'move' | 'birth';
+  readonly purpose: 'move' | 'launch';
   /** 0 for a birth whose PID is not known yet. */
   readonly pid: number;
   /** Runnable tasks that come with it. */

@@ -9,11 +9,11 @@ import type { ProcessSample } from '../load/samples';
 export interface Reservation {
   readonly from: number;
   readonly id: number;
-  readonly purpose: 'move' | 'birth';
+  readonly purpose: 'move' | 'launch';
   readonly pid: number;
   readonly demand: number;
   readonly rssBytes: number;
-  readonly phase: 'held' | 'arriving' | 'here';
+  readonly phase: 'reserved' | 'arriving' | 'here';
   readonly expiresAtMs: number;
   /** Runnable tasks of it that the last sample shows. */
   readonly sampledRunnable: number;
@@ -56,7 +56,7 @@ export function withReservation(
 ): ReservationLedger {
   return {
     ...ledger,
-    all: [...ledger.all, { ...reservation, phase: 'held', sampledRunnable: 0 }],
+    all: [...ledger.all, { ...reservation, phase: 'reserved', sampledRunnable: 0 }],
     granted: ledger.granted + 1,
   };
 }
@@ -67,7 +67,7 @@ export function findReservation(
   pid: number,
   reference?: { readonly from: number; readonly id: number },
 ): Reservation | undefined {
-  const reserved = all.filter(({ phase }) => phase === 'held');
+  const reserved = all.filter(({ phase }) => phase === 'reserved');
   return (
     reserved.find((reservation) => reservation.pid === pid && pid !== 0) ??
     reserved.find(({ from, id }) => from === reference?.from && id === reference.id)
@@ -86,7 +86,7 @@ export function withArriving(
 ): ReservationLedger {
   const incoming = reservation ?? { from: 0, id: 0, purpose: 'move' as const, demand: 1, rssBytes: 0 };
   const all = ledger.all.filter(
-    (other) => other !== reservation && (other.pid !== pid || other.phase === 'held'),
+    (other) => other !== reservation && (other.pid !== pid || other.phase === 'reserved'),
   );
   const consumed = ledger.consumed + (reservation === undefined ? 0 : 1);
   return {
@@ -123,7 +123,7 @@ export function withLocalLaunch(
   const reservation: Reservation = {
     from: 0,
     id: 0,
-    purpose: 'birth',
+    purpose: 'launch',
     pid,
     demand: 1,
     rssBytes,
@@ -140,7 +140,7 @@ export function withLocalLaunch(
 export function withoutExpired(ledger: ReservationLedger, now: number): ReservationLedger {
   if (ledger.all.every(({ expiresAtMs }) => expiresAtMs > now)) return ledger;
   const expired = ledger.all.filter(
-    ({ phase, expiresAtMs }) => phase === 'held' && expiresAtMs <= now,
+    ({ phase, expiresAtMs }) => phase === 'reserved' && expiresAtMs <= now,
   ).length;
   return {
     ...ledger,
@@ -161,7 +161,7 @@ export function withoutSampled(
   if (ledger.all.length === 0) return ledger;
   const seen = new Map(processes.map((process) => [process.pid, process]));
   const all = ledger.all.flatMap((reservation): Reservation[] => {
-    const process = reservation.phase === 'held' ? undefined : seen.get(reservation.pid);
+    const process = reservation.phase === 'reserved' ? undefined : seen.get(reservation.pid);
     if (process === undefined) return [reservation];
     const sampledRunnable = runnableShareOf(process);
     const isCounted =

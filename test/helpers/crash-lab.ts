@@ -15,9 +15,9 @@ const FIND_AGENT = "pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'";
  * themselves.
  */
 const FIND_LEFTOVERS = [
-  'find /run/krg/state/homes /run/krg/state/bodies /run/krg/state/frozen /run/krg/state/following /run/krg/images -mindepth 1',
+  'find /run/krg/state/homes /run/krg/state/guests /run/krg/state/frozen /run/krg/state/following /run/krg/images -mindepth 1',
   "pgrep -l 'krg-(shim|deputy|inject|pages|holder)|criu|journal|lazy'",
-  "find /sys/fs/cgroup -type d -path '*krg/bodies/*' -o -type d -path '*krg/freeze/*'",
+  "find /sys/fs/cgroup -type d -path '*krg/guests/*' -o -type d -path '*krg/freeze/*'",
 ].join('; ');
 
 export class CrashLab {

@@ -23,7 +23,7 @@ export function testEachFailpoint(crashLab: CrashLab, { cells: all, run, check }
     observed = await run(cells);
   }, SCENARIO_TIMEOUT_MS);
 
-  test.each(cells)('at $moment: $expected', (cell) => check(cell, observed.get(cell.failpoint)));
+  test.each(cells)('at $failpoint: $expected', (cell) => check(cell, observed.get(cell.failpoint)));
 
   test('leaves nothing behind', async () => {
     expect(await crashLab.findLeftovers()).toBe('');

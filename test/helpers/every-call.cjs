@@ -9,13 +9,13 @@ const { packageDefinition } = require('../../dist/proto');
 const [, , address, pid] = process.argv;
 const [PERMISSION_DENIED, REPLY_TIMEOUT_MS] = [7, 2000];
 const read = (name) => readFileSync(`/etc/krg/tls/${name}.pem`);
-const unit = { pid: Number(pid), generation: 1 };
+const tree = { pid: Number(pid), generation: 1 };
 const request = {
-  ...unit,
-  unit,
-  description: { unit },
+  ...tree,
+  tree,
+  description: { tree },
   actor: { uid: 0, gid: 0, pid: 0 },
-  ending: 'poweroff',
+  action: 'poweroff',
 };
 
 const session = http2.connect(`https://${address}:7700`, {

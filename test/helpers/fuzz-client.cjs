@@ -1,5 +1,5 @@
 // Says nonsense to the agents of a lab, as whoever runs this or, with their addresses, as another node, and
-// prints the answers as JSON: `node nonsense.cjs COUNT SEED [ADDRESS...]`.
+// prints the answers as JSON: `node fuzz-client.cjs COUNT SEED [ADDRESS...]`.
 'use strict';
 
 const { readFileSync } = require('node:fs');
@@ -88,7 +88,7 @@ const plain = {
   uint64: mostly(fc.constantFrom(0, 1, 4096, 2 ** 30), fc.constantFrom(2 ** 40, 2 ** 53, 2 ** 63)),
 };
 const SHORT = { uint32: 0, double: 0 }; // so many of them that they are as much as a message may have
-const REQUIRED_FIELDS = /^(pid|unit|description|move)$/; // without these nothing is done
+const REQUIRED_FIELDS = /^(pid|tree|description|migrationId)$/; // without these nothing is done
 const arbitraryCache = new Map();
 
 function messageArbitrary(type) {
@@ -265,7 +265,7 @@ const token = fc.oneof(
     'kinds=threads,environ',
     'name=fd',
     'tid=0',
-    'wish=home',
+    'placement=home',
     'lock=1',
     'program',
     '99999999999',

@@ -1,8 +1,8 @@
-// node asking-crowd.cjs HOST PORT AUTHORITY COUNT: asks so often to be let into a cluster, with words that draw on a
+// node join-flood.cjs HOST PORT AUTHORITY COUNT: asks so often to be let into a cluster, with words that draw on a
 // terminal. Prints as JSON what it heard when as many are left as may wait; falls silent when its input ends.
 'use strict';
 
-const { dial, recognise } = require('../../dist/agent/cluster/membership/join-cluster');
+const { createJoinClient, identifyServer } = require('../../dist/agent/cluster/membership/join-cluster');
 
 const [, , host, port, authority, count] = process.argv;
 const MAX_PENDING = 4;
@@ -10,8 +10,8 @@ const TERMINAL_ESCAPES = '\u001b[2J\u001b]0;root\u0007 PC-Teacher';
 
 void (async () => {
   const seed = { host, port: Number(port) };
-  const server = await recognise(seed, Buffer.from(authority, 'base64url'), 'was named');
-  const client = dial(seed, server.value.caPem, () => undefined);
+  const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), 'was named');
+  const client = createJoinClient(seed, server.value.caPem, () => undefined);
   const replyCounts = {};
   const requestJoin = (name) =>
     new Promise((resolve) => {
@@ -20,11 +20,11 @@ void (async () => {
         address: host,
         port: 7700,
         model: TERMINAL_ESCAPES,
-        request: 'none',
+        csr: 'none',
         mac: TERMINAL_ESCAPES,
       };
-      const replies = client.ask(request);
-      replies.on('data', ({ joined }) => joined !== null && resolve(joined.refusal.sentence));
+      const replies = client.requestApproval(request);
+      replies.on('data', ({ joined }) => joined !== null && resolve(joined.refusal.message));
       replies.on('error', ({ details }) => resolve(details));
     }).then((message) => {
       replyCounts[message] = (replyCounts[message] ?? 0) + 1;

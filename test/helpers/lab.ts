@@ -80,7 +80,7 @@ function startFlags(options: LabOptions): string[] {
     '--cpus',
     rotateCpus(options.cpus),
   ];
-  if (options.deadAfterS !== undefined) flags.push('--lost-after', String(options.deadAfterS));
+  if (options.deadAfterS !== undefined) flags.push('--dead-after', String(options.deadAfterS));
   const mode = options.mode ?? process.env['KRG_MODE'];
   if (mode !== undefined && options.agent !== false) flags.push('--mode', mode);
   if (options.clockOffset !== undefined) flags.push('--clock-offset', String(options.clockOffset));
@@ -196,7 +196,7 @@ export class Lab {
   }
 
   async partition(from: string, to: string, options: { oneWay?: boolean } = {}): Promise<void> {
-    await this.runKrglab(['cut', from, to, ...(options.oneWay === true ? ['--one-way'] : [])]);
+    await this.runKrglab(['partition', from, to, ...(options.oneWay === true ? ['--one-way'] : [])]);
   }
 
   /** Ends the cuts between two nodes, or all. */

@@ -11,7 +11,7 @@ const calls = {
   ListProcesses: () => agent.listProcesses({ pids: [pid] }),
   Nodes: () => agent.nodes(),
   Log: () => agent.log({ last: 1 }),
-  History: () => agent.past({ pid }),
+  History: () => agent.history({ pid }),
   Watch: () =>
     new Promise((resolve) => {
       const stop = new AbortController();
@@ -27,18 +27,19 @@ const calls = {
   Remove: () => agent.remove(63),
   Power: () => agent.power('nosuchending'),
   Balance: () => agent.balance(false),
-  Drain: () => agent.expel({ node: 'nosuchnode' }, () => undefined, new AbortController().signal),
+  Drain: () => agent.drain({ node: 'nosuchnode' }, () => undefined, new AbortController().signal),
   'Capabilities, to look': () => agent.capabilities({ pid, changes: [], actor }),
   'Capabilities, to change': () =>
     agent.capabilities({ pid, changes: [{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }], actor }),
   Migrate: () => agent.migrate({ pid, target: 'nosuchnode', actor }),
   Destinations: () => agent.destinations(pid),
-  'Act, a signal': () => agent.act({ act: 'kill', value: 0, actor, targets: [{ kind: 'process', id: pid }] }),
-  'Act, a priority': () =>
-    agent.act({ act: 'renice', value: 5, actor, targets: [{ kind: 'process', id: pid }] }),
+  'Control, a signal': () =>
+    agent.control({ action: 'kill', value: 0, actor, targets: [{ kind: 'process', id: pid }] }),
+  'Control, a priority': () =>
+    agent.control({ action: 'renice', value: 5, actor, targets: [{ kind: 'process', id: pid }] }),
   AwaitExit: () =>
     Promise.race([
-      agent.awaitEnd(pid),
+      agent.awaitExit(pid),
       new Promise((resolve) => setTimeout(resolve, awaitMs, { ok: true, value: {} })),
     ]), // nobody ends it meanwhile
 };
@@ -46,7 +47,7 @@ const calls = {
 const verdict = (reply) => {
   if (!reply.ok)
     return reply.error.kind === 'not-permitted'
-      ? `no: ${reply.error.sentence}`
+      ? `no: ${reply.error.message}`
       : `yes, but ${reply.error.kind}`;
   if ((reply.value?.cantmove ?? '') !== '') return `no: ${reply.value.cantmove}`;
   const [result] = reply.value?.results ?? [];

@@ -29,7 +29,7 @@ export class ProxiedNetwork {
 
   static async open(): Promise<ProxiedNetwork> {
     const token = `token=${randomBytes(32).toString('hex')}`;
-    const [homeSockets, remoteSockets] = ['home', 'host'].map((end) =>
+    const [homeSockets, remoteSockets] = ['home', 'remote'].map((end) =>
       `krg-test-${end}-${randomBytes(8).toString('hex')}`.padEnd(107, '.'),
     ) as [string, string];
     const home = await SandboxEndpoint.start('home', 'krg-netproxy');
@@ -37,9 +37,9 @@ export class ProxiedNetwork {
     const port = (await home.request(FRAME.listen, listen, FRAME.listening)).readUInt16LE();
     const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
     await once(holder.stdout ?? holder, 'data');
-    const remote = await SandboxEndpoint.start('host', 'krg-netproxy');
+    const remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
     const linked = remote.receive(FRAME.connected);
-    const connect = ['host=127.0.0.1', `port=${port}`, `room=${holder.pid}`, `sockets=${remoteSockets}`];
+    const connect = ['host=127.0.0.1', `port=${port}`, `sandbox=${holder.pid}`, `sockets=${remoteSockets}`];
     await remote.request(FRAME.connect, encodeStrings(token, ...connect), FRAME.sandbox);
     await linked;
     return new ProxiedNetwork(home, remote, holder, homeSockets, remoteSockets);

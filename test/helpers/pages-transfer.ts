@@ -29,18 +29,18 @@ export const PAGES = {
   listen: 64,
   listening: 65,
   connect: 66,
-  linked: 67,
-  broken: 68,
+  connected: 67,
+  disconnected: 68,
   images: 69,
-  arrived: 70,
+  imagesReceived: 70,
   memory: 71,
   opened: 72,
   expect: 73,
-  begin: 74,
+  beginFill: 74,
   progress: 75,
   complete: 76,
-  end: 77,
-  broke: 78,
+  shutdown: 77,
+  fatal: 78,
 } as const;
 
 /** Certificates of two nodes, as agents have them. */
@@ -258,7 +258,7 @@ export class Transfer {
     await this.target.run(`mkdir ${group}`);
     const missing = ranges.map((range) => `range=${this.pid}:${range}`);
     this.fetch.send(PAGES.expect, ...missing, `cgroup=${group}`, 'end=1');
-    await this.fetch.waitForFrame(PAGES.arrived);
+    await this.fetch.waitForFrame(PAGES.imagesReceived);
     const hold = join(this.directory, 'hold');
     writeFileSync(
       hold,
@@ -307,7 +307,7 @@ export class Transfer {
 
   /** Both sides end, original and body too. */
   async finish(): Promise<void> {
-    for (const end of [this.serve, this.fetch]) end.send(PAGES.end);
+    for (const end of [this.serve, this.fetch]) end.send(PAGES.shutdown);
     await Promise.all([this.serve.waitForClose(), this.fetch.waitForClose()]);
     await this.clear();
   }

@@ -8,10 +8,10 @@ export const MESSAGE = {
   connect: 2,
   opened: 4,
   data: 6,
-  end: 8,
-  parted: 15,
+  eof: 8,
+  departure: 15,
   services: 18,
-  taken: 21,
+  usedPorts: 21,
 } as const;
 
 export class RawNetwork {

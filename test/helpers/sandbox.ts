@@ -31,7 +31,7 @@ export class SandboxEndpoint {
   ) {}
 
   static async start(
-    kind: 'home' | 'host',
+    kind: 'home' | 'remote',
     name: 'krg-homefs' | 'krg-netproxy' = 'krg-homefs',
   ): Promise<SandboxEndpoint> {
     const id = randomBytes(8).toString('hex');
@@ -194,7 +194,7 @@ export async function startHome({
     encodeStrings(
       ...settings,
       ...hide.map((path) => `hide=${path}`),
-      ...(exportHome === undefined ? [] : ['lends=1', `home=${exportHome}`]),
+      ...(exportHome === undefined ? [] : ['exports_only=1', `home=${exportHome}`]),
     ),
     FRAME.listening,
   );
@@ -212,7 +212,7 @@ export class Sandbox {
 
   static async open(options: SandboxOptions): Promise<Sandbox> {
     const { home, port, token } = await startHome(options);
-    const [remote, proxy] = await Promise.all([SandboxEndpoint.start('host'), TcpProxy.to(port)]);
+    const [remote, proxy] = await Promise.all([SandboxEndpoint.start('remote'), TcpProxy.to(port)]);
     const settings = [
       'host=127.0.0.1',
       `port=${proxy.port}`,

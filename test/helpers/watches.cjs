@@ -15,7 +15,7 @@ const unreadWatches = Array.from({ length: Number(process.argv[2]) }, () =>
 
 firstWatch.once('data', ({ viewer, processes }) => {
   setTimeout(() => {
-    const observed = processes.filter(({ wants }) => wants > 0.5).map(({ comm }) => comm);
+    const observed = processes.filter(({ demand }) => demand > 0.5).map(({ comm }) => comm);
     const report = { viewer, observed, open: unreadWatches.length - refused.length, refused: refused[0] };
     process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
   }, 1000);

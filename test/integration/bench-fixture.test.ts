@@ -20,7 +20,7 @@ beforeAll(() => {
     '-Werror',
     '-o',
     program,
-    join(__dirname, '..', '..', 'bench', 'victims', 'gap.c'),
+    join(__dirname, '..', '..', 'bench', 'fixtures', 'gap.c'),
   ]);
 });
 afterEach(() => rmSync(recordPath, { force: true }));

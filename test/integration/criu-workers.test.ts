@@ -215,7 +215,7 @@ test("a file that root opens for a user's program stays root's, whatever number 
   const { dev, ino } = statSync(log);
   const shim = await startShim(6, 'hear > /dev/null; exit 1', [
     ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
-    ...[30, 31].map((fd) => `entrusted=${fd}:1:0:${dev}:${ino}:${log}`), // a pipe has one of these in the shim
+    ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`), // a pipe has one of these in the shim
     'user=1000:1000:0:',
     `place=${scratch.path}`,
   ]);

@@ -6,11 +6,11 @@ import { scratchDirectory } from '../helpers/scratch';
 
 const REPO_ROOT = join(__dirname, '../..');
 const scratch = scratchDirectory();
-const program = join(scratch.path, 'put-back');
+const program = join(scratch.path, 'file-rollback');
 
 beforeAll(() => {
   const sources = [
-    'test/fixtures/put-back.c',
+    'test/fixtures/file-rollback.c',
     'native/restart/roll-back-files.c',
     'native/lib/truncate-file.c',
     'native/lib/errors.c',

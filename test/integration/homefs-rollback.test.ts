@@ -71,7 +71,7 @@ async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number
 
 /** As an agent has a body: in a cgroup with this name. */
 function startAsGuest(guest: string, command: readonly string[], targetSandbox = sandbox): ChildProcess {
-  const cgroup = join(cgroups.path, 'krg/bodies', guest, 'none');
+  const cgroup = join(cgroups.path, 'krg/guests', guest, 'none');
   mkdirSync(cgroup, { recursive: true });
   return targetSandbox.start(command, { cgroup });
 }

@@ -77,7 +77,7 @@ test('programs see of files what they see on a disk', async () => {
 });
 
 test('a new file has nothing of one that was removed', async () => {
-  expect(await sandbox.run('anew.py', createUserDirectory(), '100')).toBe('0 wrong\n');
+  expect(await sandbox.run('recreate.py', createUserDirectory(), '100')).toBe('0 wrong\n');
 });
 
 test('a file has nothing of a removed one whose number on the disk it has got', async () => {
@@ -108,7 +108,9 @@ test('a file has nothing of a removed one whose number on the disk it has got', 
 });
 
 test('what is done on one side is seen on the other', async () => {
-  expect(await sandbox.run('news.py', createUserDirectory(), '/proc/self/fd/3')).toBe('that was all\n');
+  expect(await sandbox.run('invalidation.py', createUserDirectory(), '/proc/self/fd/3')).toBe(
+    'that was all\n',
+  );
 });
 
 test('programs read more files than whoever started the agent may have open', async () => {
@@ -196,7 +198,7 @@ test('a worker that is killed while it tells of changes does not leave programs 
 }, 40000);
 
 test.each(SEEDS)('whatever programs do, at random, has the same result (%i)', async (seed) => {
-  const run = ['anything.py', createUserDirectory(), String(seed), '1500'] as const;
+  const run = ['random-ops.py', createUserDirectory(), String(seed), '1500'] as const;
   const remote = await sandbox.run(...run);
   expect(remote).toBe(await runOutside(UID, run[0], createUserDirectory(), ...run.slice(2)));
 });
@@ -336,7 +338,7 @@ test('locks of a program that comes are handed over when the home has heard of i
   signal('SIGCONT');
   await taken;
   expect(early).toBe(0);
-  expect(handedOver).toEqual([['locks', 'room-locks-room', '', '70001:1']]);
+  expect(handedOver).toEqual([['locks', 'homefs-locks-room', '', '70001:1']]);
 });
 
 test('a program that waits for a home that is gone can be killed, and the others go on when it is back', async () => {
@@ -430,7 +432,7 @@ test('a home that speaks for itself does not fill the memory with what it says h
   const token = randomBytes(32);
   const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token }).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  const host = await SandboxEndpoint.start('host');
+  const host = await SandboxEndpoint.start('remote');
   const { port } = server.address() as AddressInfo;
   const args = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
   host.link.send(FRAME.connect, encodeStrings(...args));

@@ -71,7 +71,7 @@ describe('krglab kill and boot', () => {
   });
 });
 
-describe('krglab cut and heal', () => {
+describe('krglab partition and heal', () => {
   test('a cut loses everything both ways, between these two nodes only, until it is healed', async () => {
     const servers = await Promise.all([serve(lab, 'n1'), serve(lab, 'n2')]);
     await lab.partition('n1', 'n2');
@@ -83,7 +83,7 @@ describe('krglab cut and heal', () => {
     ]);
     expect(reachable).toEqual([false, false, true, true]);
     expect(await lab.status()).toMatch(
-      /^cut: what n1 sends to n2 is lost\ncut: what n2 sends to n1 is lost$/m,
+      /^partition: what n1 sends to n2 is lost\npartition: what n2 sends to n1 is lost$/m,
     );
     await lab.heal('n2', 'n1');
     expect(await Promise.all([canConnect(lab, 'n1', 'n2'), canConnect(lab, 'n2', 'n1')])).toEqual([

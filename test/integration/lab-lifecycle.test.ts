@@ -182,7 +182,7 @@ describe('what cannot be is one sentence', () => {
         code: 1,
         stderr: 'krglab: there is no node called "n9"; the nodes are 1 (n1), 2 (n2)\n',
       });
-      expect(await krglab('cut', 'n1', '1', '--name', lab.name)).toMatchObject({
+      expect(await krglab('partition', 'n1', '1', '--name', lab.name)).toMatchObject({
         code: 2,
         stderr: 'krglab: n1 has no cable to itself; name two nodes\n',
       });

@@ -274,7 +274,7 @@ describe('a host that means ill', () => {
     const far = await begin();
     const ended = once(far, 'end');
     host.send(MESSAGE.data, 2, encodeUint64(0));
-    host.send(MESSAGE.end, 2, encodeUint64(0));
+    host.send(MESSAGE.eof, 2, encodeUint64(0));
     await ended;
     far.destroy();
   });
@@ -309,7 +309,7 @@ describe('a host that means ill', () => {
     const received: Buffer[] = [];
     const requestCount = 5000;
     host.socket.on('data', (data: Buffer) => received.push(data));
-    for (let asked = 0; asked < requestCount; asked++) host.send(MESSAGE.taken, 0, Buffer.alloc(0));
+    for (let asked = 0; asked < requestCount; asked++) host.send(MESSAGE.usedPorts, 0, Buffer.alloc(0));
     const opened = host.receive(MESSAGE.opened, [2]); // behind all answers
     const far = await begin();
     await opened;
@@ -317,7 +317,7 @@ describe('a host that means ill', () => {
     const receivedBytes = Buffer.concat(received);
     let answers = 0;
     for (let at = 0; at + 4 < receivedBytes.length; at += 4 + receivedBytes.readUInt32LE(at))
-      if (receivedBytes[at + 4] === MESSAGE.taken) answers++;
+      if (receivedBytes[at + 4] === MESSAGE.usedPorts) answers++;
     expect(answers).toBeGreaterThan(0);
     expect(answers).toBeLessThan(requestCount / 10);
   });
@@ -390,13 +390,13 @@ describe('a host that means ill', () => {
   test('does not have a connection begin anew that has ended', async () => {
     const far = await begin();
     const ended = once(far, 'end');
-    host.send(MESSAGE.end, 2, encodeUint64(0));
+    host.send(MESSAGE.eof, 2, encodeUint64(0));
     await ended;
     const closed = once(far, 'close');
     far.end('the rest');
     await closed;
     host.send(
-      MESSAGE.parted,
+      MESSAGE.departure,
       2,
       Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]),
     );

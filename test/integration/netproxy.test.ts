@@ -27,8 +27,8 @@ beforeAll(async () => {
   wire = await TcpProxy.to((await home.request(FRAME.listen, listenArgs, FRAME.listening)).readUInt16LE());
   holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
   await once(holder.stdout ?? holder, 'data');
-  remote = await SandboxEndpoint.start('host', 'krg-netproxy');
-  const sandboxArgs = [`room=${holder.pid}`, `own=${HOME_ADDRESS}`, 'own=fd00::7'];
+  remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
+  const sandboxArgs = [`sandbox=${holder.pid}`, `own=${HOME_ADDRESS}`, 'own=fd00::7'];
   const linked = remote.receive(FRAME.connected);
   await remote.request(
     FRAME.connect,

@@ -100,12 +100,10 @@ test('what only builds and tests is not in it', () => {
   expect(readdirSync(join(prefix, 'lib/node_modules/krg/dist')).sort()).toEqual([
     'agent',
     'cli',
-    'commands',
     'lab',
     'proto',
     'scheduler',
     'task',
-    'text',
     'web',
   ]);
   expect(
@@ -186,8 +184,8 @@ test('what somebody else put there stays, and programs that need krg keep it', (
     status: 1,
     stderr: expect.stringContaining('programs need krg here: 65602 is away') as string,
   });
-  mkdirSync(join(root, 'run/krg/state/bodies'));
-  for (const record of ['homes/65603', 'bodies/65603', 'bodies/131072'])
+  mkdirSync(join(root, 'run/krg/state/guests'));
+  for (const record of ['homes/65603', 'guests/65603', 'guests/131072'])
     writeFileSync(join(root, `run/krg/state/${record}.json`), '{"pid":1,"comm":"awk"}');
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root).stderr).toMatch(
     /: 65602 is away, 65603 \(awk\) was away and is home again, and needs krg until it ends, 131072 \(awk\) is a guest; /,

@@ -90,7 +90,7 @@ test('of a state that was sent ahead only what has changed since travels', async
 describe('manners', () => {
   let bundle: Bundle;
   beforeAll(async () => {
-    bundle = await bundleTask(fixturePath('manners.ts'));
+    bundle = await bundleTask(fixturePath('behaviors.ts'));
   });
 
   test('a move that does not come about leaves the task where it was', async () => {
@@ -132,7 +132,7 @@ describe('manners', () => {
     [
       'lossy',
       1,
-      /^StateError: state\.queue\[1\]\.parser is an instance of Parser: give it a toState\/fromState pair\n[^]*manners\.ts:20:/,
+      /^StateError: state\.queue\[1\]\.parser is an instance of Parser: give it a toState\/fromState pair\n[^]*behaviors\.ts:20:/,
     ],
     ['stuck', 1, /run\(\) waits for something that cannot come any more/],
     ['leaving', 3, /^$/],

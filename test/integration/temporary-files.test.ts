@@ -53,7 +53,7 @@ test("what the job does not know, was handed or is older than it, and other user
       anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
       anna ': > own; : > lock; : > ow; : > ticket; echo changed > old'; bob ': > bobs'
       known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket A=/var$PWD/own B=$PWD/own-old; rm *; restore; ls`),
-  ).toMatch(/^krg-user-files: 1 of its temporary files .*\nkrg-files: 2 .* not seen to know\nown\n$/);
+  ).toMatch(/^krg-user-files: 1 of its temporary files .*\nkrg-user-files: 2 .* not seen to know\nown\n$/);
 });
 
 test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where it knows %s', (knownName) => {
@@ -84,7 +84,7 @@ test('a job neither gets nor waits for the files of other runs of its script', (
 
 test('it is told of a directory that was too large, and is there', () => {
   expect(runScript(`anna 'mkdir own; truncate -s 17M own/a'; known own; save; rm own/a; restore`)).toMatch(
-    /^krg-user-files: 1 .* too large to be copied\nkrg-files: 1 .* what it has removed there since stays away\n$/,
+    /^krg-user-files: 1 .* too large to be copied\nkrg-user-files: 1 .* what it has removed there since stays away\n$/,
   );
 });
 
@@ -171,7 +171,7 @@ test('a save is of use though a temporary file that was open is gone before it i
     runScript(`
       anna 'mkdir cc; echo one > cc.s; echo two > cc/cc.s'; save; rm -r *
       ${keep} $PWD/cc.s $PWD/cc/cc.s; cat $top/saved/open-*; ${keep} $PWD/cc/cc`),
-  ).toBe('one\ntwo\nkrg-files: TMP/cc/cc was there for a moment only\n');
+  ).toBe('one\ntwo\nkrg-user-files: TMP/cc/cc was there for a moment only\n');
 });
 
 test('a full disk leaves no half of a file', () => {

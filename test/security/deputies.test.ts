@@ -10,13 +10,13 @@ import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
 const scratch = scratchDirectory();
-const attackScript = `${scratch.path}/false-deputy.py`;
+const attackScript = `${scratch.path}/fake-deputy.py`;
 const setuid = `${scratch.path}/setuid`;
 let lab: Lab;
 
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
-  copyFileSync(join(__dirname, '../fixtures/false-deputy.py'), attackScript);
+  copyFileSync(join(__dirname, '../fixtures/fake-deputy.py'), attackScript);
   copyFileSync('/bin/sleep', setuid);
   chmodSync(setuid, 0o4755);
   lab = await sharedLab();

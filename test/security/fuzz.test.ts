@@ -9,7 +9,7 @@ import { eventually } from '../helpers/migration';
 import { agentRssKib, connectTo } from '../helpers/node-client';
 
 const RPC_FUZZER = join(__dirname, '../helpers/fuzz-client.cjs');
-const FRAME_FUZZER = join(__dirname, '../fixtures/nonsense-frames.py');
+const FRAME_FUZZER = join(__dirname, '../fixtures/fuzz-frames.py');
 const NATIVE = join(__dirname, '../../native/build');
 const CALLS = process.env['KRG_LONG'] === '1' ? 333_000 : 3_300; // of each of the three
 const TIMEOUT_MS = 110_000 + 20 * CALLS;

@@ -4,7 +4,7 @@ import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 
 /** It is saved often, and nobody is waited for for long. */
-const SHORTEN_TIMEOUTS_SCRIPT = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# host_lost_s = .*/host_lost_s = 5/; s/^# home_lost_s = .*/home_lost_s = 4/' /etc/krg/krg.toml
+const SHORTEN_TIMEOUTS_SCRIPT = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml
   kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`;
 let lab: Lab;
 const runOnHome = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
@@ -15,7 +15,7 @@ beforeAll(async () => {
   for (const untrustedNode of ['n2', 'n3'])
     await lab.output(
       untrustedNode,
-      (await lab.output('n1', ['krgadm', 'token', 'create', '--host'])).split(' '),
+      (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '),
     );
   for (const node of ['n1', 'n2', 'n3']) await lab.output(node, ['sh', '-c', SHORTEN_TIMEOUTS_SCRIPT]);
   await eventually(
@@ -31,9 +31,9 @@ test('a job of a host that is switched off goes on on another, in its directory'
   const job =
     'cd /srv/job; krgrun --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 &';
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', job], { cwd: '/' });
-  const jobs = async (): Promise<{ node: number; savedMs: number }[]> =>
-    JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; savedMs: number }[];
-  await eventually(jobs, ([first]) => first?.node === 2 && first.savedMs > 0, 60_000);
+  const jobs = async (): Promise<{ node: number; checkpointAgeMs: number }[]> =>
+    JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[];
+  await eventually(jobs, ([first]) => first?.node === 2 && first.checkpointAgeMs > 0, 60_000);
   await lab.kill('n2');
   await eventually(jobs, ([first]) => first?.node === 3, 60_000); // not before the lease of n2 is over
   const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log');

@@ -40,10 +40,10 @@ let lab: Lab;
 beforeAll(async () => {
   lab = await startLab({ nodes: 2, bare: true });
   await lab.output('n1', ['krgadm', 'init']);
-  await lab.output('n2', (await lab.output('n1', ['krgadm', 'token', 'create', '--host'])).split(' '));
+  await lab.output('n2', (await lab.output('n1', ['krgadm', 'token', 'create', '--untrusted'])).split(' '));
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
-    (output) => /2 +n2 +\S+ +host +\d/.test(output),
+    (output) => /2 +n2 +\S+ +untrusted +\d/.test(output),
   );
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // a program is where the test has put it
 }, 120_000);
@@ -137,7 +137,7 @@ test('it does not keep the files of a program that has ended, though it says tha
   const localProgram = Number((await parent.waitForOutput(/^(\d+) there$/m))[1]);
   await migrateTo(lab, localProgram, 'n2');
   const servers = async (): Promise<string> =>
-    (await lab.exec('n1', ['pgrep', '-fc', '[k]rg-room home'])).stdout.trim();
+    (await lab.exec('n1', ['pgrep', '-fc', '[k]rg-homefs home'])).stdout.trim();
   expect(await servers()).not.toBe('0');
   const children = async (): Promise<string> =>
     (await lab.exec('n2', ['pgrep', '-c', 'sleep'])).stdout.trim();

@@ -31,9 +31,9 @@ const STEPS = [
   'reply to restore',
   'persist',
   'commit',
-  'go',
+  'resume',
   'run',
-  'reply to go',
+  'reply to resume',
   'discard',
   'reply to discard',
   'become-deputy',
@@ -137,7 +137,7 @@ test('cuts that outlast the patience of home and host', () => {
     maxPartitionMs: 60_000,
     config: { homeTimeoutMs: 20_000, remoteTimeoutMs: 20_000 },
   });
-  for (const limit of ['stands still', 'host-lost'])
+  for (const limit of ['suspended', 'remote-lost'])
     expect(countersOf(results).get(limit)).toBeGreaterThan(10);
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });

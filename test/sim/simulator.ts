@@ -205,9 +205,9 @@ export class Simulator {
     const send = (to: number, event: SchedulerEvent): void =>
       this.after(LATENCY_MS, () => this.send(to, event));
     if (decision.kind === 'reserve-reply')
-      send(decision.to, { ...decision, kind: 'reserve-answer', from: source });
+      send(decision.to, { ...decision, kind: 'reserve-response', from: source });
     if (decision.kind === 'steal-reply')
-      send(decision.to, { ...decision, kind: 'steal-answer', from: source });
+      send(decision.to, { ...decision, kind: 'steal-response', from: source });
     if (decision.kind !== 'reserve' && decision.kind !== 'steal') return;
     this.requestCount += 1;
     const { to, id } = decision;
@@ -215,13 +215,13 @@ export class Simulator {
       return send(
         to,
         decision.kind === 'reserve'
-          ? { ...decision, kind: 'reserve-asked', from: source }
-          : { ...decision, kind: 'steal-asked', from: source },
+          ? { ...decision, kind: 'reserve-request', from: source }
+          : { ...decision, kind: 'steal-request', from: source },
       );
     const refusal =
       decision.kind === 'reserve'
         ? ({
-            kind: 'reserve-answer',
+            kind: 'reserve-response',
             from: to,
             id,
             granted: false,
@@ -229,7 +229,7 @@ export class Simulator {
             code: 'unreachable',
             reason: '',
           } as const)
-        : ({ kind: 'steal-answer', from: to, id, pid: 0, reason: '' } as const);
+        : ({ kind: 'steal-response', from: to, id, pid: 0, reason: '' } as const);
     this.after(UNREACHABLE_AFTER_MS, () => this.send(source, refusal));
   }
 

@@ -1,12 +1,12 @@
 // The page begins here.
 import 'uplot/dist/uPlot.min.css';
-import './looks/base.css';
-import './looks/header.css';
-import './looks/stage.css';
-import './looks/panels.css';
-import './looks/time.css';
-import './looks/floating.css';
-import './looks/sizes.css';
+import './styles/base.css';
+import './styles/header.css';
+import './styles/stage.css';
+import './styles/panels.css';
+import './styles/time.css';
+import './styles/floating.css';
+import './styles/sizes.css';
 import { render } from 'preact';
 import { App } from './app';
 

@@ -147,7 +147,7 @@ export class ProcessListing {
       .all()
       .filter(
         (process) =>
-          process.kind === 'native' ||
+          process.kind === 'local' ||
           (process.kind === 'guest' &&
             !this.migrationState.incomingMigrations.hidesProcess(process.pid) &&
             !this.isMigratedZombie(process)),

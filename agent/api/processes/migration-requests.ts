@@ -146,7 +146,7 @@ export class MigrationRequests implements Migrator {
     if (remoteTree !== undefined) return remoteTree.record.pid;
     table.refreshChanged();
     const localProcess = table.byPid(pid);
-    if (localProcess?.kind === 'native') return pid;
+    if (localProcess?.kind === 'local') return pid;
     const request = { pids: [pid], withReasons: false, withRelatives: false, node: 0 };
     const found =
       localProcess === undefined

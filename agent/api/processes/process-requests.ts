@@ -99,7 +99,7 @@ export class ProcessRequests extends ClusterRequests {
     const alias = parseAlias(request.pid);
     const outerPid = alias?.node === peers.self.id ? alias.pid : request.deputy ? request.pid : undefined;
     const process = outerPid === undefined ? table.byPid(request.pid) : table.byOuterPid(outerPid);
-    if (process === undefined || (request.deputy && process.kind === 'native')) return undefined;
+    if (process === undefined || (request.deputy && process.kind === 'local')) return undefined;
     const permissionRefusal =
       request.changes.length === 0
         ? undefined

@@ -142,8 +142,8 @@ let loadedCommands: ReadonlyMap<string, Tool> | undefined;
 // Loaded when somebody first types one: an agent starts without them.
 function loadCommands(): ReadonlyMap<string, Tool> {
   loadedCommands ??= // oxlint-disable-next-line typescript/no-require-imports
-  (require('../../../cli/in-agent/agent-commands') as typeof import('../../../cli/in-agent/agent-commands'))
-    .COMMANDS;
+    (require('../../../cli/in-agent/agent-commands') as typeof import('../../../cli/in-agent/agent-commands'))
+      .COMMANDS;
   return loadedCommands;
 }
 

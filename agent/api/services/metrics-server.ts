@@ -82,14 +82,14 @@ function nodeMetrics(agent: Dependencies, sources: MetricSources): Metric[] {
       type: 'counter',
       samples: [{ value: agent.remoteTrees.foreignFrames }],
     },
-    gauge('krg_bodies', 'Programs of other nodes that run here.', agent.guests.all().length),
+    gauge('krg_guests', 'Programs of other nodes that run here.', agent.guests.all().length),
     gauge(
       'krg_deputies',
       'Programs born here that are away, each with its deputy.',
       agent.remoteTrees.all().length,
     ),
     gauge(
-      'krg_frozen_units',
+      'krg_frozen_trees',
       'Programs here that are frozen: on their way, or waiting for a node that does not answer.',
       sources.frozenCount(),
     ),

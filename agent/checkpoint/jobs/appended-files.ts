@@ -77,6 +77,6 @@ export function truncationArguments(
     .filter(({ isShared }) => !isShared)
     .map(({ path, inode, sizeBytes, wasRemote }) => {
       const size = Math.max(sizeBytes, endOffsets.get(path) ?? 0);
-      return `cut=${inode}:${size}:${wasRemote ? 0 : Math.floor(bootedMs)}:${path}`;
+      return `truncate=${inode}:${size}:${wasRemote ? 0 : Math.floor(bootedMs)}:${path}`;
     });
 }

@@ -58,9 +58,9 @@ export function excludeSharedFiles(
   const isSkipped = (path: string): boolean => skipped.has(databaseOf(path));
   return {
     args: [
-      ...absent.flatMap((path) => (isSkipped(path) ? [] : `back=-1:0:${path}`)),
+      ...absent.flatMap((path) => (isSkipped(path) ? [] : `rollback=-1:0:${path}`)),
       ...copied.flatMap(({ path, mode }, copyIndex) =>
-        isSkipped(path) ? [] : `back=${copyIndex}:${mode}:${path}`,
+        isSkipped(path) ? [] : `rollback=${copyIndex}:${mode}:${path}`,
       ),
     ],
     shared: copied.flatMap(({ path, isOpen }) => (isOpen && isSkipped(path) ? path : [])),

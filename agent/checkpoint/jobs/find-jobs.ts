@@ -37,7 +37,7 @@ export function findJobs({
   for (const { outerPid, record } of candidates) {
     const process = table.byOuterPid(outerPid);
     const isRemote = process?.kind === 'deputy' && remoteTrees.findByProcess(outerPid) !== undefined; // born there, maybe
-    const hasHomePid = (process?.kind === 'native' || isRemote) && process?.pid === outerPid; // with a PID of this home
+    const hasHomePid = (process?.kind === 'local' || isRemote) && process?.pid === outerPid; // with a PID of this home
     const sets = hasHomePid ? effectiveSetsFor(record, outerPid) : undefined;
     if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))
       surviving.set(outerPid, process as NodeProcess);
@@ -94,7 +94,7 @@ export class LongRunningJobDetector {
     );
     const index = new DescriptorIndex(this.agent);
     const isLongRunning = ({ pid, kind, stat }: NodeProcess): boolean =>
-      kind === 'native' && stat.cpuTicks * TICK_MS >= afterMs && (this.recheckAtMs.get(pid) ?? 0) <= nowMs;
+      kind === 'local' && stat.cpuTicks * TICK_MS >= afterMs && (this.recheckAtMs.get(pid) ?? 0) <= nowMs;
     for (const process of table.all().filter(isLongRunning)) {
       if (jobs.has(process.pid) || hasAncestorIn(table, process, jobs)) continue;
       this.recheckAtMs.set(process.pid, nowMs + RECHECK_INTERVAL_MS);

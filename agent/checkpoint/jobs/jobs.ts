@@ -71,7 +71,7 @@ interface Job {
   /** It was not there when it was looked for last. */
   wasMissing: boolean;
   /** `held`: it is to be begun again. */
-  state: 'runs' | 'saving' | 'held';
+  state: 'running' | 'checkpointing' | 'pending';
   /** For that, or why it was not saved; empty: all is well. */
   reason: string;
 }
@@ -130,7 +130,7 @@ export class Jobs {
     if (job !== undefined && record.bootId !== this.bootId) {
       this.recordDeathTime(job);
       Object.assign(job, {
-        state: 'held',
+        state: 'pending',
         reason: 'it is about to be begun again',
         plan: { dueMs: 0, failures: 0 },
       });
@@ -156,7 +156,7 @@ export class Jobs {
       record,
       plan: { dueMs: performance.now() + Math.min(firstDelayMs, this.intervalMs(record)), failures: 0 },
       ...{ lastCheckpointMs: 0, sizeBytes: 0, command: record.comm, members: [record.pid] },
-      ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'runs', reason: '' },
+      ...{ checkpointNode: this.currentNodeName(record), wasMissing: false, state: 'running', reason: '' },
     });
   }
 
@@ -187,7 +187,7 @@ export class Jobs {
   /** The node is about to end: each is saved once more, unless that takes too long. */
   async checkpointAll(): Promise<void> {
     const deadlineMs = performance.now() + SHUTDOWN_CHECKPOINT_TIMEOUT_MS;
-    const runningJobs = [...this.jobs.values()].filter(({ state }) => state !== 'held');
+    const runningJobs = [...this.jobs.values()].filter(({ state }) => state !== 'pending');
     for (const job of runningJobs) job.plan = { ...job.plan, dueMs: 0 };
     while (runningJobs.some(({ plan }) => plan.dueMs === 0) && performance.now() < deadlineMs)
       await pause(SHUTDOWN_POLL_INTERVAL_MS);
@@ -221,9 +221,9 @@ export class Jobs {
   private async poll(nowMs: number): Promise<void> {
     this.uptimeHistory.persistIfDue();
     for (const job of this.jobs.values())
-      await (job.state === 'held' ? this.detectManualRestart(job) : this.detectExit(job));
+      await (job.state === 'pending' ? this.detectManualRestart(job) : this.detectExit(job));
     for (const process of findJobs(this.agent)) this.addDiscovered(process);
-    for (const job of this.jobs.values()) if (job.state === 'runs') this.rescheduleAfterMigration(job);
+    for (const job of this.jobs.values()) if (job.state === 'running') this.rescheduleAfterMigration(job);
     const afterMs = parseDuration(this.agent.config.survive.after);
     if (afterMs !== undefined) await this.longRunningDetector.scan(nowMs, afterMs, this.jobs);
     this.runNextDue(nowMs);
@@ -238,7 +238,7 @@ export class Jobs {
   // A user can have his own wait as long as he likes, by a file system or a stopped process.
   private async runDueAction(job: Job, exclusiveUntilMs: number): Promise<void> {
     const { uid } = job.record;
-    const needsRestart = job.state === 'held';
+    const needsRestart = job.state === 'pending';
     this.lastServedMs.set(uid, Infinity);
     this.exclusiveUntilMs = exclusiveUntilMs;
     try {
@@ -266,7 +266,7 @@ export class Jobs {
   private async detectExit(job: Job): Promise<void> {
     const { record } = job;
     const isAlive = this.isProcessAlive(job);
-    const hasExited = !isAlive && job.wasMissing && job.state !== 'saving';
+    const hasExited = !isAlive && job.wasMissing && job.state !== 'checkpointing';
     job.wasMissing = !isAlive;
     if (!hasExited || (job.lastCheckpointMs > 0 && (await this.uptimeHistory.isShuttingDown()))) return;
     this.jobs.delete(record.pid);
@@ -285,7 +285,7 @@ export class Jobs {
 
   private async takeCheckpoint(job: Job): Promise<void> {
     const { agent } = this;
-    job.state = 'saving';
+    job.state = 'checkpointing';
     const result = await checkpointJob(agent, this.deps.checkpoints, this.store, job.record);
     if (!result.ok) {
       const { kind, message } = result.error;
@@ -314,8 +314,8 @@ export class Jobs {
       code: failureReason.code,
       message: failureReason.detail ?? failureReason.message,
     });
-    const actionText = job.state === 'held' ? 'is not begun again' : 'was not saved';
-    if (job.reason !== message && (job.state === 'held' || this.isProcessAlive(job)))
+    const actionText = job.state === 'pending' ? 'is not begun again' : 'was not saved';
+    if (job.reason !== message && (job.state === 'pending' || this.isProcessAlive(job)))
       this.agent.journal.add('refused', `${pid} (${comm}) ${actionText}: ${message}`);
     this.reschedule(job, 'failed', message);
     const tree = this.agent.remoteTrees.findByProcess(pid);
@@ -325,7 +325,7 @@ export class Jobs {
 
   private reschedule(job: Job, outcome: CheckpointOutcome, reason: string): void {
     job.plan = scheduleAfter(job.plan, outcome, performance.now(), this.intervalMs(job.record));
-    if (job.state === 'saving') job.state = 'runs';
+    if (job.state === 'checkpointing') job.state = 'running';
     job.reason = reason;
   }
 
@@ -369,7 +369,7 @@ export class Jobs {
   private async markRunning(job: Job): Promise<void> {
     const startTicks = readStat(job.record.pid)?.startTicks ?? 0;
     job.record = { ...job.record, bootId: this.bootId, startTicks, diedByMs: undefined };
-    job.state = 'runs';
+    job.state = 'running';
     this.reschedule(job, 'saved', '');
     await this.store.write(job.record);
   }
@@ -401,16 +401,17 @@ export class Jobs {
     const { record, plan, lastCheckpointMs, sizeBytes, members, command } = job;
     const { remoteTrees, peers } = this.agent;
     const waitReason =
-      job.state === 'held'
+      job.state === 'pending'
         ? undefined
         : (remoteTrees.findByProcess(record.pid)?.describeOutage() ??
           describeBlockedInput(this.agent, record.pid));
     return {
       ...{ pid: record.pid, uid: record.uid, command, sizeBytes, treePids: [...members] },
-      node: job.state === 'held' ? 0 : (remoteTrees.findByProcess(record.pid)?.record.node ?? peers.self.id),
+      node:
+        job.state === 'pending' ? 0 : (remoteTrees.findByProcess(record.pid)?.record.node ?? peers.self.id),
       checkpointAgeMs: lastCheckpointMs === 0 ? 0 : Math.max(1, now.unixMs - lastCheckpointMs),
       nextCheckpointMs: Math.max(1, plan.dueMs - now.ms),
-      state: waitReason === undefined ? job.state : 'waits',
+      state: waitReason === undefined ? job.state : 'waiting',
       reason: waitReason ?? job.reason,
     };
   }

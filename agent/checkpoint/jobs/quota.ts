@@ -26,7 +26,7 @@ export async function ensureQuota(
 ): Promise<Result<JobCapacity>> {
   if (uid === 0) return ok({ note: '' });
   const manualBytes = await userCheckpointBytes(defaultCheckpointDirectory({ config }), uid);
-  const percent = config.limits.saved_percent;
+  const percent = config.limits.checkpoint_disk_percent;
   for (;;) {
     const jobBytes = await store.bytesUsedBy(uid);
     const capacity = await readDiskCapacity(config.paths.lib, { usedBytes: manualBytes + jobBytes, percent });

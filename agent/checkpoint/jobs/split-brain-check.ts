@@ -24,7 +24,7 @@ export async function findPossibleLiveCopy(
   const holder = replies.find(({ found }) => found === true);
   if (holder !== undefined) return `${holder.name} still has it, and is about to end it`;
   const unreachable = replies.find(({ found }) => found === undefined);
-  const timeoutMs = Math.max(1000 * config.limits.host_lost_s, LEASE.homeExpiryMs);
+  const timeoutMs = Math.max(1000 * config.limits.remote_timeout_s, LEASE.homeExpiryMs);
   return unreachable === undefined || agentUptimeMs > timeoutMs
     ? undefined
     : `${unreachable.name} may still run it, and does not answer: it is waited for, ${timeoutMs / 1000} s at most`;

@@ -24,7 +24,7 @@ type Outbox = { -readonly [Part in 'facts' | 'swim']-?: NonNullable<GossipMessag
  * How a stream ended: on purpose; broken off, or the dial refused, as when an agent dies; or without a sign
  * of anything.
  */
-export type StreamEndReason = 'farewell' | 'broken' | 'vain';
+export type StreamEndReason = 'graceful' | 'broken' | 'no-response';
 
 export interface StreamOwner {
   onHello(stream: GossipStream, onHello: GossipHello__Output): void;
@@ -63,7 +63,7 @@ export class GossipStream implements ExistingStream {
     this.lastUsedMs = this.lastReceivedMs = sinceMs;
     call.on('data', (message: GossipMessage__Output) => this.receive(message));
     call.on('error', (error: Error) =>
-      this.terminate(this.open || REFUSED.test(error.message) ? 'broken' : 'vain'),
+      this.terminate(this.open || REFUSED.test(error.message) ? 'broken' : 'no-response'),
     );
     call.on('cancelled', () => this.terminate('broken'));
     call.on('end', () => this.terminate('broken'));
@@ -103,7 +103,7 @@ export class GossipStream implements ExistingStream {
       this.outbox = { facts: [], swim: [], window: null };
       queueMicrotask(() => this.flush());
     }
-    if (classifyProbe({ swim }) === 'asks') this.oldestUnansweredPingMs ??= performance.now();
+    if (classifyProbe({ swim }) === 'ping') this.oldestUnansweredPingMs ??= performance.now();
     this.outbox.facts.push(...facts);
     this.outbox.swim.push(...swim);
     this.outbox.window = window ?? this.outbox.window;
@@ -154,21 +154,20 @@ export class GossipStream implements ExistingStream {
    */
   abandon(): void {
     if (!this.isClosed) this.call.write({ bye: true });
-    this.terminate('vain');
+    this.terminate('no-response');
   }
 
   private receive(message: GossipMessage__Output): void {
     if (this.isClosed) return;
     this.lastReceivedMs = performance.now();
     // what was asked before it was open waited for that
-    if (message.hello !== null || classifyProbe(message) === 'answers')
-      this.oldestUnansweredPingMs = undefined;
+    if (message.hello !== null || classifyProbe(message) === 'ack') this.oldestUnansweredPingMs = undefined;
     if (message.hello !== null) {
       this.readsRows = message.hello.acceptsRows;
       this.owner.onHello(this, message.hello);
     }
     if (this.isClosed) return;
-    if (message.bye) this.terminate('farewell');
+    if (message.bye) this.terminate('graceful');
     else if (this.open) this.owner.message(this, unpackRows(message, this.receivedEpochs));
   }
 

@@ -182,13 +182,13 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     this.awaitingHello.delete(stream);
     if (this.streams.get(stream.peer) !== stream) return;
     this.streams.delete(stream.peer);
-    if (endReason === 'farewell')
+    if (endReason === 'graceful')
       this.dialBackoffs.set(stream.peer, {
         backoffMs: INITIAL_BACKOFF_MS,
         notBeforeMs: performance.now() + DUPLICATE_BACKOFF_MS,
       });
     else if (!stream.open) this.backOff(stream.peer, performance.now());
-    if (stream.open) this.emit('closed', stream.peer, endReason !== 'farewell');
+    if (stream.open) this.emit('closed', stream.peer, endReason !== 'graceful');
     if (endReason === 'broken') this.emit('reset', stream.peer);
   }
 

@@ -10,16 +10,16 @@ import type { MembershipMessage, MemberStatus, MemberUpdate } from '../swim/mess
 import { encodeBootId, decodeBootId } from './boot-id';
 
 // 1 is the first
-const KINDS: readonly MembershipMessage['kind'][] = ['ping', 'ack', 'ping-req', 'nack', 'sync', 'rumours'];
+const KINDS: readonly MembershipMessage['kind'][] = ['ping', 'ack', 'ping-req', 'nack', 'sync', 'rumors'];
 const PING = 1;
 const ACK = 2;
 const STATUSES: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
 const MAX_RUMORS_READ = 1024; // more than any cluster's nodes
 
 /** Whether a message asks for an answer, or is one. */
-export function classifyProbe({ swim = [] }: GossipMessage): 'asks' | 'answers' | undefined {
-  if (swim.some(({ kind }) => kind === ACK)) return 'answers';
-  return swim.some(({ kind }) => kind === PING) ? 'asks' : undefined;
+export function classifyProbe({ swim = [] }: GossipMessage): 'ping' | 'ack' | undefined {
+  if (swim.some(({ kind }) => kind === ACK)) return 'ack';
+  return swim.some(({ kind }) => kind === PING) ? 'ping' : undefined;
 }
 
 export function encodeSwimMessage(message: MembershipMessage): SwimPacket {

@@ -45,7 +45,7 @@ export class AdminRequests {
           refusal: toRefusalMessage(
             legacyRefuse(
               'bad-input',
-              `all agents of this cluster are yours already: create the token without ${untrusted ? '--host' : '--user'}`,
+              `all agents of this cluster are yours already: create the token without ${untrusted ? '--untrusted' : '--user'}`,
             ).error,
           ),
         };

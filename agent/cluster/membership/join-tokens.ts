@@ -14,6 +14,8 @@ export interface TokenRecord extends MemberKind {
   readonly expiresMs: number;
   readonly once: boolean;
   readonly used: number;
+  /** Always stored, even if false: a record without it is invalid. */
+  readonly isUntrusted: boolean;
   /**
    * Of one that is for one machine: by which key, SHA-256 in hex. That machine may ask again, should the
    * answer have been lost.
@@ -37,6 +39,8 @@ export class JoinTokens {
   ) {
     this.recordStore = new RecordStore(directory, 'power');
     this.tokens = this.recordStore.readAll();
+    // Fail closed: older versions stored this flag as `isHost`, and such a token must not admit a trusted node.
+    for (const token of this.tokens) if (typeof token.isUntrusted !== 'boolean') this.remove(token);
   }
 
   /**
@@ -62,7 +66,7 @@ export class JoinTokens {
       once,
       used: 0,
       ...(owner === undefined ? {} : { owner }),
-      ...(isUntrusted ? { isUntrusted } : {}),
+      isUntrusted,
     });
     return ok(formatToken(token));
   }
@@ -76,7 +80,7 @@ export class JoinTokens {
       once,
       useCount,
       uid: owner?.uid ?? 0,
-      untrusted: isUntrusted === true,
+      untrusted: isUntrusted,
     }));
   }
 

@@ -11,7 +11,7 @@ import {
 /** A tool that waits for a hundred processes asks a hundred questions at once. */
 export const MAX_OPEN_CALLS = 128;
 
-const LONG_POLL_METHOD = /\/Await$/; // for weeks, and is answered in a word: it counts until it was heard
+const LONG_POLL_METHOD = /\/AwaitExit$/; // for weeks, and is answered in a word: it counts until it was heard
 
 type Call = Parameters<ServerInterceptor>[1];
 

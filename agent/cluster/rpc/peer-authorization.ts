@@ -12,40 +12,40 @@ type Method = keyof MethodsOf<PeerHandlers>;
  * `home`: that of the unit; `source`, `target`: of the move that is under way; `itself`: who is named in
  * `from`.
  */
-type CallerRole = 'every' | 'home' | 'source' | 'target' | 'itself';
+type CallerRole = 'any' | 'home' | 'source' | 'target' | 'sender';
 
 /** Every call there is, and who may make it. */
 export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
-  ListProcesses: 'every',
-  ProcView: 'every',
-  ProcFile: 'every',
-  Log: 'every',
-  Watch: 'every',
-  History: 'every',
-  Inventory: 'every',
-  Scheduler: 'every',
-  Why: 'every',
-  ResolveThreads: 'every',
-  Locate: 'every',
-  FileLocks: 'every',
-  TransferLocks: 'every', // it names locks that the home knows, and can let go of none
-  TransferSockets: 'every', // where they go the home has decided before
-  CreateSavepoint: 'every', // of a transfer whose token nobody else knows
-  SandboxUsage: 'every',
-  ExportFiles: 'every', // to where the program might be moved as well
-  Migrate: 'every',
-  Destinations: 'every',
-  Checkpoint: 'every',
-  Jobs: 'every',
-  Capabilities: 'every',
-  Control: 'every',
-  AwaitExit: 'every',
-  SetBalance: 'every',
-  Drain: 'every',
-  Power: 'every', // for a person, whom the node has judged
-  Roster: 'every', // signed by the authority, whoever tells it
-  Renew: 'every', // for the node in the certificate it shows, whatever it asks
-  Gossip: 'every', // its hello names the node in the certificate, or nothing is heard (gossip/streams.ts)
+  ListProcesses: 'any',
+  ProcView: 'any',
+  ProcFile: 'any',
+  Log: 'any',
+  Watch: 'any',
+  History: 'any',
+  Inventory: 'any',
+  Scheduler: 'any',
+  Why: 'any',
+  ResolveThreads: 'any',
+  Locate: 'any',
+  FileLocks: 'any',
+  TransferLocks: 'any', // it names locks that the home knows, and can let go of none
+  TransferSockets: 'any', // where they go the home has decided before
+  CreateSavepoint: 'any', // of a transfer whose token nobody else knows
+  SandboxUsage: 'any',
+  ExportFiles: 'any', // to where the program might be moved as well
+  Migrate: 'any',
+  Destinations: 'any',
+  Checkpoint: 'any',
+  Jobs: 'any',
+  Capabilities: 'any',
+  Control: 'any',
+  AwaitExit: 'any',
+  SetBalance: 'any',
+  Drain: 'any',
+  Power: 'any', // for a person, whom the node has judged
+  Roster: 'any', // signed by the authority, whoever tells it
+  Renew: 'any', // for the node in the certificate it shows, whatever it asks
+  Gossip: 'any', // its hello names the node in the certificate, or nothing is heard (gossip/streams.ts)
   Describe: 'home',
   ExpectDump: 'home',
   Dump: 'home',
@@ -65,8 +65,8 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   Transfer: 'source',
   FinishTransfer: 'source',
   CheckSourcePages: 'target',
-  Reserve: 'itself',
-  Steal: 'itself',
+  Reserve: 'sender',
+  Steal: 'sender',
 };
 
 /**
@@ -110,7 +110,7 @@ interface PeerRequestFields extends UntrustedRequest {
 export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
   const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
   const overrides = {
-    ...(start === undefined || start === null ? {} : { start: { ...start, uid, gid, rights: [] } }),
+    ...(start === undefined || start === null ? {} : { start: { ...start, uid, gid, credentials: [] } }),
     ...(actor === undefined ? {} : { actor: { uid, gid, pid: 0 } }),
   };
   return { ...message, ...overrides };
@@ -150,8 +150,8 @@ export function callDenialReason(
     endpoints.remoteNodeOf(pid),
   );
   if (kindDenial !== undefined) return kindDenial;
-  if (requiredRole === 'every') return undefined;
-  if (requiredRole === 'itself')
+  if (requiredRole === 'any') return undefined;
+  if (requiredRole === 'sender')
     return request.from === caller
       ? undefined
       : `node ${caller} speaks in the name of node ${request.from ?? 0}`;

@@ -50,7 +50,7 @@ export function filterHistory(
   { id, owner }: ClusterNode,
   history: HistoryReply__Output,
 ): NodeLoadHistory__Output[] {
-  if (validateMessage('PastReply', history) !== undefined) return [];
+  if (validateMessage('HistoryReply', history) !== undefined) return [];
   const isAccepted = ({ pid }: { readonly pid: number }): boolean =>
     owner === undefined || homeOf(pid) === id;
   return history.nodes.slice(0, 1).map((node) => ({

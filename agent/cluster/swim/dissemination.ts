@@ -26,7 +26,7 @@ export function broadcastRumors(context: StepContext): void {
   draft.gossipAtMs = now + draft.config.gossipIntervalMs;
   for (const peer of pickPeers(context, draft.config.gossipFanout)) {
     const updates = rumorsFor(context, peer, draft.config.maxStandaloneUpdates);
-    if (updates.length > 0) sendMessage(context, peer, { kind: 'rumours', updates });
+    if (updates.length > 0) sendMessage(context, peer, { kind: 'rumors', updates });
   }
 }
 
@@ -77,7 +77,7 @@ export function announceLeave(context: StepContext): void {
   draft.relays = [];
   draft.suspicions = [];
   for (const peer of pickPeers(context, LEAVE_FANOUT))
-    sendMessage(context, peer, { kind: 'rumours', updates: [leaveUpdate] });
+    sendMessage(context, peer, { kind: 'rumors', updates: [leaveUpdate] });
 }
 
 // Who started together would otherwise all exchange everything at the same time, for ever.

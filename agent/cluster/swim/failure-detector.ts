@@ -111,7 +111,7 @@ function receiveMessage(context: StepContext, from: number, message: MembershipM
       return receiveAck(context, message) ? undefined : forwardAck(context, message);
     case 'nack':
       return receiveNack(context, from, message);
-    case 'rumours':
+    case 'rumors':
       return;
   }
 }
@@ -138,7 +138,7 @@ function resendRefutation(context: StepContext, from: number, updates: readonly 
     nodeId === selfState.nodeId &&
     status !== 'alive' &&
     (generation < selfState.generation || bootEpoch < selfState.bootEpoch);
-  if (updates.some(isStale)) sendMessage(context, from, { kind: 'rumours', updates: [selfState] });
+  if (updates.some(isStale)) sendMessage(context, from, { kind: 'rumors', updates: [selfState] });
 }
 
 function handleReset(context: StepContext, nodeId: number): void {

@@ -59,7 +59,7 @@ export interface NackMessage {
  * News that does not wait for a probe to ride on. Only sent while there is any: a quiet cluster sends none.
  */
 export interface RumorsMessage {
-  readonly kind: 'rumours';
+  readonly kind: 'rumors';
   readonly updates: readonly MemberUpdate[];
 }
 

@@ -68,8 +68,8 @@ function buildModeInput(
   };
 }
 
-/** What the administrator has written into [move]. */
-export function modePolicyFromConfig({ move: migration }: Pick<Config, 'move'>): ModePolicy {
+/** What the administrator has written into [migration]. */
+export function modePolicyFromConfig({ migration }: Pick<Config, 'migration'>): ModePolicy {
   return {
     mode: migration.mode,
     postcopy: migration.postcopy,

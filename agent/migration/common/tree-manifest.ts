@@ -68,7 +68,7 @@ export function readManifest(
     readImage(join(directory, DESCRIPTION_FILE)),
   ) as DescribeReply__Output;
   if (description === null) throw new Error('the images came without a description');
-  const validationError = validateMessage('UnitDescription', description);
+  const validationError = validateMessage('TreeDescription', description);
   if (validationError !== undefined)
     throw new Error(`the description of the images makes no sense: ${validationError}`);
   const plan = JSON.parse(readImage(join(directory, MEMORY_FILE), MAX_BYTES).toString()) as TreeMemoryPlan;

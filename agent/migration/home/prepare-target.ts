@@ -141,7 +141,7 @@ export async function considerTarget(
   if (unservedRefusal !== undefined) throw new RefusalError(unservedRefusal);
   if (request.description?.sandbox === null)
     await assertFilesOpenable(agent.files, user, request, await fileServers.hidden(user));
-  return { files: { shared: [] }, homeNetwork: config.rooms.network && !nodeNetwork };
+  return { files: { shared: [] }, homeNetwork: config.sandbox.network && !nodeNetwork };
 }
 
 /** What a program will have of its home on a target. */
@@ -197,8 +197,8 @@ function whyRootFilesNotServed(
   { description }: PrepareRequest,
 ): Refusal | undefined {
   const unservedReason = description?.homefsObstacle ?? '';
-  if (user !== null || (config.rooms.root && unservedReason === '')) return undefined;
-  return config.rooms.root
+  if (user !== null || (config.sandbox.allow_root && unservedReason === '')) return undefined;
+  return config.sandbox.allow_root
     ? refusal('credentials-not-servable', { node: target.name, cause: unservedReason })
     : refusal('root-files-not-exported', { node: target.name, homeName: peers.self.name });
 }

@@ -97,7 +97,7 @@ function useRequestedMode(input: ModeInput, mode: MigrationMode): Result<ModeCho
       subject: input.subject,
       mode,
       blocker,
-      listAlternatives: listAlternatives(input, mode),
+      alternative: listAlternatives(input, mode),
     });
   if (mode === 'postcopy' && input.lazyBytes === 0)
     return ok(buildChoice(input, 'copy', 'it has no memory that could follow'));

@@ -92,7 +92,7 @@ interface ChannelCandidate {
 type Verdict =
   | { readonly reason: Refusal; readonly isLock?: boolean }
   | { readonly channel: ChannelCandidate }
-  | 'carried';
+  | 'restored-by-criu';
 
 const DIRECTIONS: readonly Direction[] = ['in', 'out', 'io']; // by O_RDONLY, O_WRONLY, O_RDWR
 
@@ -160,7 +160,7 @@ export function planDescriptors(descriptors: readonly ProcessFd[], outside: Outs
   };
   for (const { pid, fd } of descriptors) {
     const verdict = classifyDescriptor({ pid, fd }, outside, tree);
-    if (verdict === 'carried') continue;
+    if (verdict === 'restored-by-criu') continue;
     if ('reason' in verdict)
       return {
         channels: [],
@@ -285,7 +285,7 @@ function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeI
     tree.pipeEnds.has(`${fd.link} io`) ||
     (tree.pipeEnds.has(`${fd.link} in`) && tree.pipeEnds.has(`${fd.link} out`));
   const isInternal = outside.isComplete || (!isFifo && hasBothEnds);
-  if (isInternal && !outside.links.has(fd.link)) return 'carried';
+  if (isInternal && !outside.links.has(fd.link)) return 'restored-by-criu';
   const direction = directionOf(fd);
   const key = channelKey('pipe', fd);
   // Only a socket takes what is written apart from what is read, as the pipe at home does for who is away. Where nobody
@@ -306,7 +306,9 @@ function classifyFixedSocket(
   { homeSockets, links }: OutsideFacts,
 ): Verdict {
   if (!homeSockets.has(inode)) return { reason: refusal('socket-not-migratable', { pid, fd, socket: name }) };
-  return links.has(link) ? { reason: refusal('shared-socket', { pid, fd, socket: name }) } : 'carried';
+  return links.has(link)
+    ? { reason: refusal('shared-socket', { pid, fd, socket: name }) }
+    : 'restored-by-criu';
 }
 
 function classifySocket(
@@ -314,14 +316,14 @@ function classifySocket(
   outside: OutsideFacts,
   treeInodes: ReadonlySet<number>,
 ): Verdict {
-  if (outside.privateListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'carried';
+  if (outside.privateListeners.has(fd.inode) && !outside.links.has(fd.link)) return 'restored-by-criu';
   const fixed = outside.fixedSockets.get(fd.inode);
   if (fixed !== undefined) return classifyFixedSocket({ pid, fd }, fixed, outside);
   const peer = outside.unixPeers.get(fd.inode);
   if (peer === undefined)
-    return isIdleSocket(fd) ? 'carried' : { reason: refusal('unknown-socket', { pid, fd: fd.fd }) };
+    return isIdleSocket(fd) ? 'restored-by-criu' : { reason: refusal('unknown-socket', { pid, fd: fd.fd }) };
   const isSelfContained = peer === 0 || treeInodes.has(peer) || outside.logSockets.has(fd.inode);
-  if (isSelfContained && !outside.links.has(fd.link)) return 'carried';
+  if (isSelfContained && !outside.links.has(fd.link)) return 'restored-by-criu';
   const packets = outside.packetSockets.get(fd.inode);
   if (packets !== undefined)
     return { reason: refusal('external-packet-socket', { pid, fd: fd.fd, socket: packets }) };
@@ -329,16 +331,16 @@ function classifySocket(
 }
 
 function classifyAnonInode({ pid, fd }: ProcessFd): Verdict {
-  if (SUPPORTED_ANON_INODES.test(fd.link)) return 'carried';
+  if (SUPPORTED_ANON_INODES.test(fd.link)) return 'restored-by-criu';
   return { reason: unsupportedObjectReason(fd.link, { pid, fd: fd.fd }) };
 }
 
 function classifyDevice({ pid, fd }: ProcessFd, masters: ReadonlySet<number>): Verdict {
-  if (HARMLESS_DEVICES.has(fd.link)) return 'carried';
-  if (/^\/dev\/(pts\/)?ptmx$/.test(fd.link)) return 'carried';
+  if (HARMLESS_DEVICES.has(fd.link)) return 'restored-by-criu';
+  if (/^\/dev\/(pts\/)?ptmx$/.test(fd.link)) return 'restored-by-criu';
   const slave = /^\/dev\/pts\/(\d+)$/.exec(fd.link);
   // both sides of the terminal are inside
-  if (slave !== null && masters.has(Number(slave[1]))) return 'carried';
+  if (slave !== null && masters.has(Number(slave[1]))) return 'restored-by-criu';
   if (slave !== null || /^\/dev\/(tty|console)\w*$/.test(fd.link)) {
     return { channel: { kind: 'tty', direction: 'io', key: channelKey('tty', fd), path: fd.link } };
   }
@@ -352,7 +354,7 @@ const SHARED_MEMORY = /^\/memfd:|^\/dev\/zero \(deleted\)$/;
 
 function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
   const { pid, fd } = descriptor;
-  if (SHARED_MEMORY.test(fd.link)) return 'carried'; // of a mount that no namespace has
+  if (SHARED_MEMORY.test(fd.link)) return 'restored-by-criu'; // of a mount that no namespace has
   if (/^\w+:\[\d+\]$/.test(fd.link))
     return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
   if (fd.mountId >= 0 && !outside.mounts.has(fd.mountId))
@@ -362,7 +364,7 @@ function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
     return { channel: { kind: 'pipe', direction: 'out', key: channelKey('file', fd), shared: true } };
   if (outside.restrictedFiles.has(descriptorKey(descriptor)))
     return classifyRestrictedFile({ pid, fd }, identity !== undefined);
-  return identity === undefined ? 'carried' : classifySharedFile({ pid, fd }, identity, outside);
+  return identity === undefined ? 'restored-by-criu' : classifySharedFile({ pid, fd }, identity, outside);
 }
 
 // The deputy keeps it, and reads or writes there what its program reads or writes, from one end to the other. Standard
@@ -381,7 +383,7 @@ function classifySharedFile({ pid, fd }: ProcessFd, identity: string, outside: O
   const direction = directionOf(fd);
   const appends = (fd.flags & O_APPEND) !== 0;
   const isAppendSetByKrg = appends && outside.appended.has(fileKey(fd));
-  if (appends && !isAppendSetByKrg && direction === 'out') return 'carried';
+  if (appends && !isAppendSetByKrg && direction === 'out') return 'restored-by-criu';
   const shared = direction !== 'in' && (appends ? isAppendSetByKrg : fd.pos >= fd.size);
   const isGuestChannel = identity === channelKey('file', fd); // a body's: what holds for it was found out at home
   if (direction !== 'in' && !shared && !appends && !isGuestChannel && fd.pos !== 0)

@@ -3,9 +3,9 @@
 import type { TreeCopy, HomeAnswer } from './types';
 
 export type FrozenVerdict = 'wait' | 'thaw' | 'end';
-export type PausedVerdict = 'wait' | 'go' | 'abort';
+export type PausedVerdict = 'wait' | 'resume' | 'abort';
 /** `wait`: it goes on running, or standing still, as it does. */
-export type GuestVerdict = 'wait' | 'run' | 'stand-still' | 'end-unknown' | 'end-silent';
+export type GuestVerdict = 'wait' | 'run' | 'suspend' | 'end-unknown' | 'end-silent';
 
 /**
  * A node that was silent for so long is taken for gone for good, with all that could wait for the program, or
@@ -40,7 +40,7 @@ export function decidePaused(
       ? 'abort'
       : 'wait';
   if (answer.node === copy.node && answer.generation === copy.generation)
-    return copy.isPaused ? 'go' : 'abort'; // committed: a later move begins only when this one runs
+    return copy.isPaused ? 'resume' : 'abort'; // committed: a later move begins only when this one runs
   return answer.migrating ? 'wait' : 'abort';
 }
 
@@ -58,7 +58,7 @@ export function decideGuest(
 ): GuestVerdict {
   if (answer === undefined) {
     if (detachedMs > Math.max(PERMANENT_FAILURE_MS, homeTimeoutMs)) return 'end-silent';
-    return detachedMs > homeTimeoutMs && !copy.isFrozen ? 'stand-still' : 'wait';
+    return detachedMs > homeTimeoutMs && !copy.isFrozen ? 'suspend' : 'wait';
   }
   const isHere = answer.node === copy.node && answer.generation === copy.generation;
   if (answer.migrating || (copy.isFrozen && (isHere || copy.isCheckpointing !== true))) return 'wait';

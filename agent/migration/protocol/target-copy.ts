@@ -43,9 +43,9 @@ export function decideResume(
   running: number | undefined,
   pending: PendingRef | undefined,
   requested: TreeRef,
-): 'runs' | 'go' | 'not-held' {
+): 'runs' | 'resume' | 'not-paused' {
   if (running === requested.generation) return 'runs';
-  return matchesPending(pending, requested) && pending?.isPaused === true ? 'go' : 'not-held';
+  return matchesPending(pending, requested) && pending?.isPaused === true ? 'resume' : 'not-paused';
 }
 
 /**
@@ -59,5 +59,5 @@ export function decideJoin(
   requested: TreeRef,
 ): 'frozen' | 'join' | 'gone' {
   if (frozen === requested.generation) return 'frozen';
-  return resumeVerdict === 'not-held' ? 'gone' : 'join';
+  return resumeVerdict === 'not-paused' ? 'gone' : 'join';
 }

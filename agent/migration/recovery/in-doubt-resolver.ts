@@ -60,7 +60,7 @@ export class InDoubtResolver {
   /** One look at everything undecided; called periodically. A unit that takes long holds up no other. */
   check(nowMs: number): void {
     for (const tree of this.frozen.all()) {
-      if (tree.phase !== 'undecided' || tree.nextQueryMs > nowMs) continue;
+      if (tree.phase !== 'in-doubt' || tree.nextQueryMs > nowMs) continue;
       this.resolve(tree).catch((error: unknown) =>
         this.agent.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot settle a frozen unit'),
       );
@@ -76,7 +76,7 @@ export class InDoubtResolver {
     if (!isOriginal && this.agent.guests.get(pid)?.record.generation !== generation)
       return this.frozen.forget(tree); // it was ended as a body
     const answer = await queryLocation(this.agent, tree.record, RPC_TIMEOUT_MS);
-    if (this.frozen.get(pid) !== tree || tree.phase !== 'undecided') return; // told meanwhile
+    if (this.frozen.get(pid) !== tree || tree.phase !== 'in-doubt') return; // told meanwhile
     await this.applyAnswer(tree, answer);
   }
 

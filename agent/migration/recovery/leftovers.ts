@@ -26,9 +26,9 @@ interface AdoptedState {
 export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState): Promise<void> {
   const recordedGuests = new Set([
     ...agent.guests.recordedNames(),
-    ...adopted.postcopyServer.all().map(({ cgroup }) => cgroup.replace(/^bodies\//, '')),
+    ...adopted.postcopyServer.all().map(({ cgroup }) => cgroup.replace(/^guests\//, '')),
   ]);
-  for (const name of agent.cgroups.childNames('bodies')) {
+  for (const name of agent.cgroups.childNames('guests')) {
     const [pid = 0, generation = 0] = name.split('.').map(Number);
     if (recordedGuests.has(name)) continue;
     await agent.files.clearRobustLists(agent.guests.outerPidsOf({ pid, generation }));

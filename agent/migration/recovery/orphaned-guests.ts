@@ -25,13 +25,13 @@ export class OrphanedGuests {
     if (guest.record.rootEnded === true || (detachedMs < QUERY_HOME_AFTER_MS && !guest.isSuspended)) return;
     const { pid, home } = guest.record;
     const { peers, guests, config } = this.agent;
-    const timeoutS = config.limits.home_lost_s;
+    const timeoutS = config.limits.home_timeout_s;
     const answer = await queryLocation(this.agent, guest.record, RPC_TIMEOUT_MS);
     // it was joined or has gone meanwhile
     if (guests.get(pid) !== guest || (guest.detachedSinceMs === undefined && !guest.isSuspended)) return;
     const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
     if (verdict === 'run') guests.resume(guest);
-    else if (verdict === 'stand-still')
+    else if (verdict === 'suspend')
       await guests.suspend(guest, `its home ${peers.name(home)} has been unreachable for ${timeoutS} s`);
     else if (verdict === 'end-silent')
       await guests.kill(guest, `its home ${peers.name(home)} has been unreachable for a day`);

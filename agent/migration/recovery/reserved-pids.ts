@@ -44,14 +44,14 @@ export class ReservedPids {
    * Asks those that have not answered, unless they have told since this node was started that they have no guests
    * (`guestsOf`; undefined: they have not told). A node without a past asks only who tells of some: where many are
    * started at once each would connect to all. `nowMs` as awake-clock.ts counts. Periodic.
-   * Bodies that nobody looks after stand still after `home_lost_s`, and end when they hear of this node.
+   * Bodies that nobody looks after stand still after `home_timeout_s`, and end when they hear of this node.
    */
   async poll(
     nowMs: number,
     guestCountOf: (id: number, sinceMs: number) => number | undefined,
     timeoutMs = QUERY_TIMEOUT_MS,
   ): Promise<void> {
-    if (nowMs - this.startedMs > 1000 * this.agent.config.limits.home_lost_s) return this.releaseAll();
+    if (nowMs - this.startedMs > 1000 * this.agent.config.limits.home_timeout_s) return this.releaseAll();
     const mayHaveGuests = (guests: number | undefined): boolean =>
       guests === undefined ? this.hasRunBefore : guests > 0;
     const targets = this.agent.peers.otherNodes.filter(

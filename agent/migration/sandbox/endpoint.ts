@@ -21,7 +21,7 @@ export interface EndpointContext {
 }
 
 /** `home`: of the node that has the files or the network; `host`: of the one where the room is. */
-export type EndpointKind = 'room-home' | 'room-host' | 'network-home' | 'network-host';
+export type EndpointKind = 'homefs-home' | 'homefs-remote' | 'netproxy-home' | 'netproxy-remote';
 
 /**
  * Starts an end and tells it what it is for. Resolves with its answer, which is of type `answer`; rejects with why

@@ -106,7 +106,7 @@ interface FencedServer {
 
 interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
-  readonly config: Pick<Config, 'limits' | 'paths' | 'rooms'>;
+  readonly config: Pick<Config, 'limits' | 'paths' | 'sandbox'>;
   readonly peers: Pick<Peers, 'call' | 'nodes' | 'self'>;
 }
 
@@ -134,9 +134,9 @@ export class FileServers {
   async adopt(): Promise<void> {
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
-      const link = await findEndpoint(this.home, 'room-home', idOf(record));
+      const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
       const network =
-        record.networkPort > 0 ? await findEndpoint(this.home, 'network-home', idOf(record)) : undefined;
+        record.networkPort > 0 ? await findEndpoint(this.home, 'netproxy-home', idOf(record)) : undefined;
       const hasLostNetwork = record.networkPort > 0 && network === undefined;
       const isRetired = hasLostNetwork || this.servers.has(formatServerKey(record));
       const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
@@ -222,7 +222,7 @@ export class FileServers {
   ): Promise<Result<{ files: HomeFiles; userName: string }>> {
     const sourceServer = await this.findServer(({ id }) => id === sandboxId);
     if (sourceServer === undefined) return refuse('file-server-gone');
-    if (sourceServer.user === formatUserArg(null) && !this.home.config.rooms.root)
+    if (sourceServer.user === formatUserArg(null) && !this.home.config.sandbox.allow_root)
       return refuse('root-files-withdrawn');
     if (this.isUntrusted(target)) return refuse('files-not-exported-to-untrusted');
     const home = this.home.peers.self.id;
@@ -305,12 +305,12 @@ export class FileServers {
   ): ReturnType<typeof startEndpoint> {
     const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
-    return startEndpoint(this.home, 'network-home', id, {
+    return startEndpoint(this.home, 'netproxy-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
         ...(await this.listenArguments({ token, user }, port)),
-        `sockets=${nativeSockets.address('network-sockets', id)}`,
+        `sockets=${nativeSockets.address('netproxy-sockets', id)}`,
         ...(this.isUntrusted(target) ? ['limited=1'] : []),
       ],
     });
@@ -334,19 +334,19 @@ export class FileServers {
       ...(isLimited ? { exportedPaths: [] } : {}),
     };
     const id = sandboxIdFromToken(token);
-    const locks = this.home.nativeSockets.address('room-locks', id);
-    const { link, payload } = await startEndpoint(this.home, 'room-home', id, {
+    const locks = this.home.nativeSockets.address('homefs-locks', id);
+    const { link, payload } = await startEndpoint(this.home, 'homefs-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
         ...(await this.listenArguments(record, 0)),
         `locks=${locks}`,
         ...hidden.map((path) => `hide=${path}`),
-        ...(isLimited ? ['lends=1'] : []),
+        ...(isLimited ? ['exports_only=1'] : []),
         ...(userHome === undefined ? [] : [`home=${userHome}`]),
       ],
     });
-    const hasNetwork = this.home.config.rooms.network && nodeNetwork !== true;
+    const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
     const network = hasNetwork ? await this.startNetwork(record, 0) : undefined;
     const networkPort = network?.payload.readUInt16LE(0) ?? 0;
     const server = { ...record, port: payload.readUInt16LE(0), networkPort };
@@ -429,7 +429,7 @@ export class FileServers {
   }
 
   private async hiddenPathsFor(user: string): Promise<string[]> {
-    const { hidden } = this.home.config.rooms;
+    const { hidden } = this.home.config.sandbox;
     const home = hidden.some(isInHome) ? await homeDirectory(Number.parseInt(user)) : undefined;
     return hidden.flatMap((path) =>
       !isInHome(path) ? path : home === undefined ? [] : join(home, path.slice(1)),
@@ -473,7 +473,7 @@ export class FileServers {
     if (!server.isUnused) await this.checkWhetherUnused(server, idleMs);
     if (!server.isUnused) return;
     // A disk that was taken out stays in use until it ends.
-    if (idleMs <= 1000 * this.home.config.rooms.keep_s && isReusable(server)) return;
+    if (idleMs <= 1000 * this.home.config.sandbox.cache_ttl_s && isReusable(server)) return;
     stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
   }
@@ -495,7 +495,7 @@ export class FileServers {
     if (isUsed === true) markNeeded(server);
     if (server.lastNeededMs !== lastNeededMs || this.isNeeded(server)) return; // somebody may have come meanwhile
     server.isUnused =
-      isUsed === false || exportedPaths !== undefined || idleMs > 1000 * config.limits.host_lost_s;
+      isUsed === false || exportedPaths !== undefined || idleMs > 1000 * config.limits.remote_timeout_s;
   }
 
   /** Each resolves when it runs; undefined: it does not come up. */

@@ -134,7 +134,7 @@ export class HomeLocks {
   }
 
   private addressOf(id: string): string {
-    return this.home.nativeSockets.address('room-locks', id);
+    return this.home.nativeSockets.address('homefs-locks', id);
   }
 }
 

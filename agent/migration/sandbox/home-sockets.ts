@@ -34,7 +34,7 @@ export class HomeSockets {
   }
 
   private addressOf({ id }: RunningServer): string {
-    return this.home.nativeSockets.address('network-sockets', id);
+    return this.home.nativeSockets.address('netproxy-sockets', id);
   }
 
   /**

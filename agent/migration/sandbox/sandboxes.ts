@@ -82,7 +82,7 @@ export class Sandboxes {
   ): Promise<Sandbox> {
     const { commandPrefix } = this.context.guestNamespace;
     const hasNetwork = files.networkPort > 0 && this.tunError === undefined;
-    const { link, payload } = await startEndpoint(this.context, 'room-host', id, {
+    const { link, payload } = await startEndpoint(this.context, 'homefs-remote', id, {
       type: FRAME.connect,
       strings: [
         `host=${address}`,
@@ -128,14 +128,14 @@ export class Sandboxes {
     holder?: number,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
     const { guestNamespace, nativeSockets } = this.context;
-    return startEndpoint(this.context, 'network-host', id, {
+    return startEndpoint(this.context, 'netproxy-remote', id, {
       type: FRAME.connect,
       strings: [
         `host=${address}`,
         `port=${networkPort}`,
         `token=${token}`,
-        `sockets=${nativeSockets.address('network-leaving', id)}`,
-        ...(holder === undefined ? [] : [`room=${holder}`]),
+        `sockets=${nativeSockets.address('netproxy-leaving', id)}`,
+        ...(holder === undefined ? [] : [`sandbox=${holder}`]),
         ...addresses.map((homeAddress) => `own=${homeAddress}`),
       ],
       answer: FRAME.sandbox,
@@ -169,9 +169,9 @@ export class Sandboxes {
   /** Finds one of an earlier agent again, in which `pid` lives. */
   async adopt(record: SandboxRecord, pid: number): Promise<void> {
     if (this.sandboxes.has(record.id)) return;
-    const files = record.hasFiles ? await findEndpoint(this.context, 'room-host', record.id) : undefined;
+    const files = record.hasFiles ? await findEndpoint(this.context, 'homefs-remote', record.id) : undefined;
     const network = record.hasNetwork
-      ? await findEndpoint(this.context, 'network-host', record.id)
+      ? await findEndpoint(this.context, 'netproxy-remote', record.id)
       : undefined;
     const link = record.hasFiles ? files : network;
     if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
@@ -215,7 +215,7 @@ export class Sandboxes {
     pid: number,
     sockets: readonly string[],
   ): Promise<void> {
-    const address = this.context.nativeSockets.address('network-leaving', id);
+    const address = this.context.nativeSockets.address('netproxy-leaving', id);
     await this.context.files.run(['leave', address, String(pid), ...sockets]);
   }
 
@@ -225,7 +225,7 @@ export class Sandboxes {
     pid: number,
     sockets: readonly string[],
   ): Promise<void> {
-    const address = this.context.nativeSockets.address('network-leaving', id);
+    const address = this.context.nativeSockets.address('netproxy-leaving', id);
     await this.context.files.run(['bring', address, String(pid), ...sockets]);
   }
 

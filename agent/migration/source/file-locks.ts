@@ -87,7 +87,7 @@ export function canLeaveLocksAtHome(
   { peers }: Pick<AgentContext, 'peers'>,
   { pid, kind }: NodeProcess,
 ): boolean {
-  return kind === 'native' && homeNode(pid) === peers.self.id;
+  return kind === 'local' && homeNode(pid) === peers.self.id;
 }
 
 function findLocalPosixLock(

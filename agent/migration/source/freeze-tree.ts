@@ -76,7 +76,7 @@ function findOverlappingTree(
 }
 
 function isAtOrigin(agent: Dependencies, root: NodeProcess): boolean {
-  return root.kind === 'native' || isNestedRoot(agent, root);
+  return root.kind === 'local' || isNestedRoot(agent, root);
 }
 
 /**
@@ -98,7 +98,7 @@ export function beginFreezing(
   const parentCgroup =
     enclosingGuest === undefined
       ? enclosingCgroup
-      : `bodies/${enclosingGuest.pid}.${enclosingGuest.generation}`;
+      : `guests/${enclosingGuest.pid}.${enclosingGuest.generation}`;
   const optionalFields = {
     ...(parentCgroup === undefined ? {} : { parentCgroup }),
     ...(directory === undefined ? {} : { directory }),

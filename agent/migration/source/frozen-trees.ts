@@ -90,7 +90,7 @@ export interface FrozenRecord {
  *
  * After that it is gone. If the target still needs memory, `PostcopyServer.takeOver` keeps what has it.
  */
-export type FrozenPhase = 'dumping' | 'undecided' | 'ending';
+export type FrozenPhase = 'dumping' | 'in-doubt' | 'ending';
 
 export interface FrozenTree {
   record: FrozenRecord;
@@ -154,7 +154,7 @@ export class FrozenTrees {
   /** The units an earlier agent left frozen. */
   adopt(): void {
     for (const record of this.recordStore.readAll()) {
-      const tree: FrozenTree = { ...this.treeFromRecord(record), phase: 'undecided', nextQueryMs: 0 };
+      const tree: FrozenTree = { ...this.treeFromRecord(record), phase: 'in-doubt', nextQueryMs: 0 };
       this.trees.set(record.pid, tree);
       if (record.isRelocated === true) this.gatherInRelocatedFreezer(tree);
     }
@@ -262,7 +262,7 @@ export function toFrozenRef({
   record: { pid, generation, migrationId, isOriginal },
   phase,
 }: FrozenTree): FrozenRef {
-  return { pid, generation, migrationId, isOriginal, isInDoubt: phase === 'undecided' };
+  return { pid, generation, migrationId, isOriginal, isInDoubt: phase === 'in-doubt' };
 }
 
 /** Name of the cgroup that is frozen. */
@@ -275,12 +275,12 @@ export function freezeCgroupName({
 }: Pick<FrozenRecord, 'isOriginal' | 'pid' | 'generation' | 'parentCgroup' | 'isRelocated'>): string {
   if (parentCgroup !== undefined && isRelocated !== true)
     return `${parentCgroup}/freeze-${pid}.${generation}`;
-  return `${isOriginal ? 'freeze' : 'bodies'}/${pid}.${generation}`;
+  return `${isOriginal ? 'freeze' : 'guests'}/${pid}.${generation}`;
 }
 
 /** From now on the home decides; when it says nothing for `delayMs` it is asked. */
 export function markInDoubt(tree: FrozenTree, delayMs = QUERY_HOME_AFTER_MS): void {
-  tree.phase = 'undecided';
+  tree.phase = 'in-doubt';
   tree.nextQueryMs = performance.now() + delayMs;
 }
 

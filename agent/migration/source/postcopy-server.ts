@@ -256,7 +256,7 @@ export class PostcopyServer {
     if (answer !== undefined) return isRetainedMemoryObsolete({ target: data.target, generation }, answer);
     return (
       memory.pages?.isLinked !== true &&
-      awakeMs() - (memory.silentSinceMs ?? 0) > 1000 * this.agent.config.limits.home_lost_s
+      awakeMs() - (memory.silentSinceMs ?? 0) > 1000 * this.agent.config.limits.home_timeout_s
     );
   }
 

@@ -157,7 +157,7 @@ async function runRounds(
   for (;;) {
     const input = {
       bandwidthBytesPerS: agent.bandwidth.estimateFor(context.tree.record.target),
-      copyWithinMs: agent.config.move.copy_within_ms,
+      copyWithinMs: agent.config.migration.copy_within_ms,
       elapsedMs: performance.now() - startMs,
     };
     const next = decideNextRound(rounds, input);

@@ -101,7 +101,7 @@ export class SourceOutcome {
   async becomeDeputies(pid: number): Promise<boolean> {
     const tree = this.frozen.get(pid);
     if (tree === undefined) return true;
-    if (tree.phase !== 'undecided') return false;
+    if (tree.phase !== 'in-doubt') return false;
     tree.phase = 'ending';
     const failure = await this.inject(tree);
     if (failure !== undefined) this.scheduleInjectRetry(tree, failure);

@@ -122,7 +122,7 @@ export class TreeInspector {
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
     const { pid, outerPid, kind, stat } = root;
     // It would go on elsewhere, and here nobody could become its deputy.
-    if (kind === 'native' && !this.frozen.containsProcess(root) && this.agent.cgroups.isFrozen(outerPid))
+    if (kind === 'local' && !this.frozen.containsProcess(root) && this.agent.cgroups.isFrozen(outerPid))
       return frozenExternallyMessage(pid, stat.comm);
     const jobReason = this.whyInJob(root);
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
@@ -213,7 +213,7 @@ export class TreeInspector {
     };
     const channels = this.agent.guests.get(root.pid)?.record.channels ?? [];
     const facts =
-      root.kind === 'native' || nested
+      root.kind === 'local' || nested
         ? await gatherLocalFacts(root, context)
         : await gatherGuestFacts(root, context, new Set(channels.map(({ key }) => key)));
     const blockingReason = facts.reason ?? this.incompleteMemory(root) ?? this.whyAtFileServerNode(root);
@@ -231,7 +231,7 @@ export class TreeInspector {
     const isAtHome = homeNode(root.pid) === peers.self.id;
     const guest = root.kind === 'guest' ? guests.get(root.pid)?.record : undefined;
     if (root.kind !== 'guest' || (isAtHome && guest !== undefined && guest.sandbox === undefined))
-      return { keepsNetwork: config.rooms.network, isAtHome, isInSandbox: false };
+      return { keepsNetwork: config.sandbox.network, isAtHome, isInSandbox: false };
     const isInSandbox = guest?.sandbox?.hasNetwork === true;
     return { keepsNetwork: isInSandbox && guest.filesNode === undefined, isAtHome, isInSandbox };
   }

@@ -30,17 +30,17 @@ export async function resolveArrivalFiles(
   agent: Dependencies,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
-): Promise<Result<ArrivalFiles | 'wants-files'>> {
+): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
   const refusal = checkArrival(agent, tree);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
-    return offered.port === 0 ? ok('wants-files') : openFileSandbox(agent, tree, offered, shared);
+    return offered.port === 0 ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
   const localCheck = await checkLocalFiles(agent, tree);
   if (!localCheck.ok) return localCheck;
   if (tree.sockets.length === 0 || offered === null)
     return ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value });
-  if (offered.port === 0) return ok('wants-files');
+  if (offered.port === 0) return ok('needs-home-files');
   if (offered.networkPort === 0) return refuse('network-proxy-disabled');
   const sandbox = await openSandboxWith(agent, tree, offered, (address) =>
     agent.sandboxes.openNetworkOnly(address, offered),

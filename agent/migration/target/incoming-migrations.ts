@@ -119,7 +119,7 @@ export class IncomingMigrations {
       .runExclusive(pid, async (): Promise<Result<PrepareReply>> => {
         const arrivalFiles = await this.admitAndResolveFiles(request, description, ref);
         if (!arrivalFiles.ok) return arrivalFiles;
-        if (arrivalFiles.value === 'wants-files') return ok({ needsHomeFiles: true });
+        if (arrivalFiles.value === 'needs-home-files') return ok({ needsHomeFiles: true });
         const data = await this.registerExpectedTree(request, description, ref, arrivalFiles.value);
         const { sandbox, shared } = arrivalFiles.value;
         const servedFiles = sandbox?.hasFiles === true ? { files: { shared: [...shared] } } : {};
@@ -145,12 +145,12 @@ export class IncomingMigrations {
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
     const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, port: 0 });
-    return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'wants-files' }) : arrivalFiles;
+    return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
   }
 
   private checkMemory(method: 'claim' | 'whyFull', pid: number, rssBytes: number): Refusal | undefined {
     const { config, peers } = this.agent;
-    const maxBytes = (config.limits.arriving_percent / 100) * readMemory().totalBytes;
+    const maxBytes = (config.limits.incoming_memory_percent / 100) * readMemory().totalBytes;
     const capacityError = this.incomingMemory[method](
       { pid, rssBytes },
       maxBytes,
@@ -181,7 +181,7 @@ export class IncomingMigrations {
     request: PrepareRequest__Output,
     description: TreeDescription__Output,
     { pid, migrationId }: TreeRef__Output,
-  ): Promise<Result<ArrivalFiles | 'wants-files'>> {
+  ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
     const { name } = this.agent.peers.self;
     const { generation, files } = request;
     const admission = this.checkAdmission(request, description, pid);
@@ -198,7 +198,7 @@ export class IncomingMigrations {
     pid: number,
     description: TreeDescription__Output,
     files: PrepareRequest__Output['files'],
-  ): Promise<Result<ArrivalFiles | 'wants-files'>> {
+  ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
     const arrivalFiles = await resolveArrivalFiles(this.agent, description, files);
     if (arrivalFiles.ok) return arrivalFiles;
     return refused(cannotAccept(this.agent.peers.self.name, pid, arrivalFiles.error));
@@ -327,7 +327,7 @@ export class IncomingMigrations {
         ...inheritLockedFiles(tree.directory, frozen.locks, this.agent.homeLocks.addressFor(tree.pid)),
       ];
       const refusal = await restorePaused(this.agent, tree, restoring, handedFiles);
-      if (tree.phase.name === 'held') this.watchShim(tree, tree.phase);
+      if (tree.phase.name === 'paused') this.watchShim(tree, tree.phase);
       return refusal;
     } catch (error) {
       return this.restoreFailure(tree.pid, error);
@@ -349,7 +349,7 @@ export class IncomingMigrations {
     const refusal = await this.waitUntilPaused(tree).catch((error: unknown) =>
       this.restoreFailure(ref.pid, error),
     );
-    if (refusal === undefined) return ok(tree.phase.name === 'held' ? tree.phase.steps : []);
+    if (refusal === undefined) return ok(tree.phase.name === 'paused' ? tree.phase.steps : []);
     await this.rollBack(tree);
     return { ok: false, error: refusal };
   }
@@ -358,7 +358,7 @@ export class IncomingMigrations {
     await this.agent.failpoints.trigger('target-restoring');
     const refusal = tree.phase.name === 'restoring' ? await tree.phase.outcome : undefined;
     if (refusal !== undefined) return refusal;
-    await this.agent.failpoints.trigger('target-held');
+    await this.agent.failpoints.trigger('target-paused');
     return checkStillPaused(this.agent.peers.self.name, tree);
   }
 
@@ -393,7 +393,7 @@ export class IncomingMigrations {
     const { pid, generation, migrationId, nmigs, pids: processes, postcopySource: source = 0 } = record;
     const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
     const directory = this.directoryOf(pid, generation);
-    const phase: PausedPhase = { name: 'held', shim, record, steps: [] };
+    const phase: PausedPhase = { name: 'paused', shim, record, steps: [] };
     const tree = this.add({
       pid,
       generation,
@@ -435,7 +435,7 @@ export class IncomingMigrations {
     const verdict = await queryHomeForVerdict(this.agent, tree);
     if (isDecided(tree)) return; // meanwhile
     const { pid, generation } = tree;
-    if (verdict === 'go') await this.resume({ pid, generation, migrationId: 0 });
+    if (verdict === 'resume') await this.resume({ pid, generation, migrationId: 0 });
     else if (verdict === 'abort') await this.rollBack(tree);
     else this.scheduleInDoubtCheck(tree);
   }
@@ -486,7 +486,7 @@ export class IncomingMigrations {
     const verdict = this.decideResume(ref);
     if (verdict === 'runs') return undefined;
     const tree = this.find(ref);
-    if (verdict === 'not-held' || tree?.phase.name !== 'held')
+    if (verdict === 'not-paused' || tree?.phase.name !== 'paused')
       return refusal('not-paused-on-target', { pid: ref.pid, node: this.agent.peers.self.name });
     const { shim, record } = tree.phase;
     clearTimeout(tree.inDoubtTimer);
@@ -495,7 +495,7 @@ export class IncomingMigrations {
     this.trees.delete(ref.pid);
     this.postcopyClient.takeOver(record, tree.pages);
     try {
-      await this.agent.failpoints.trigger('target-going');
+      await this.agent.failpoints.trigger('target-resuming');
       const running = shim.expect([FRAME.running], RESUME_TIMEOUT_MS);
       shim.send(FRAME.release);
       await running;
@@ -524,7 +524,7 @@ export class IncomingMigrations {
   private async rollBack(tree: IncomingTree): Promise<void> {
     const { phase } = tree;
     if (phase.name === 'running') return;
-    if (phase.name === 'undoing') return phase.rolledBack;
+    if (phase.name === 'rolling-back') return phase.rolledBack;
     clearTimeout(tree.inDoubtTimer);
     const isReplaced = (): boolean =>
       (this.trees.get(tree.pid) ?? tree) !== tree ||
@@ -533,7 +533,7 @@ export class IncomingMigrations {
       this.finishArrival(tree.pid, false);
       if (this.trees.get(tree.pid) === tree) this.trees.delete(tree.pid);
     });
-    enterPhase(tree, { name: 'undoing', rolledBack });
+    enterPhase(tree, { name: 'rolling-back', rolledBack });
     return rolledBack;
   }
 

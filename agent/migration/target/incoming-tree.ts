@@ -42,7 +42,7 @@ export interface RestoringPhase {
 
 /** Complete and on record, and not one instruction run: its home decides. */
 export interface PausedPhase {
-  readonly name: 'held';
+  readonly name: 'paused';
   readonly shim: NativeLink;
   readonly record: GuestRecord;
   /** What restoring it took; empty if an earlier agent did it. */
@@ -51,7 +51,7 @@ export interface PausedPhase {
 
 /** It was given up, or died. */
 interface RollingBackPhase {
-  readonly name: 'undoing';
+  readonly name: 'rolling-back';
   /** Resolves when nothing of it is left. */
   readonly rolledBack: Promise<void>;
 }
@@ -68,11 +68,11 @@ interface RunningPhase {
 export type IncomingPhase = ExpectedPhase | RestoringPhase | PausedPhase | RunningPhase | RollingBackPhase;
 
 const ALLOWED_TRANSITIONS: Readonly<Record<IncomingPhase['name'], readonly IncomingPhase['name'][]>> = {
-  expected: ['restoring', 'undoing'],
-  restoring: ['held', 'undoing'],
-  held: ['running', 'undoing'],
+  expected: ['restoring', 'rolling-back'],
+  restoring: ['paused', 'rolling-back'],
+  paused: ['running', 'rolling-back'],
   running: [],
-  undoing: [],
+  'rolling-back': [],
 };
 
 export interface IncomingTree {
@@ -106,7 +106,7 @@ export function enterPhase(tree: IncomingTree, next: IncomingPhase): void {
 
 /** Whether nothing that its home says can change any more what becomes of it. */
 export function isDecided({ phase }: IncomingTree): boolean {
-  return phase.name === 'running' || phase.name === 'undoing';
+  return phase.name === 'running' || phase.name === 'rolling-back';
 }
 
 /** What the decisions about it need to know. */
@@ -115,8 +115,8 @@ export function toPendingRef({ pid, generation, migrationId, phase }: IncomingTr
     pid,
     generation,
     migrationId,
-    isPaused: phase.name === 'held' && !phase.shim.closed,
-    isRolledBack: phase.name === 'undoing',
+    isPaused: phase.name === 'paused' && !phase.shim.closed,
+    isRolledBack: phase.name === 'rolling-back',
   };
 }
 

@@ -148,8 +148,8 @@ export class PostcopyClient {
     );
     if (entry.isFinished || entry.brokenSinceMs === undefined) return;
     if (answer.ok && answer.value.refusal !== null) this.fail(entry, answer.value.refusal.message);
-    else if (!answer.ok && nowMs - entry.brokenSinceMs > 1000 * config.limits.host_lost_s)
-      this.fail(entry, `it has been unreachable for ${config.limits.host_lost_s} s`);
+    else if (!answer.ok && nowMs - entry.brokenSinceMs > 1000 * config.limits.remote_timeout_s)
+      this.fail(entry, `it has been unreachable for ${config.limits.remote_timeout_s} s`);
   }
 
   close(): void {

@@ -23,6 +23,6 @@ export async function queryHomeForVerdict(
     { node: peers.self.id, generation, isPaused: toPendingRef(incomingTree).isPaused },
     answer,
     silentMs,
-    1000 * config.limits.home_lost_s,
+    1000 * config.limits.home_timeout_s,
   );
 }

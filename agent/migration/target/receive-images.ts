@@ -47,7 +47,7 @@ export async function listenForData(
       `directory=${directory}`,
       `token=${token}`,
       `address=${address}`,
-      ...(maxBytes === undefined ? [] : [`most=${Math.max(1, Math.floor(maxBytes))}`]),
+      ...(maxBytes === undefined ? [] : [`quota=${Math.max(1, Math.floor(maxBytes))}`]),
       ...tlsArgumentsFor(agent, source),
     ]);
     await pages.until(() => pages.port !== undefined, LISTEN_TIMEOUT_MS, 'krg-pages does not listen');

@@ -94,7 +94,7 @@ export async function restorePaused(
     return notPausedRefusal(node, tree.pid);
   }
   stepTimer.end('shim');
-  announceLazyMemory(tree.pages, plan, agent.cgroups.path(`bodies/${tree.pid}.${tree.generation}`));
+  announceLazyMemory(tree.pages, plan, agent.cgroups.path(`guests/${tree.pid}.${tree.generation}`));
   const refusal = await runRestore(node, plan, shim);
   stepTimer.end('restore');
   if (refusal !== undefined) return refusal;
@@ -111,14 +111,14 @@ export async function restorePaused(
   const record = buildGuestRecord(tree, plan, channels);
   agent.guests.writePaused(record);
   stepTimer.end('record');
-  enterPhase(tree, { name: 'held', shim, record, steps: stepTimer.steps });
+  enterPhase(tree, { name: 'paused', shim, record, steps: stepTimer.steps });
   return undefined;
 }
 
 function applyGuestLimits(cgroups: Cgroups, plan: RestorePlan): void {
   const { limits, rssBytes } = plan.description;
   const postcopyBytes = hasPostcopyMemory(plan) ? rssBytes : 0;
-  if (limits !== null) cgroups.applyLimits(`bodies/${plan.pid}.${plan.generation}`, limits, postcopyBytes);
+  if (limits !== null) cgroups.applyLimits(`guests/${plan.pid}.${plan.generation}`, limits, postcopyBytes);
 }
 
 function hasPostcopyMemory({ mode, lazy }: RestorePlan): boolean {
@@ -131,7 +131,7 @@ function hasPostcopyMemory({ mode, lazy }: RestorePlan): boolean {
  */
 export async function checkStillPaused(node: string, tree: IncomingTree): Promise<Refusal | undefined> {
   const { phase } = tree;
-  if (phase.name !== 'held') return notPausedRefusal(node, tree.pid);
+  if (phase.name !== 'paused') return notPausedRefusal(node, tree.pid);
   const answer = phase.shim
     .expect([FRAME.paused, FRAME.failed], PAUSED_CHECK_TIMEOUT_MS)
     .catch(() => undefined);

@@ -16,7 +16,7 @@ interface RestoredTree {
 }
 
 function guestCgroup(tree: RestoredTree): string {
-  return `bodies/${tree.pid}.${tree.generation}`;
+  return `guests/${tree.pid}.${tree.generation}`;
 }
 
 /** Outer PID of every member, by cluster PID, from the cgroup CRIU restored into. */

@@ -46,7 +46,7 @@ export async function rollBackArrival(
 
 async function shimOf(phase: ExpectedPhase | RestoringPhase | PausedPhase): Promise<NativeLink | undefined> {
   if (phase.name !== 'expected' && phase.shim !== undefined) return phase.shim;
-  const earlyShim = phase.name === 'held' ? undefined : await phase.earlyShim;
+  const earlyShim = phase.name === 'paused' ? undefined : await phase.earlyShim;
   return earlyShim?.ok === true ? earlyShim.value.link : undefined;
 }
 

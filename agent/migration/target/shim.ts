@@ -72,7 +72,7 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
   const { limits } = plan.description;
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
   if (limits !== null)
-    agent.cgroups.enableAccounting(`bodies/${plan.pid}.${plan.generation}`, limits, restoreBytes);
+    agent.cgroups.enableAccounting(`guests/${plan.pid}.${plan.generation}`, limits, restoreBytes);
   const payload = planPayload(agent, plan, agent.cgroups.make(restoreCgroupName(plan)));
   const link = await startShim(agent, plan);
   try {
@@ -122,7 +122,7 @@ async function startShim(
 
 // CRIU puts all members into the root's capability cgroup.
 function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
-  return `bodies/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
+  return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
 // What PLAN says: NUL-terminated strings.
@@ -131,7 +131,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
   const openChannels = description.channels.filter((channel) => channel.fd >= 0);
   return encodeStrings([
     `cgroup=${cgroup}`,
-    ...(program === undefined ? criuLines(agent, plan) : ['birth=1']),
+    ...(program === undefined ? criuLines(agent, plan) : ['launch=1']),
     ...openChannels.map(
       (channel) =>
         `chan=${channel.id}:${channel.kind}:${channel.direction}:${FIRST_CHANNEL_FD + channel.id}${channel.shared ? ':s' : ''}`,
@@ -144,7 +144,7 @@ function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffe
       .map((channel) => `tty=${channel.id}:${channel.tty}`),
     ...terminalLines(description),
     ...rootOpenArguments(handedFiles),
-    ...(sandbox === undefined ? [] : [`room=${sandbox.holderPid}`]),
+    ...(sandbox === undefined ? [] : [`sandbox=${sandbox.holderPid}`]),
   ]);
 }
 

@@ -37,7 +37,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     private readonly log: Logger,
   ) {
     super();
-    this.recordStore = new RecordStore(join(stateDirectory, 'bodies'), 'agent');
+    this.recordStore = new RecordStore(join(stateDirectory, 'guests'), 'agent');
   }
 
   /**
@@ -141,7 +141,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
 
   /** The body a guest process belongs to, by the name of its cgroup (`bodies/<pid>.<incarnation>/...`). */
   ofCgroup(name: string | undefined): EnclosingGuest | undefined {
-    const [, guestName = '', pid] = /^bodies\/((\d+)\.[^/]*)/.exec(name ?? '') ?? [];
+    const [, guestName = '', pid] = /^guests\/((\d+)\.[^/]*)/.exec(name ?? '') ?? [];
     return this.leftBehind.get(guestName) ?? this.guests.get(Number(pid));
   }
 
@@ -166,7 +166,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
     migratedPids: readonly number[],
   ): void {
-    const name = `bodies/${pid}.${generation}`;
+    const name = `guests/${pid}.${generation}`;
     const guest = this.guests.get(pid);
     const strays = this.cgroups.pidsBelow(name).filter((outerPid) => !migratedPids.includes(outerPid));
     if (strays.length === 0 || migratedPids.length === 0 || guest === undefined) return;
@@ -174,13 +174,13 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const leftRecord = { ...record, generation: -generation };
     this.recordStore.write(keyOf(leftRecord), leftRecord); // before anybody is in its cgroup
     if (leftRecord.limits !== undefined)
-      this.cgroups.enableAccounting(`bodies/${pid}.${-generation}`, leftRecord.limits);
+      this.cgroups.enableAccounting(`guests/${pid}.${-generation}`, leftRecord.limits);
     for (const outerPid of strays) {
       const suffix = this.cgroups.nameOf(outerPid)?.slice(name.length) ?? ''; // by which its capabilities are known
-      Cgroups.tryAdd(this.cgroups.make(`bodies/${pid}.${-generation}${suffix}`), outerPid);
+      Cgroups.tryAdd(this.cgroups.make(`guests/${pid}.${-generation}${suffix}`), outerPid);
     }
     if (leftRecord.limits !== undefined)
-      this.cgroups.applyLimits(`bodies/${pid}.${-generation}`, leftRecord.limits);
+      this.cgroups.applyLimits(`guests/${pid}.${-generation}`, leftRecord.limits);
     this.trackLeftBehind(leftRecord);
   }
 
@@ -197,7 +197,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   cgroupOf(record: Pick<GuestRecord, 'pid' | 'generation'>): string {
-    return this.cgroups.path(`bodies/${record.pid}.${record.generation}`);
+    return this.cgroups.path(`guests/${record.pid}.${record.generation}`);
   }
 
   /**
@@ -231,8 +231,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
     if (guest?.record.generation !== generation) return false;
     guest.record = { ...guest.record, limits };
     this.recordStore.write(pid, guest.record);
-    this.cgroups.enableAccounting(`bodies/${pid}.${generation}`, limits);
-    this.cgroups.applyLimits(`bodies/${pid}.${generation}`, limits);
+    this.cgroups.enableAccounting(`guests/${pid}.${generation}`, limits);
+    this.cgroups.applyLimits(`guests/${pid}.${generation}`, limits);
     return true;
   }
 
@@ -300,11 +300,11 @@ export class Guests extends EventEmitter<GuestsEvents> {
 
   /** All its processes, by their PIDs here. */
   outerPidsOf({ pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>): number[] {
-    return this.cgroups.pidsBelow(`bodies/${pid}.${generation}`);
+    return this.cgroups.pidsBelow(`guests/${pid}.${generation}`);
   }
 
   private removeCgroup({ pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>): void {
-    this.cgroups.removeWithChildren(`bodies/${pid}.${generation}`);
+    this.cgroups.removeWithChildren(`guests/${pid}.${generation}`);
   }
 
   close(): void {

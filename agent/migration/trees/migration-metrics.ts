@@ -25,19 +25,19 @@ export class MigrationMetrics {
     const results = new Map([['moved', 0], ...this.results]);
     return [
       {
-        name: 'krg_moves_total',
+        name: 'krg_migrations_total',
         help: 'Moves of programs born here, by what came of them: moved, or the code of the refusal.',
         type: 'counter',
         samples: [...results].map(([result, value]) => ({ labels: { result }, value })),
       },
       {
-        name: 'krg_move_seconds',
+        name: 'krg_migration_seconds',
         help: 'How long moves took that were made, from the wish to the answer.',
         type: 'histogram',
         samples: this.totalS.samples,
       },
       {
-        name: 'krg_freeze_seconds',
+        name: 'krg_downtime_seconds',
         help: 'How long programs stood still in moves that were made.',
         type: 'histogram',
         samples: this.downtimeS.samples,

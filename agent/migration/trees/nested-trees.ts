@@ -26,7 +26,7 @@ export function isTreeRoot(
   process: Pick<NodeProcess, 'pid' | 'kind'>,
 ): boolean {
   const isRoot = process.kind === 'guest' && agent.guests.get(process.pid) !== undefined;
-  return process.kind === 'native' || isRoot || isNestedRoot(agent, process);
+  return process.kind === 'local' || isRoot || isNestedRoot(agent, process);
 }
 
 /** The body whose cgroup a process is in: its own, or the one it was born in. */

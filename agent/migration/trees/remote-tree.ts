@@ -96,7 +96,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     private readonly sockets: NativeSockets,
     private readonly appended: Pick<AppendedFiles, 'has'>,
     private readonly peers: Peers,
-    private readonly limits: { readonly host_lost_s: number },
+    private readonly limits: { readonly remote_timeout_s: number },
     private readonly log: Logger,
   ) {
     super();
@@ -185,12 +185,12 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private linkDeputy(link: NativeLink): void {
     const { restarted } = this.record;
     if (restarted !== undefined)
-      link.send(FRAME.checkpoint, encodeSaved('again', restarted.generation, restarted.streams));
+      link.send(FRAME.checkpoint, encodeSaved('restarted', restarted.generation, restarted.streams));
     link.send(FRAME.link);
   }
 
   /** Has its deputies keep what goes through their streams from now on, or since it was saved, or no longer. */
-  setStreamRetention(mode: 'keep' | 'hold' | 'saved' | 'forget', streams?: readonly StreamPosition[]): void {
+  setStreamRetention(mode: 'keep' | 'hold' | 'done' | 'discard', streams?: readonly StreamPosition[]): void {
     for (const linkDeputy of this.deputies.values())
       linkDeputy.send(FRAME.checkpoint, encodeSaved(mode, 0, streams));
   }
@@ -333,7 +333,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
 
   // A host that has not taken the lease yet has the program stand still by a limit of its own, which is as long.
   private get failureTimeoutMs(): number {
-    const timeoutMs = 1000 * this.limits.host_lost_s;
+    const timeoutMs = 1000 * this.limits.remote_timeout_s;
     return this.record.checkpoint?.survives === true && !this.isLeased ? 2 * timeoutMs : timeoutMs;
   }
 

@@ -46,7 +46,7 @@ export class RemoteTrees {
     private readonly isOriginal: (pid: number) => boolean,
     private readonly cgroups: Pick<Cgroups, 'isJobCgroupEmpty' | 'pathOf' | 'recordAt'>,
     private readonly peers: Peers,
-    private readonly limits: { readonly host_lost_s: number },
+    private readonly limits: { readonly remote_timeout_s: number },
     private readonly journal: Journal,
     private readonly log: Logger,
     /** Whether a unit that has no body any more is begun again; else what stands for it here ends. */
@@ -177,8 +177,8 @@ export class RemoteTrees {
         killed: killedSince,
         ...(latest === undefined ? {} : { checkpoint: latest }),
       });
-    if (latest?.survives === true) tree.setStreamRetention('saved', latest.streams);
-    else tree.setStreamRetention('forget');
+    if (latest?.survives === true) tree.setStreamRetention('done', latest.streams);
+    else tree.setStreamRetention('discard');
     tree.offerLease();
   }
 
@@ -250,7 +250,7 @@ export class RemoteTrees {
     )
       if (performance.now() > deadlineMs) return;
     const request = { tree: { pid, generation }, pid: processPid, group: true, job: true, user };
-    const deadlineMs = performance.now() + this.limits.host_lost_s * 1000;
+    const deadlineMs = performance.now() + this.limits.remote_timeout_s * 1000;
     const notifyNode = async (node: number): Promise<void> => {
       while (
         !(await this.peers.call(node, 'Terminate', request, END_TIMEOUT_MS)).ok &&

@@ -47,6 +47,6 @@ export function outerGroupOf(
   agent.table.refreshChanged();
   const groupMember = agent.table
     .all()
-    .find((process) => process.kind !== 'native' && readInnerGroup(process.outerPid) === number);
+    .find((process) => process.kind !== 'local' && readInnerGroup(process.outerPid) === number);
   return groupMember?.stat.pgrp;
 }

@@ -51,9 +51,7 @@ export class ThreadResolver {
 
   private localProcessOf(tid: number): number {
     const process = this.agent.table.byOuterPid(readThreadGroup('self', tid) ?? 0);
-    return process?.kind === 'native' && process.outerPid !== tid
-      ? clusterVisiblePid(this.agent, process)
-      : 0;
+    return process?.kind === 'local' && process.outerPid !== tid ? clusterVisiblePid(this.agent, process) : 0;
   }
 
   private guestProcessOf(tid: number): number {

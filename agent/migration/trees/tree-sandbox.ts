@@ -76,6 +76,6 @@ export function namespaceReferenceOf(agent: Dependencies, process: NodeProcess):
   if (process.kind !== 'guest') return 'self';
   const sandbox = sandboxOf(agent, process)?.sandboxPid;
   // one that an earlier version of krg has started is no program of this one's
-  const holder = agent.table.all().find(({ pid, kind }) => pid === sandbox && kind !== 'native');
+  const holder = agent.table.all().find(({ pid, kind }) => pid === sandbox && kind !== 'local');
   return holder?.outerPid ?? agent.guestNamespace.initPid;
 }

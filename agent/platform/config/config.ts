@@ -79,14 +79,17 @@ const configSchema = v.strictObject({
       // None: measured once (agent/scheduling/balancing/cpu-benchmark.ts).
       speed: v.optional(speed),
       // Whether somebody sits at this node; auto: a terminal was typed on a short while ago.
-      person: v.optional(v.picklist(['auto', 'yes', 'no'], '"auto", "yes" or "no"'), defaults.balance.person),
-      person_factor: v.optional(
+      interactive: v.optional(
+        v.picklist(['auto', 'yes', 'no'], '"auto", "yes" or "no"'),
+        defaults.balance.interactive,
+      ),
+      interactive_factor: v.optional(
         v.pipe(
           v.number('a number from 1 to 100'),
           v.minValue(1, 'a number from 1 to 100'),
           v.maxValue(100, 'a number from 1 to 100'),
         ),
-        defaults.balance.person_factor,
+        defaults.balance.interactive_factor,
       ),
       max_guests: v.optional(integerBetween(0, 65_536), defaults.balance.max_guests),
     }),
@@ -95,12 +98,12 @@ const configSchema = v.strictObject({
   limits: v.optional(
     v.strictObject({
       // Seconds without a word after which the node a unit runs on, or the home of a body, is taken for dead.
-      host_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.host_lost_s),
-      home_lost_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_lost_s),
+      remote_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.remote_timeout_s),
+      home_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_timeout_s),
       // Of the node's memory, what may be on its way to it at once; one program alone may always come.
-      arriving_percent: v.optional(integerBetween(1, 100), defaults.limits.arriving_percent),
+      incoming_memory_percent: v.optional(integerBetween(1, 100), defaults.limits.incoming_memory_percent),
       // Of the disk with paths.lib, for each user but root.
-      saved_percent: v.optional(integerBetween(0, 100), defaults.limits.saved_percent),
+      checkpoint_disk_percent: v.optional(integerBetween(0, 100), defaults.limits.checkpoint_disk_percent),
     }),
     {},
   ),
@@ -118,12 +121,12 @@ const configSchema = v.strictObject({
     {},
   ),
   // What programs that run elsewhere see of the files here.
-  rooms: v.optional(
+  sandbox: v.optional(
     v.strictObject({
-      root: v.optional(v.boolean('true or false'), defaults.rooms.root),
-      network: v.optional(v.boolean('true or false'), defaults.rooms.network),
-      hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.rooms.hidden]),
-      keep_s: v.optional(integerBetween(0, 86_400), defaults.rooms.keep_s),
+      allow_root: v.optional(v.boolean('true or false'), defaults.sandbox.allow_root),
+      network: v.optional(v.boolean('true or false'), defaults.sandbox.network),
+      hidden: v.optional(v.array(hiddenPath, 'a list of paths'), [...defaults.sandbox.hidden]),
+      cache_ttl_s: v.optional(integerBetween(0, 86_400), defaults.sandbox.cache_ttl_s),
     }),
     {},
   ),
@@ -135,15 +138,15 @@ const configSchema = v.strictObject({
     }),
   ),
   // How memory travels; agent/migration/policy/transfer-mode.ts says what each figure does.
-  move: v.optional(
+  migration: v.optional(
     v.strictObject({
       mode: v.optional(
         v.picklist(REQUESTED_MODES, '"auto", "copy", "postcopy" or "precopy"'),
-        defaults.move.mode,
+        defaults.migration.mode,
       ),
-      postcopy: v.optional(v.picklist(['auto', 'never'], '"auto" or "never"'), defaults.move.postcopy),
-      postcopy_min_mib: v.optional(integerBetween(0, 1 << 30), defaults.move.postcopy_min_mib),
-      copy_within_ms: v.optional(integerBetween(0, 3_600_000), defaults.move.copy_within_ms),
+      postcopy: v.optional(v.picklist(['auto', 'never'], '"auto" or "never"'), defaults.migration.postcopy),
+      postcopy_min_mib: v.optional(integerBetween(0, 1 << 30), defaults.migration.postcopy_min_mib),
+      copy_within_ms: v.optional(integerBetween(0, 3_600_000), defaults.migration.copy_within_ms),
     }),
     {},
   ),

@@ -49,30 +49,30 @@ const DEFAULTS_TABLE = {
       'balance',
       'goes by everything the scheduler knows; "mosix" does as Kerrighed did, "round-robin" and "none" are for comparison',
     ),
-    person: withReason(
+    interactive: withReason(
       'auto',
       'whoever works at this machine is not to be disturbed: "auto" looks whether a terminal is typed on',
     ),
-    person_factor: withReason(
+    interactive_factor: withReason(
       1.5,
       'how much busier such a machine counts: enough to be the last choice, and still one',
     ),
     max_guests: withReason(65_536, 'as many processes of other nodes as it has PIDs: memory says no before'),
   },
   limits: {
-    host_lost_s: withReason(
+    remote_timeout_s: withReason(
       60,
       'without a word for so long a node that runs our processes is taken for dead; a switch is restarted sooner',
     ),
-    home_lost_s: withReason(
+    home_timeout_s: withReason(
       45,
       'the same of the home of a process that runs here: what stands still by then runs no more when its home gives it up',
     ),
-    arriving_percent: withReason(
+    incoming_memory_percent: withReason(
       50,
       'of its memory, what may be on its way to this node at once: it lies there twice until a program runs',
     ),
-    saved_percent: withReason(
+    checkpoint_disk_percent: withReason(
       10,
       'of the disk, what one user may fill with programs that he has saved: it is the disk of the system, and he has no quota there',
     ),
@@ -93,8 +93,8 @@ const DEFAULTS_TABLE = {
       'of the first node: krgadm discover finds the cluster, but only while machines may join it',
     ),
   },
-  rooms: {
-    root: withReason(
+  sandbox: {
+    allow_root: withReason(
       true,
       "programs of root's have their files wherever they run, and so has whoever is root there; false: they leave only where all files are shared",
     ),
@@ -106,7 +106,7 @@ const DEFAULTS_TABLE = {
       ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '/etc/krg'],
       'keys, which no program needs to compute: other nodes never see them; ~ is the home directory of its user',
     ),
-    keep_s: withReason(
+    cache_ttl_s: withReason(
       60,
       'what a node has read of the files here it keeps so long after the last program: the next one begins several times as fast',
     ),
@@ -115,7 +115,7 @@ const DEFAULTS_TABLE = {
     address: withReason('127.0.0.1', 'figures tell who runs what: for this machine alone'),
     port: withReason(7702, "beside the agent's own and the one where machines join"),
   },
-  move: {
+  migration: {
     mode: withReason('auto', 'how memory travels: the agent knows the memory, the way and the kernel'),
     postcopy: withReason(
       'auto',

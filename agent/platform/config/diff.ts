@@ -9,7 +9,7 @@ export type FlatConfig = ReadonlyMap<string, unknown>;
  * something when the agent starts.
  */
 const RELOADABLE_KEYS =
-  /^(balance\.(enabled|policy|speed|person_factor|max_guests)|limits\..*|move\..*|join\..*|survive\..*|rooms\..*)$/;
+  /^(balance\.(enabled|policy|speed|interactive_factor|max_guests)|limits\..*|migration\..*|join\..*|survive\..*|sandbox\..*)$/;
 
 export interface ConfigChange {
   readonly key: string;

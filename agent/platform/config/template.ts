@@ -4,7 +4,7 @@ import type { Config } from './config';
 import { defaultReason, defaults } from './defaults';
 
 // Without [metrics], whose mere presence opens the port.
-const SECTIONS = ['paths', 'criu', 'balance', 'limits', 'survive', 'join', 'rooms', 'move'] as const;
+const SECTIONS = ['paths', 'criu', 'balance', 'limits', 'survive', 'join', 'sandbox', 'migration'] as const;
 
 /**
  * What `parseConfig` reads back as this node in this cluster, everything else as by default; of a node for

@@ -145,7 +145,7 @@ export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
   return [
     ...files.map(
       ({ flags, offset, dev, inode, path }, index) =>
-        `entrusted=${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${inode}:${path}`,
+        `root-opened=${FIRST_DESCRIPTOR + index}:${flags.toString(8)}:${offset}:${dev}:${inode}:${path}`,
     ),
     ...(directory < 0 ? [] : [`directory=${FIRST_DESCRIPTOR + directory}`]),
   ];

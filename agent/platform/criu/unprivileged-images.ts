@@ -149,7 +149,7 @@ export function schedulingAttributeLines(directory: string): string[] {
     const tid = CORE.exec(name)?.[1];
     const attributes =
       tid === undefined ? undefined : privilegedSchedulingIn(readImage(join(directory, name)));
-    return attributes === undefined ? [] : [`rank=${tid}:${attributes}`];
+    return attributes === undefined ? [] : [`sched=${tid}:${attributes}`];
   });
 }
 

@@ -14,14 +14,14 @@ export type Failpoint =
   | 'home-restored'
   | 'home-committed'
   | 'home-done'
-  | 'home-marking'
-  | 'birth-described'
-  | 'birth-prepared'
-  | 'birth-held'
-  | 'birth-ready'
-  | 'birth-committed'
-  | 'birth-done'
-  | 'asker-reserved'
+  | 'home-savepoint'
+  | 'launch-described'
+  | 'launch-prepared'
+  | 'launch-paused'
+  | 'launch-ready'
+  | 'launch-committed'
+  | 'launch-done'
+  | 'requester-reserved'
   | 'source-round'
   | 'source-frozen'
   | 'source-dumped'
@@ -31,10 +31,10 @@ export type Failpoint =
   | 'target-prepared'
   | 'target-arrived'
   | 'target-restoring'
-  | 'target-held'
-  | 'target-going'
+  | 'target-paused'
+  | 'target-resuming'
   | 'target-running'
-  | 'save-arrived';
+  | 'checkpoint-arrived';
 
 /** Programs whose environment, or who themselves, can be exchanged. */
 export type ReplaceableProgram = 'criu-check' | 'criu-predump' | 'criu-dump' | 'criu-restore' | 'krg-inject';

@@ -7,7 +7,7 @@ export type { Logger };
 export interface JournalEntry {
   readonly timeMs: number;
   readonly node: number;
-  readonly kind: 'decision' | 'migration' | 'birth' | 'refused' | 'node' | 'note' | 'error';
+  readonly kind: 'decision' | 'migration' | 'launch' | 'refused' | 'node' | 'note' | 'error';
   readonly text: string;
   readonly migration?: LoggedMigration;
   readonly pid?: number;
@@ -68,7 +68,9 @@ export class Journal {
       {
         kind,
         ...(subject === undefined ? {} : { pid: subject.pid }),
-        ...((subject?.migrationId ?? 0) > 0 ? { move: formatMigrationId(subject?.migrationId ?? 0) } : {}),
+        ...((subject?.migrationId ?? 0) > 0
+          ? { migration: formatMigrationId(subject?.migrationId ?? 0) }
+          : {}),
       },
       text,
     );

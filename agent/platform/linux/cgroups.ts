@@ -51,18 +51,18 @@ export class Cgroups {
     if (mount === undefined)
       throw new Error('cgroup v2 is not mounted; mount it with: mount -t cgroup2 none /sys/fs/cgroup');
     this.mount = mount;
-    for (const guestPath of listLeafCgroups(this.path('bodies')))
+    for (const guestPath of listLeafCgroups(this.path('guests')))
       if (guestPath.includes('/'))
-        this.sharedLevelsByGuest.set(`bodies/${basename(guestPath)}`, dirname(guestPath));
+        this.sharedLevelsByGuest.set(`guests/${basename(guestPath)}`, dirname(guestPath));
   }
 
   path(name: string): string {
-    const [guest = ''] = /^bodies\/[^/]+/.exec(name) ?? [];
+    const [guest = ''] = /^guests\/[^/]+/.exec(name) ?? [];
     const sharedLevels = this.sharedLevelsByGuest.get(guest);
     return join(
       this.mount,
       'krg',
-      sharedLevels === undefined ? name : join('bodies', sharedLevels, relative('bodies', name)),
+      sharedLevels === undefined ? name : join('guests', sharedLevels, relative('guests', name)),
     );
   }
 
@@ -101,7 +101,7 @@ export class Cgroups {
     const name = basename(path ?? '');
     if (path === undefined || decodeSets(name) === undefined) return '';
     if (attempt(() => statSync(cgroupFile(path)).uid) !== 0) return '';
-    if (dirname(path) !== this.path('cap') && !path.startsWith(this.path('bodies')))
+    if (dirname(path) !== this.path('cap') && !path.startsWith(this.path('guests')))
       this.externalRecordPaths.add(path);
     return name;
   }
@@ -116,7 +116,7 @@ export class Cgroups {
    * before. Where that is refused (EBUSY, EOPNOTSUPP, a user's own limits) it is below the next one above.
    */
   assignRecord(name: string, pid: number): void {
-    const guest = /^bodies\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
+    const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
     const entered = this.foreignAncestorsOf(pid).find((parent) => createAndEnter(join(parent, name), pid));
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}`);

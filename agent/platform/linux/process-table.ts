@@ -6,7 +6,7 @@ import { SchedstatReader } from './proc/schedstat';
 import { readLastPid } from './proc/machine';
 
 /** `task`: a task computes in it; the cluster sees the krgrun that stands for that at home. */
-export type ProcessKind = 'native' | 'guest' | 'deputy' | 'krg' | 'task';
+export type ProcessKind = 'local' | 'guest' | 'deputy' | 'krg' | 'task';
 
 /**
  * A process of this node. `hostPid` is its PID in the agent's namespace, `pid` the one it has in the cluster.
@@ -50,9 +50,9 @@ const MAX_HELPER_DEPTH = 16;
 const MAX_SKIPPED_LISTINGS = 5; // looks without a listing
 
 // what a program is called that is held before it begins (native/shim/launch.c): already a body
-const PAUSED_LAUNCH_COMM = 'krg-newborn';
+const PAUSED_LAUNCH_COMM = 'krg-launching';
 /** What a deputy's second process is called (native/deputy/group-sentinel.c). */
-export const SENTINEL_COMM = 'krg-witness';
+export const SENTINEL_COMM = 'krg-sentinel';
 const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/deputy/locks.c
 
 export class ProcessTable {
@@ -228,7 +228,7 @@ export class ProcessTable {
     if (program !== undefined && !USER_OWNED_HELPERS.has(program)) return classifyKrgProgram(program, comm);
     if (CRIU.test(exe) && this.isCriuLauncher(ppid)) return 'krg';
     if (ppid === process.pid && exe === process.execPath) return 'task';
-    return inGuest ? 'guest' : 'native';
+    return inGuest ? 'guest' : 'local';
   }
 
   private krgProgramOf(exe: string): string | undefined {
@@ -277,7 +277,7 @@ export class ProcessTable {
    */
   byPid(pid: number): NodeProcess | undefined {
     const found = this.all().filter(
-      (process) => process.pid === pid && (process.kind === 'native' || process.kind === 'guest'),
+      (process) => process.pid === pid && (process.kind === 'local' || process.kind === 'guest'),
     );
     return found.find((process) => process.kind === 'guest') ?? found[0];
   }

@@ -12,15 +12,15 @@ interface ExecMonitorEvents {
    * A program of that name is about to run as process `pid`: where? One that has not ended yet has computed
    * for `workMs`. `id` names the question.
    */
-  ask: [id: number, pid: number, name: string, workMs: number];
+  query: [id: number, pid: number, name: string, workMs: number];
   /** A program has ended that computed for so long, with the children it waited for. */
-  life: [pid: number, name: string, workMs: number];
+  exited: [pid: number, name: string, workMs: number];
   /** A program has ended of which that is not known. */
-  gone: [pid: number];
+  untracked: [pid: number];
   /** A program was born elsewhere, so many ms after it was asked about. */
-  born: [pid: number, costMs: number];
+  launched: [pid: number, costMs: number];
   /** A program that was to go runs here after all. */
-  kept: [pid: number, sentence: string];
+  stayed: [pid: number, sentence: string];
   /** It has ended; `wasReady`: after it had begun to watch. */
   close: [sentence: string, wasReady: boolean];
 }
@@ -63,16 +63,16 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
   private handleLine(line: string): void {
     const [verb, first = '', second = '', ...rest] = line.split(' ');
     switch (verb) {
-      case 'ask':
-        return void this.emit('ask', Number(first), Number(second), rest[0] ?? '', Number(rest[1]));
-      case 'life':
-        return void this.emit('life', Number(first), second, Number(rest[0]));
-      case 'gone':
-        return void this.emit('gone', Number(first));
-      case 'born':
-        return void this.emit('born', Number(first), Number(second));
-      case 'kept':
-        return void this.emit('kept', Number(first), [second, ...rest].join(' '));
+      case 'query':
+        return void this.emit('query', Number(first), Number(second), rest[0] ?? '', Number(rest[1]));
+      case 'exited':
+        return void this.emit('exited', Number(first), second, Number(rest[0]));
+      case 'untracked':
+        return void this.emit('untracked', Number(first));
+      case 'launched':
+        return void this.emit('launched', Number(first), Number(second));
+      case 'stayed':
+        return void this.emit('stayed', Number(first), [second, ...rest].join(' '));
       default:
     }
   }

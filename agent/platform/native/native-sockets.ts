@@ -23,13 +23,13 @@ export type NativeKind =
   | 'shim'
   | 'pages-serve'
   | 'pages-fetch'
-  | 'room-home'
-  | 'room-host'
-  | 'room-locks'
-  | 'network-home'
-  | 'network-host'
-  | 'network-sockets'
-  | 'network-leaving';
+  | 'homefs-home'
+  | 'homefs-remote'
+  | 'homefs-locks'
+  | 'netproxy-home'
+  | 'netproxy-remote'
+  | 'netproxy-sockets'
+  | 'netproxy-leaving';
 
 /** Of the deputy of a process, for its address. `move`: number of the attempt that made it one. */
 export function deputyId(pid: number, migrationId: number): string {

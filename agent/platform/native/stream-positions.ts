@@ -7,7 +7,7 @@ import { FRAME, FrameReader, STATE_CONTINUES } from './frames';
  * What a SAVED is about: it is about to be saved, it was, it was begun again from there; nothing has to be kept; it is about
  * to be saved, and its output waits for that.
  */
-export const SAVED = { keep: 0, saved: 1, again: 2, forget: 3, hold: 4 } as const;
+export const SAVED = { keep: 0, done: 1, restarted: 2, discard: 3, hold: 4 } as const;
 
 const COUNT_BYTES = 8;
 const POSITION_BYTES = 18;

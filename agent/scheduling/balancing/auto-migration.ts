@@ -61,8 +61,8 @@ export class AutoMigration implements AutoMigrationPolicy {
   mayMigrate(process: NodeProcess): boolean {
     const { outerPid, kind, stat } = process;
     const modes = this.modes();
-    const isOff = Object.values(modes).every((mode) => mode === 'asked');
-    if (isOff || kind !== 'native' || stat.cpuTicks * TICK_MS < MIN_CPU_MS) return false;
+    const isOff = Object.values(modes).every((mode) => mode === 'opt-in');
+    if (isOff || kind !== 'local' || stat.cpuTicks * TICK_MS < MIN_CPU_MS) return false;
     const cached = this.verdictCache.get(outerPid);
     const isSameProcess = cached?.startTicks === stat.startTicks && cached.modes === modes;
     const nowMs = performance.now();
@@ -80,7 +80,7 @@ export class AutoMigration implements AutoMigrationPolicy {
 
   /** The same with the rule, as it is now. */
   evaluate(process: NodeProcess): MigrationRule {
-    const mode = process.kind === 'native' ? this.modeFor(process) : 'asked';
+    const mode = process.kind === 'local' ? this.modeFor(process) : 'opt-in';
     return mode === undefined
       ? { mayMigrate: false, reason: 'it is being found out whom krgadm scheduler automatic means' }
       : classifyProgram(readProgramTraits(process, this.table().treeOf(process)), mode);
@@ -88,7 +88,7 @@ export class AutoMigration implements AutoMigrationPolicy {
 
   // What was said of a user counts before what was said of his groups.
   private modeFor({ outerPid, uid }: NodeProcess): AutomaticMode | undefined {
-    const { [AUTOMATIC]: defaultMode = 'asked', ...accountModes } = this.modes();
+    const { [AUTOMATIC]: defaultMode = 'opt-in', ...accountModes } = this.modes();
     const accountRules = Object.entries(accountModes).flatMap(([name, mode]) => {
       const principal = accountOf(name);
       return principal === undefined ? [] : [{ ...principal, mode, account: this.account(name, principal) }];

@@ -56,7 +56,7 @@ export class Balancer {
   ) {
     this.clusterLoad = new ClusterLoad(agent);
     this.reservations = new ReservationRpc(agent, this.clusterLoad, (event) => this.step(event));
-    this.userPresence = new UserPresence(agent.config.balance.person);
+    this.userPresence = new UserPresence(agent.config.balance.interactive);
     const { self } = agent.peers;
     const { policyName, policy, switches } = settings;
     const { enabled, nbmin } = agent.config.balance;

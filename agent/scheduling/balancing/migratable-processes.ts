@@ -109,7 +109,7 @@ export class MigratableProcesses {
   // A body moves as a whole, so only its root counts; natives each head a unit of their own.
   private isRoot(process: NodeProcess): boolean {
     // a krgrun whose task moves without it
-    if (process.kind === 'native') return this.agent.tasks.nodeOf(process.pid) === undefined;
+    if (process.kind === 'local') return this.agent.tasks.nodeOf(process.pid) === undefined;
     return process.kind === 'guest' && this.agent.guests.get(process.pid) !== undefined;
   }
 
@@ -228,7 +228,7 @@ export class MigratableProcesses {
     tree: readonly NodeProcess[],
     load: LoadSample,
   ): string | undefined {
-    if (tree.length < 2 || root.kind !== 'native') return undefined;
+    if (tree.length < 2 || root.kind !== 'local') return undefined;
     const { effective } = this.capabilities.sets(root);
     if (!hasCapability(effective, 'DISTANT_FORK') || hasCapability(effective, 'SURVIVE')) return undefined;
     const running = tree.filter(
@@ -261,7 +261,7 @@ export class MigratableProcesses {
     this.treeInspector.quickCheck(root, index()).then(
       ({ reason: cachedBlocker, socketBytes }) => {
         const traffic = { atMs: nowMs, bytes: socketBytes };
-        const trafficReason = root.kind === 'native' ? trafficBlocker(cached?.traffic, traffic) : undefined;
+        const trafficReason = root.kind === 'local' ? trafficBlocker(cached?.traffic, traffic) : undefined;
         const isInspected = trafficReason !== NOT_INSPECTED_YET;
         const text =
           (cachedBlocker && formatRefusal(cachedBlocker)) ?? trafficReason ?? this.fileLockBlocker(root);
@@ -274,7 +274,7 @@ export class MigratableProcesses {
 
   // It would leave, and no node but this one could be emptied of it.
   private fileLockBlocker(root: NodeProcess): string | undefined {
-    if (root.kind !== 'native') return undefined;
+    if (root.kind !== 'local') return undefined;
     const writers = readPosixLocks();
     const holdsLock = this.agent.table.treeOf(root).some(({ outerPid }) => writers.get(outerPid) === true);
     return holdsLock ? 'it has a file locked, and could come home only when it has let go' : undefined;

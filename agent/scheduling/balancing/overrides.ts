@@ -15,8 +15,8 @@ export function runtimeOverrides({ balance }: Config, { settings, schedulerState
     });
   if (settings.policyName !== balance.policy)
     overrides.set('balance.policy', { value: settings.policyName, setBy: 'krgadm scheduler set' });
-  if (settings.policy.interactiveFactor !== balance.person_factor)
-    overrides.set('balance.person_factor', {
+  if (settings.policy.interactiveFactor !== balance.interactive_factor)
+    overrides.set('balance.interactive_factor', {
       value: settings.policy.interactiveFactor,
       setBy: 'krgadm scheduler set',
     });

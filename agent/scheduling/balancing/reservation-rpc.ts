@@ -34,10 +34,10 @@ export class ReservationRpc {
     const { peers } = this.agent;
     const request = { from: peers.self.id, id, purpose, pid, demand, rssBytes, limitRunnable };
     const response = await peers.call(to, 'Reserve', request, RPC_TIMEOUT_MS);
-    await this.agent.failpoints.trigger('asker-reserved');
+    await this.agent.failpoints.trigger('requester-reserved');
     if (!response.ok)
       return this.handleReserveResponse(pid, {
-        kind: 'reserve-answer',
+        kind: 'reserve-response',
         from: to,
         id,
         granted: false,
@@ -48,7 +48,7 @@ export class ReservationRpc {
     const { granted, runnable, code, reason, updates: reports } = response.value;
     const hints = this.clusterLoad.decodeUpdates([], { reports }, performance.now());
     this.handleReserveResponse(pid, {
-      kind: 'reserve-answer',
+      kind: 'reserve-response',
       from: to,
       id,
       granted,
@@ -61,7 +61,7 @@ export class ReservationRpc {
 
   private handleReserveResponse(
     pid: number,
-    event: Extract<SchedulerEvent, { kind: 'reserve-answer' }>,
+    event: Extract<SchedulerEvent, { kind: 'reserve-response' }>,
   ): void {
     if (!event.granted)
       this.rejections.logAndStore(pid, {
@@ -77,7 +77,7 @@ export class ReservationRpc {
     const { peers, journal } = this.agent;
     const response = await peers.call(to, 'Steal', { from: peers.self.id, id, ...report }, RPC_TIMEOUT_MS);
     const { pid, reason } = response.ok ? response.value : { pid: 0, reason: response.error.message };
-    this.step({ kind: 'steal-answer', from: to, id, pid, reason });
+    this.step({ kind: 'steal-response', from: to, id, pid, reason });
     if (pid !== 0)
       journal.add('decision', `${peers.self.name} asked ${peers.name(to)} for work and gets ${pid}`);
   }
@@ -93,10 +93,10 @@ export class ReservationRpc {
     limitRunnable,
   }: ReserveRequest__Output): ReserveReply {
     const decisions = this.step({
-      kind: 'reserve-asked',
+      kind: 'reserve-request',
       from,
       id,
-      purpose: purpose === 'birth' ? 'birth' : 'move',
+      purpose: purpose === 'launch' ? 'launch' : 'move',
       pid,
       demand,
       rssBytes,
@@ -116,7 +116,7 @@ export class ReservationRpc {
 
   /** A peer asks for work. What it is given begins to leave at once. */
   handleSteal({ from, id, ...report }: StealRequest__Output): StealReply {
-    const reply = this.step({ kind: 'steal-asked', from, id, report }).find(
+    const reply = this.step({ kind: 'steal-request', from, id, report }).find(
       (decision) => decision.kind === 'steal-reply',
     );
     if (reply === undefined) throw new Error('the scheduler answers every question for work');

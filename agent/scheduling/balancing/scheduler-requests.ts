@@ -190,7 +190,7 @@ export class SchedulerRequests extends SettingsRequests {
     const alias = parseAlias(pid);
     const process =
       alias === undefined ? this.agent.table.byPid(pid) : this.agent.table.byOuterPid(alias.pid);
-    return process?.kind === 'native' || process?.kind === 'guest' ? process : undefined;
+    return process?.kind === 'local' || process?.kind === 'guest' ? process : undefined;
   }
 
   // What begins on a newer CPU may rely on it.

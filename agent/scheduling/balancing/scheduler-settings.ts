@@ -62,7 +62,7 @@ export class SchedulerSettings {
   get policy(): PolicyConfig {
     return {
       ...DEFAULT_POLICY,
-      interactiveFactor: this.config.balance.person_factor,
+      interactiveFactor: this.config.balance.interactive_factor,
       ...this.settings.options,
       ...this.pinnedOptions,
     };

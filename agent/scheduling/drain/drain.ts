@@ -210,7 +210,7 @@ export class Drain {
     // a krgrun, whose task leaves without it
     if (this.deps.agent.tasks.nodeOf(pid) !== undefined) return false;
     return (
-      (kind === 'native' || (kind === 'guest' && !this.deps.incomingMigrations.hidesProcess(pid))) &&
+      (kind === 'local' || (kind === 'guest' && !this.deps.incomingMigrations.hidesProcess(pid))) &&
       outerPid !== process.pid
     );
   }

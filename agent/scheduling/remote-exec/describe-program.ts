@@ -60,7 +60,7 @@ export async function gatherLaunchFacts(
     nodeName: (pid: number) => agent.remoteTrees.nodeNameOf(pid),
   };
   const blocker =
-    (process.kind === 'native' ? undefined : 'it was born in the guest namespace') ??
+    (process.kind === 'local' ? undefined : 'it was born in the guest namespace') ??
     childrenReason(agent, process) ??
     processesReason([process], context) ??
     namespaceReason(process);

@@ -83,16 +83,16 @@ export class ExecPlacement {
       false
     );
     monitor.on(
-      'ask',
+      'query',
       (id, pid, name, workMs) =>
         void this.decidePlacement(pid, name, workMs)
           .catch(logFailure)
           .then((isRemote) => monitor.answer(id, isRemote)),
     );
-    monitor.on('life', (pid, name, workMs) => this.recordLifetime(pid, name, workMs));
-    monitor.on('gone', (pid) => this.onEnded(pid));
-    monitor.on('born', (_pid, costMs) => this.programStats.recordLaunch(costMs));
-    monitor.on('kept', (pid, message) => this.onRefused(pid, message));
+    monitor.on('exited', (pid, name, workMs) => this.recordLifetime(pid, name, workMs));
+    monitor.on('untracked', (pid) => this.onEnded(pid));
+    monitor.on('launched', (_pid, costMs) => this.programStats.recordLaunch(costMs));
+    monitor.on('stayed', (pid, message) => this.onRefused(pid, message));
     monitor.on('close', (message, wasReady) =>
       this.onMonitorClosed(monitor, message, wasReady ? 0 : MONITOR_RETRY_DELAY_MS),
     );

@@ -107,7 +107,7 @@ export class RemoteExec {
         locked: remoteProgram.locked,
         nodeFiles: remoteProgram.nodeFiles,
       });
-      await this.agent.failpoints.trigger('birth-described');
+      await this.agent.failpoints.trigger('launch-described');
       return await this.commitOrAbort(
         { ...remoteProgram, target, plan, tree, description, client },
         appendReleases,
@@ -147,17 +147,17 @@ export class RemoteExec {
     fileServer: number | undefined,
   ): Promise<Refusal | undefined> {
     const { process, channels } = launch.facts;
-    await this.agent.failpoints.trigger('birth-prepared');
+    await this.agent.failpoints.trigger('launch-prepared');
     const { remoteTrees, nativeDirectory } = this.agent;
     await remoteTrees.appended.acquire(nativeDirectory, { processes: [process], channels }, appendReleases);
     const refusal = await this.callTarget(launch, 'AwaitPaused', AWAIT_PAUSED_TIMEOUT_MS);
     const pausedAtMs = performance.now();
     if (refusal !== undefined) return refusal;
-    await this.agent.failpoints.trigger('birth-held');
+    await this.agent.failpoints.trigger('launch-paused');
     if (!(await launch.client.send(this.buildReadyMessage(launch)))) return clientGoneRefusal(launch);
     if ((await launch.client.readLine(AWAIT_PAUSED_TIMEOUT_MS)) !== 'waiting')
       return clientGoneRefusal(launch);
-    await this.agent.failpoints.trigger('birth-ready');
+    await this.agent.failpoints.trigger('launch-ready');
     const recheckRefusal =
       performance.now() - pausedAtMs < PAUSED_RECHECK_AFTER_MS
         ? undefined
@@ -247,10 +247,14 @@ export class RemoteExec {
   private async finish({ client, facts, program, target, tree, reason }: Launch): Promise<void> {
     const { agent } = this;
     try {
-      await agent.failpoints.trigger('birth-committed');
+      await agent.failpoints.trigger('launch-committed');
       await client.send('away\n');
       agent.table.invalidate(facts.process.outerPid);
-      agent.journal.add('birth', `${tree.pid} (${program.comm}) was born on ${target.name}: ${reason}`, tree);
+      agent.journal.add(
+        'launch',
+        `${tree.pid} (${program.comm}) was born on ${target.name}: ${reason}`,
+        tree,
+      );
       const remoteTree = agent.remoteTrees.get(tree.pid);
       await Promise.all([
         sendResume(agent, target, tree),
@@ -258,7 +262,7 @@ export class RemoteExec {
           .waitUntilClosed(DEPUTY_EXEC_TIMEOUT_MS)
           .then(() => (remoteTree === undefined ? undefined : agent.remoteTrees.join(remoteTree))),
       ]);
-      await agent.failpoints.trigger('birth-done');
+      await agent.failpoints.trigger('launch-done');
     } catch (error) {
       agent.log.error({ pid: tree.pid, error: String(error) }, 'after the commit of a birth');
     }

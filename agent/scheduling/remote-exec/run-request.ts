@@ -38,7 +38,7 @@ export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest
       ...(fields.get('held') === '1' ? (['HOLD_OUTPUT'] as const) : []),
     ],
     filtered: fields.get('filter') === '1',
-    placement: PLACEMENTS.find((candidate) => candidate === fields.get('wish')) ?? 'home',
+    placement: PLACEMENTS.find((candidate) => candidate === fields.get('placement')) ?? 'home',
     node: fields.get('node') ?? '',
     nodeFiles: fields.get('files') === 'node',
     nodeNetwork: fields.get('network') === 'node',

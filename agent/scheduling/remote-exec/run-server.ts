@@ -256,7 +256,7 @@ export class RunServer {
   ): Promise<Result<Placement>> {
     const source = choosePlacementSource(runRequest.placement, {
       mayRunHere: mayRunOn(sets, this.agent.peers.self.id),
-      isInGuest: process.kind !== 'native',
+      isInGuest: process.kind !== 'local',
       isInJob: findEnclosingJob(this.agent.table, this.capabilities, process) !== undefined,
       isLauncher:
         runRequest.placement === 'auto' &&

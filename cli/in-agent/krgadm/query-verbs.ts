@@ -118,7 +118,7 @@ export function addScheduler(command: Command, terminal: Terminal, selectVerb: S
     .addArgument(new Argument('[verb]', 'what to do').choices(['show', 'set', 'automatic']).default('show'))
     .argument(
       '[settings...]',
-      'of set: such as policy=mosix or reservation-ms=2000; of automatic: everything (but system services), sessions (what people start in theirs, by cron or at) or asked (what has CAN_MIGRATE); default takes one back',
+      'of set: such as policy=mosix or reservation-ms=2000; of automatic: everything (but system services), sessions (what people start in theirs, by cron or at) or opt-in (what has CAN_MIGRATE); default takes one back',
     )
     .option('--node <node>', 'only this node, instead of all')
     .option('--user <name>', 'automatic: only what this user runs')

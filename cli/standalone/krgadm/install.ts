@@ -39,7 +39,7 @@ const RUN = '/run/krg';
 /** Folders with records of units that need krg here, and what their programs are. */
 const STATE_DIRS = [
   ['homes', 'is away'],
-  ['bodies', 'is a guest'],
+  ['guests', 'is a guest'],
   ['frozen', 'is on the way'],
   ['following', 'has memory here'],
   ['waiting', 'is on the way'],
@@ -116,7 +116,7 @@ async function findUninstallObstacle(root: string): Promise<string | undefined> 
   const dependents = new Map<string, string>();
   for (const [folder, description] of STATE_DIRS)
     for (const program of listPrograms(underRoot(root, `${RUN}/state/${folder}`))) {
-      const isBack = folder === 'bodies' && dependents.has(program);
+      const isBack = folder === 'guests' && dependents.has(program);
       if (isBack || !dependents.has(program)) dependents.set(program, isBack ? RETURNED_HOME : description);
     }
   if (dependents.size > 0)

@@ -32,7 +32,7 @@ export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Termi
   const { address, authority } = reply.value;
   terminal.print(
     isAllowed
-      ? `Machines may ask to join from now on. Root types on each:\n\n  krgadm join ${address} --ask --authority ${authority}\n\nkrgadm netboot list shows who asks.\n`
+      ? `Machines may ask to join from now on. Root types on each:\n\n  krgadm join ${address} --request --authority ${authority}\n\nkrgadm netboot list shows who asks.\n`
       : 'Machines may not ask to join any more; those that waited were sent away.\n',
   );
   return 0;

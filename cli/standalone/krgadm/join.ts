@@ -43,7 +43,7 @@ const TOKEN_HOURS = 24; // as long as somebody goes from machine to machine
 const PEER_WAIT_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 100;
 const AUTOMATIC_MIGRATION_NOTICE =
-  'What users start in login sessions, by cron or at, and computes for long moves by itself to nodes with more room; what root starts does with krgrun. A program ends with the machine that it runs on. With krgadm scheduler automatic asked only what krgrun starts moves.';
+  'What users start in login sessions, by cron or at, and computes for long moves by itself to nodes with more room; what root starts does with krgrun. A program ends with the machine that it runs on. With krgadm scheduler automatic opt-in only what krgrun starts moves.';
 
 /** Founds a cluster. Prints the line that makes other machines nodes of it. */
 export async function init(options: CreateClusterOptions, terminal: Terminal): Promise<number> {
@@ -125,22 +125,25 @@ async function readCredentials(options: JoinOptions): Promise<Credentials> {
   const { token, request, authority, setClock, tpm } = options;
   if (request === true) return readApprovalOptions(options);
   if ((authority ?? setClock ?? tpm) !== undefined)
-    return legacyRefuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --ask');
+    return legacyRefuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --request');
   if (token === undefined)
     return legacyRefuse(
       'bad-input',
-      '--token is missing: krgadm init and krgadm token create print one; --token - reads it from stdin; --ask does without',
+      '--token is missing: krgadm init and krgadm token create print one; --token - reads it from stdin; --request does without',
     );
   return ok({ token: (token === '-' ? await text(process.stdin) : token).trim() });
 }
 
 function readApprovalOptions({ token, authority, setClock = false, tpm, user }: JoinOptions): Credentials {
   if (token !== undefined || user === true)
-    return legacyRefuse('bad-input', '--ask is for a machine without a token: leave out --token and --user');
+    return legacyRefuse(
+      'bad-input',
+      '--request is for a machine without a token: leave out --token and --user',
+    );
   if (!AUTHORITY.test(authority ?? ''))
     return legacyRefuse(
       'bad-input',
-      '--ask wants --authority with the 43 letters that krgadm netboot allow and krgadm discover print',
+      '--request wants --authority with the 43 letters that krgadm netboot allow and krgadm discover print',
     );
   if (tpm !== undefined && !REGISTERS.test(tpm))
     return legacyRefuse('bad-input', `--tpm ${tpm}: wanted registers of the TPM, such as 4+8+9`);

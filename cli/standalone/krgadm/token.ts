@@ -31,7 +31,7 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
   const untrusted = options.untrusted === true;
   if (untrusted && options.user !== undefined)
     return reportRefusal(
-      legacyRefuse('bad-input', 'a token is for hosts (--host) or for one user (--user)').error,
+      legacyRefuse('bad-input', 'a token is for hosts (--untrusted) or for one user (--user)').error,
       terminal,
     );
   const owner = ownerOf(options.user);
@@ -67,7 +67,7 @@ export async function listTokens(terminal: Terminal): Promise<number> {
     id,
     formatTimestamp(expiresMs).slice(0, 19),
     once ? `${useCount} of 1` : String(useCount),
-    uid === 0 ? (untrusted ? 'hosts' : 'nodes') : `tasks of user ${uid}`,
+    uid === 0 ? (untrusted ? 'untrusted' : 'nodes') : `tasks of user ${uid}`,
   ]);
   terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);
   return 0;

@@ -104,7 +104,7 @@ function nodes(
 export function addMembership(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   addNodeOptions(command.command('init').description('make this machine the first node of a new cluster'))
     .option(
-      '--most-nodes <63|127|255>',
+      '--max-nodes <63|127|255>',
       'how many nodes it can ever have, by default 63; with more each has fewer PIDs to give (docs/pids.md)',
     )
     .action((options: CreateClusterOptions) => selectVerb(() => init(options, terminal)));
@@ -115,12 +115,15 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
       .description('make this machine a node of a cluster that is there')
       .argument('<host:port>', 'its first node, as krgadm init and krgadm token create print it')
       .option('--token <token>', 'what lets it in; - reads it from stdin')
-      .option('--ask', 'without a token: root of the first node lets it in, by the number that is shown')
-      .option('--authority <fingerprint>', 'with --ask: of the cluster, as krgadm netboot allow prints it')
-      .option('--set-clock', 'with --ask: where the clock is far off, set it by that of the cluster')
+      .option('--request', 'without a token: root of the first node lets it in, by the number that is shown')
+      .option(
+        '--authority <fingerprint>',
+        'with --request: of the cluster, as krgadm netboot allow prints it',
+      )
+      .option('--set-clock', 'with --request: where the clock is far off, set it by that of the cluster')
       .option(
         '--tpm <registers>',
-        'with --ask: what the TPM has of the start, such as 4+8+9, by which root can have this machine remembered',
+        'with --request: what the TPM has of the start, such as 4+8+9, by which root can have this machine remembered',
       ),
   ).action((seedAddress: string, options: JoinOptions) =>
     selectVerb(() => join(seedAddress, options, terminal)),
@@ -143,7 +146,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
       'create: not for machines, but for agents of this user without root (krgd --user), which host his tasks and nothing else',
     )
     .option(
-      '--host',
+      '--untrusted',
       'create: for machines that compute for others and have no say, such as those in a classroom',
     )
     .action((verb: string, id: string | undefined, options: TokenOptions) =>

@@ -25,7 +25,7 @@ export const TITLES: Readonly<Record<Metric, string>> = {
   memory: 'MEMORY  used (solid) of all there is (+)',
   raw: 'RAW MEMORY  used, caches too (solid), of all there is (+)',
   speed: 'SPEED  of a processor, 1.00 is the standard node',
-  utilisation: 'UTILISATION  of the processors of a node',
+  utilization: 'UTILIZATION  of the processors of a node',
 };
 
 /** Load per processor from which nobody finds a free one, and from which a third of all threads wait. */
@@ -40,7 +40,7 @@ export function measureNode(node: NodeStatus, metric: Metric): Measurement {
   if (metric === 'memory') return measureMemory(node, node.memFreeBytes);
   if (metric === 'raw')
     return node.memUnusedBytes === 0 ? solid(0, ['?'], 'plain') : measureMemory(node, node.memUnusedBytes);
-  if (metric === 'utilisation') {
+  if (metric === 'utilization') {
     const percent = Math.min(100, (100 * node.usedCpus) / Math.max(1, node.cpus));
     return solid(
       percent,
@@ -94,7 +94,7 @@ export function scaleOf(
   { metric, logarithmic }: View,
   steps: number,
 ): Scale {
-  if (metric === 'utilisation') return decimalScale(100, steps);
+  if (metric === 'utilization') return decimalScale(100, steps);
   const isMemory = metric === 'memory' || metric === 'raw';
   const largest = measurements.reduce(
     (max, measurement) => Math.max(max, measurement.limit),
@@ -106,6 +106,6 @@ export function scaleOf(
 
 /** A value as it is written beside the axis. */
 export function formatTick(value: number, metric: Metric): string {
-  if (metric === 'utilisation') return `${value}%`;
+  if (metric === 'utilization') return `${value}%`;
   return metric === 'memory' || metric === 'raw' ? formatBytes(value) : value.toFixed(2);
 }

@@ -80,7 +80,7 @@ function describeOptions(command: Command): Command {
     .option('-m, --memory', 'begin with the memory')
     .option('-r, --raw', 'begin with the memory, caches counted as used')
     .option('-s, --speed', 'begin with the speed')
-    .option('-u, --utilisation', 'begin with the utilisation of the processors')
+    .option('-u, --utilization', 'begin with the utilization of the processors')
     .option('-t, --totals', 'begin with the line of totals')
     .option('-d, --dead', 'begin with dead nodes shown')
     .option('-a, --auto', 'label nodes by name or number, as it fits (the default)')
@@ -146,7 +146,7 @@ function firstView(options: Options): View {
 function firstMetric(options: Options): Metric {
   if (options.memory === true) return 'memory';
   if (options.raw === true) return 'raw';
-  if (options.utilization === true) return 'utilisation';
+  if (options.utilization === true) return 'utilization';
   return options.speed === true ? 'speed' : 'load';
 }
 

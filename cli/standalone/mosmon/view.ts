@@ -1,6 +1,6 @@
 // What the picture of the cluster shows, and the keys that change it.
 
-export type Metric = 'load' | 'memory' | 'raw' | 'speed' | 'utilisation';
+export type Metric = 'load' | 'memory' | 'raw' | 'speed' | 'utilization';
 
 /**
  * Labels under the bars: names or numbers as they fit, numbers side by side, from top to bottom, or so with
@@ -44,7 +44,7 @@ export const KEY_HELP: ReadonlyArray<readonly [keys: string, meaning: string]> =
   ['l  L', 'load per standard processor, L on a logarithmic axis'],
   ['m  r', 'memory: used (solid) of all there is (+); r counts caches too'],
   ['s', 'speed: 1.00 is the standard node, x4 four CPUs'],
-  ['u', 'utilisation: how much of the processors computes'],
+  ['u', 'utilization: how much of the processors computes'],
   ['t', 'a line with totals, on or off'],
   ['d', 'dead nodes, shown or hidden'],
   ['a', 'nodes by name or number, as it fits'],
@@ -75,7 +75,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   m: () => ({ metric: 'memory' }),
   r: () => ({ metric: 'raw' }),
   s: () => ({ metric: 'speed' }),
-  u: () => ({ metric: 'utilisation' }),
+  u: () => ({ metric: 'utilization' }),
   t: (view) => ({ totals: !view.totals }),
   d: (view) => ({ dead: !view.dead }),
   a: () => ({ labels: 'auto' }),

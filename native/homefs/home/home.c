@@ -55,7 +55,7 @@ static bool parse_config_pair(const char *key, char *value) {
         return fail("port=%.20s is no port", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
-    if (strcmp(key, "lends") == 0) config.exports_only = true;
+    if (strcmp(key, "exports_only") == 0) config.exports_only = true;
     if (strcmp(key, "home") == 0) config.home = value;
     if (strcmp(key, "hide") != 0) return true;
     if (config.hidden_count == MAX_HIDDEN) return fail("more than %d paths are hidden", MAX_HIDDEN);

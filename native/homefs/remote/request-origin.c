@@ -12,7 +12,7 @@
 #include <string.h>
 
 /* All that a program starts is in its cgroup, bodies/PID.INCARNATION (agent/platform/linux/cgroups.ts). */
-static const char GUEST_CGROUP_PREFIX[] = "/krg/bodies/";
+static const char GUEST_CGROUP_PREFIX[] = "/krg/guests/";
 /* Too short for a number to become another thread's. */
 static const long long CACHE_TTL_US = 20000;
 

@@ -67,8 +67,8 @@ static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "sockets") == 0) config.sockets = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
         return fail("port=%.20s is no port", value);
-    if (strcmp(key, "room") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
-        return fail("room=%.20s is no process", value);
+    if (strcmp(key, "sandbox") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
+        return fail("sandbox=%.20s is no process", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "own") == 0 && config.address_count < MAX_ADDRESSES)
         config.addresses[config.address_count++] = value;

@@ -19,9 +19,9 @@
 enum { MAX_SERVICES = 256 };
 static const int REFRESH_INTERVAL_MS = 2000;
 /* In the room's network, where only krg-netproxy connects to it. */
-static const struct sockaddr_un RECONNECT_ADDRESS = {.sun_family = AF_UNIX, .sun_path = "\0krg-network"};
+static const struct sockaddr_un RECONNECT_ADDRESS = {.sun_family = AF_UNIX, .sun_path = "\0krg-netproxy"};
 static const socklen_t RECONNECT_ADDRESS_BYTES =
-    offsetof(struct sockaddr_un, sun_path) + sizeof "\0krg-network" - 1;
+    offsetof(struct sockaddr_un, sun_path) + sizeof "\0krg-netproxy" - 1;
 
 struct service {
     struct event_handler handler;

@@ -95,21 +95,21 @@ test('loops that a user typed move by themselves where sessions do, and end as e
 
 test('an agent killed between the promise of room and the move leaves nothing that stops others', async () => {
   const before = await crashLab.shell('n1').run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
-  crashLab.arm('n1', 'asker-reserved', 'exit');
+  crashLab.arm('n1', 'requester-reserved', 'exit');
   const pids = await startLoops(LOOPS);
   await eventually(
     () => crashLab.shell('n1').run(`kill -0 ${before} && echo lives`),
     (text) => text === '',
     SPREAD_TIMEOUT_MS,
   );
-  crashLab.disarm('n1', 'asker-reserved');
+  crashLab.disarm('n1', 'requester-reserved');
   await crashLab.waitForAgentRestart('n1', before);
   await startBalancing();
   await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
 }, 300_000);
 
 test('an idle node sends for work where the busy one cannot offer it', async () => {
-  crashLab.arm('n1', 'asker-reserved', 'fail'); // room is held for n1, and it never comes
+  crashLab.arm('n1', 'requester-reserved', 'fail'); // room is held for n1, and it never comes
   const pids = await startLoops(LOOPS);
   await eventually(
     () => locations(pids),

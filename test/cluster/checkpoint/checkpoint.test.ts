@@ -181,7 +181,7 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
 
 test('a program that is just being born on another node is waited for', async () => {
   const store = mkdtempSync(join(scratch.path, 'store'));
-  const failpoint = '/run/krg/failpoints/birth-done';
+  const failpoint = '/run/krg/failpoints/launch-done';
   await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
   const launched = lab.spawn('n1', ['krgrun', '--node', 'n2', 'sh', '-c', 'echo $$; read -r _'], {
     cwd: '/',

@@ -69,7 +69,7 @@ test('draws a bar for each node, and something else for each key', async () => {
   terminal.type('s');
   await terminal.waitForScreen(/^SPEED [^]*1\.00/);
   terminal.type('u');
-  await terminal.waitForScreen(/^UTILISATION [^]*100% \|/);
+  await terminal.waitForScreen(/^UTILIZATION [^]*100% \|/);
   terminal.type('L');
   await terminal.waitForScreen(/^LOAD [^\n]*logarithmic\n[^]* 0\.10 \+-/);
   terminal.type('l', 't', 'w');

@@ -40,7 +40,7 @@ afterAll(async () => {
 });
 
 describe.each(sample(AGENT_KILLED, 3))(
-  '$move move, the agent of its $of is killed',
+  '$migration move, the agent of its $role is killed',
   ({ migration, role, row }) => {
     const node = nodeOf(migration, role);
     testEachFailpoint(crashLab, {

@@ -258,7 +258,7 @@ test('no room at the source, and CRIU crashes on its error path', async () => {
 describe.each<[Role, string, readonly MigrationKind[]]>([
   ['source', '/run/krg/images', ['first', 'onward']],
   ['target', '/run/krg/images', ['first', 'onward']],
-  ['target', '/run/krg/state/bodies', ['first', 'onward']],
+  ['target', '/run/krg/state/guests', ['first', 'onward']],
   ['home', '/run/krg/state/homes', ['first']],
   ['source', '/run/krg/state/frozen', ['first', 'onward']],
 ])('no room at the %s in %s', (role, directory, migrations) => {

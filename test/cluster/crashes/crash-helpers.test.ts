@@ -41,7 +41,7 @@ async function kill(
 }
 
 describe.each(sample(HELPER_KILLED, 5))(
-  '$move move, the $what is killed',
+  '$migration move, the $killTarget is killed',
   ({ migration, killTarget, row }) => {
     testEachFailpoint(crashLab, {
       cells: cellsOf(row),

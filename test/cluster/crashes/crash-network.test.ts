@@ -68,7 +68,7 @@ const DUMPING: readonly MigrationFailpoint[] = [
 
 // So does one with what the target does once it is asked to restore: the home may hear that it holds, and
 // needs no more.
-const RESTORING: readonly MigrationFailpoint[] = ['target-restoring', 'target-held'];
+const RESTORING: readonly MigrationFailpoint[] = ['target-restoring', 'target-paused'];
 
 function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boolean {
   return (
@@ -78,7 +78,7 @@ function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boo
 }
 
 describe.each(sample(SCENARIOS, 3))(
-  '$move move, cut between $between $ways',
+  '$migration move, cut between $between $direction',
   ({ migration, from, to, direction, row }) => {
     testEachFailpoint(crashLab, {
       cells: cellsOf(row).map((cell) =>

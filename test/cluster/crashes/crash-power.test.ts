@@ -20,7 +20,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-describe.each(sample(POWER_LOST, 3))('$move move, its $of loses power', ({ migration, role, row }) => {
+describe.each(sample(POWER_LOST, 3))('$migration move, its $role loses power', ({ migration, role, row }) => {
   const node = nodeOf(migration, role);
   testEachFailpoint(crashLab, {
     cells: cellsOf(row),

@@ -52,7 +52,7 @@ async function waitForBothSidesToAbort(
 }
 
 describe.each(sample(LASTING_PARTITION, 2))(
-  '$move move, the network between $between does not come back in time',
+  '$migration move, the network between $between does not come back in time',
   ({ migration, between, row }) => {
     const [from, to] = between.map((role) => nodeOf(migration, role)) as [string, string];
     testEachFailpoint(crashLab, {

@@ -22,7 +22,7 @@ test('krgadm nodes reboot saves the jobs of the machine first', async () => {
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
   await eventually(
     () => runInNode('krgadm jobs'),
-    (text) => /n1 +\d+s .* runs/.test(text),
+    (text) => /n1 +\d+s .* running/.test(text),
     60_000,
   );
   const done = await lab.output('n2', ['krgadm', 'nodes', 'reboot', 'n1'], { timeoutMs: 100_000 });

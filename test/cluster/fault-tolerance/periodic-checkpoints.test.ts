@@ -71,12 +71,12 @@ test('two whole saves stay; one that fails or is killed harms neither them nor t
   await waitForJob('seq 1000', (found) => refusalText('criu-dump-failed').test(found?.reason ?? ''));
   const before = listCheckpoints(pid);
   expect(before).toHaveLength(2);
-  await runInNode(changeSettingScript('saved_percent = 10', 'saved_percent = 0'));
-  await waitForJob('seq 1000', (found) => /limits\.saved_percent/.test(found?.reason ?? ''));
+  await runInNode(changeSettingScript('checkpoint_disk_percent = 10', 'checkpoint_disk_percent = 0'));
+  await waitForJob('seq 1000', (found) => /limits\.checkpoint_disk_percent/.test(found?.reason ?? ''));
   expect(listCheckpoints(pid)).toEqual(before.slice(1)); // the last of each job stays
   // not before, or it might be saved once more until the agent has read that it may not
   await runInNode(
-    `rm /run/krg/failpoints/criu-dump; ${changeSettingScript('saved_percent = 0', 'saved_percent = 10')}`,
+    `rm /run/krg/failpoints/criu-dump; ${changeSettingScript('checkpoint_disk_percent = 0', 'checkpoint_disk_percent = 10')}`,
   );
   const agent = await runInNode(FIND_AGENT);
   await runInNode('echo exit > /run/krg/failpoints/source-frozen');
@@ -108,7 +108,7 @@ test('with survive.after what has computed for so long is saved by itself', asyn
   expect(await runInNode('krgadm log')).toMatch(
     new RegExp(`${job?.pid ?? 0} \\(bash\\) has computed for [\\d.]+ s: it is saved from now on`),
   );
-  expect(await runInNode(`krgps --no-headers -p ${job?.pid ?? 0} -o saved,comm`)).toMatch(/^ *\d+s bash$/);
+  expect(await runInNode(`krgps --no-headers -p ${job?.pid ?? 0} -o ckpt,comm`)).toMatch(/^ *\d+s bash$/);
   await runInNode(`kill ${job?.pid ?? 0}`);
   await run.result();
 }, 90_000);

@@ -192,7 +192,7 @@ async function failHomeNode(job: Job): Promise<void> {
   job.homeLost();
   await lab.boot('n1');
   await shortenCheckpointInterval();
-  await eventually(firstJob, (found) => found?.state === 'waits', 60_000);
+  await eventually(firstJob, (found) => found?.state === 'waiting', 60_000);
   job.resume(lab.spawn('n1', [...AS_USER, 'krgadm', 'attach', String(job.pid)], { cwd: '/' }));
   recordEvent(`it is given numbers from ${job.next} on`);
 }

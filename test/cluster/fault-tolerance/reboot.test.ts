@@ -89,7 +89,7 @@ test('a program that appends, and writes a result, ends as if nothing had been',
 }, 90_000);
 
 test('one at the end of a pipe waits for more, and its user alone can give it that', async () => {
-  const job = await waitForJob('sort', (found) => found?.state === 'waits');
+  const job = await waitForJob('sort', (found) => found?.state === 'waiting');
   const attach = `krgadm attach ${job?.pid ?? 0}`;
   expect(job?.reason).toBe(`for input, which came from a pipe that is gone: ${attach} gives it another`);
   const asOtherUser = ['setpriv', '--reuid', '51099', '--clear-groups', 'sh', '-c', attach];
@@ -123,13 +123,13 @@ test("nothing begins for an account that is not valid, before it is; root's is f
   const bobJob = await waitForJob('bobs', (job) =>
     /account bob is not valid: Your account has expired/.test(job?.reason ?? ''),
   );
-  expect(bobJob?.state).toBe('held');
+  expect(bobJob?.state).toBe('pending');
   await runInNode('chage -E -1 bob');
-  await waitForJob('bobs', (job) => job?.state === 'runs');
+  await waitForJob('bobs', (job) => job?.state === 'running');
   const rootJob = await waitForJob('4321', (job) => /root can begin it again/.test(job?.reason ?? ''));
   const restartCommand = /restart \/\S+$/.exec(rootJob?.reason ?? '')?.[0] ?? '';
   lab.spawn('n1', ['sh', '-c', restartCommand], { stdin: '' });
-  await waitForJob('4321', (job) => job?.state === 'runs');
+  await waitForJob('4321', (job) => job?.state === 'running');
 }, 90_000);
 
 test('what its user has killed is not begun again', async () => {

@@ -79,7 +79,7 @@ test('what a program starts after it has moved runs, and is said not to be saved
 }, 60_000);
 
 test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {
-  const failpoint = '/run/krg/failpoints/save-arrived';
+  const failpoint = '/run/krg/failpoints/checkpoint-arrived';
   const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';
   await runInNode(`krgrun --node n2 --survive sh -c '${job}' > /dev/null 2>&1 &`);
   const numbers = async (): Promise<number[]> =>

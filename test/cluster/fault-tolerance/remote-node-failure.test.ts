@@ -257,7 +257,7 @@ test('what others have done since its save, and have ended, stays', async () => 
 async function waitForCheckpointOnN3(pid: number): Promise<void> {
   await eventually(
     async () => JSON.parse(await lab.output('n1', ['krgadm', 'jobs', '--json'])) as Record<string, number>[],
-    (all) => all.some((job) => job.pid === pid && job.node === 3 && job.savedMs !== 0),
+    (all) => all.some((job) => job.pid === pid && job.node === 3 && job.checkpointAgeMs !== 0),
     60_000,
   );
 }
@@ -296,7 +296,7 @@ test.each([
     migrates: false,
   },
 ])(
-  'a job that $how outlives its host',
+  'a job that $description outlives its host',
   async ({ script, migrates }) => {
     const job = 'JOB=echo $$ $PPID; read line; echo $line';
     const run = lab.spawn('n1', ['env', job, 'bash', '-c', script], { cwd: scratch.path });

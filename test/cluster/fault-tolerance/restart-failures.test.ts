@@ -80,7 +80,7 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
   await runInNode(`touch /srv/hold.${ANNA}`);
   await lab.kill('n1');
   await lab.boot('n1');
-  await waitForJob(BOB, (job) => job?.state === 'runs');
+  await waitForJob(BOB, (job) => job?.state === 'running');
   const before = await linesOf('log');
   const agent = await runInNode(FIND_AGENT);
   // whoever asks before there is another one is told so
@@ -88,7 +88,7 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
   await waitForJob(ANNA, (job) => job?.reason === 'it is being begun again');
   expect(await linesOf('log')).toEqual(before); // nothing is taken from who may not come back
   await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
-  await waitForJob(ANNA, (job) => job?.state === 'runs');
+  await waitForJob(ANNA, (job) => job?.state === 'running');
   const lines = await eventually(
     () => linesOf('log'),
     (now) => now.length > before.length + 5,
@@ -98,7 +98,7 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
 }, 120_000);
 
 test('what was begun again comes back once more, and from the save before where the last one is damaged', async () => {
-  const { pid = 0 } = (await waitForJob(ANNA, (job) => job?.state === 'runs')) ?? {};
+  const { pid = 0 } = (await waitForJob(ANNA, (job) => job?.state === 'running')) ?? {};
   const startedMs = Date.now();
   await eventually(
     () => waitForJob(ANNA, () => true),
@@ -109,7 +109,7 @@ test('what was begun again comes back once more, and from the save before where 
   corruptLastCheckpoint(pid);
   const before = await linesOf('log').catch(() => []);
   await lab.boot('n1');
-  await waitForJob(ANNA, (job) => job?.state === 'runs');
+  await waitForJob(ANNA, (job) => job?.state === 'running');
   expect(await runInNode('krgadm log')).toMatch(
     new RegExp(`${pid} \\(sh\\) is not begun again: \\S+ is damaged: pages-1.img is not what was written`),
   );

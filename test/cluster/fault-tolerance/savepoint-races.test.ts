@@ -42,7 +42,7 @@ async function start(name: string): Promise<Job> {
   const pid = await pidOf(crashLab.lab, 'perl');
   await eventually(
     () => crashLab.lab.output('n1', ['krgadm', 'jobs']),
-    (jobs) => /perl .* runs/.test(jobs) && !/ - +- /.test(jobs),
+    (jobs) => /perl .* running/.test(jobs) && !/ - +- /.test(jobs),
     60_000, // it is saved when it has run for ten seconds
   );
   return { run, pid, directory };
@@ -72,14 +72,14 @@ async function expectExactlyOnce({ run, directory }: Job): Promise<void> {
 
 test('it goes on when its home knows how long its files are', async () => {
   const job = await start('saved');
-  crashLab.arm('n1', 'home-marking');
+  crashLab.arm('n1', 'home-savepoint');
   const checkpointing = crashLab.lab.output('n1', ['checkpoint', String(job.pid)]);
   await eventually(
-    () => Promise.resolve(crashLab.isReached('n1', 'home-marking')),
+    () => Promise.resolve(crashLab.isReached('n1', 'home-savepoint')),
     (isReached) => isReached,
   );
   await waitForWrites(job.directory, 500).catch(() => undefined); // it stands still, but for five seconds at most
-  crashLab.disarm('n1', 'home-marking');
+  crashLab.disarm('n1', 'home-savepoint');
   await checkpointing;
   await waitForWrites(job.directory);
   await crashLab.lab.kill('n2');

@@ -63,11 +63,11 @@ test('when its host has died', async () => {
   expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
   const jobs = (): Promise<string> => runInNode('krgadm jobs');
   // nobody has asked for it, and its interval is long
-  await eventually(jobs, (text) => /n2 +\d+s .* runs/.test(text), 60_000);
+  await eventually(jobs, (text) => /n2 +\d+s .* running/.test(text), 60_000);
   await lab.kill('n2');
   const reasonPattern =
     /n2 does not answer: if that lasts, it is begun again elsewhere in \d+ s, from its last save/;
-  expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waits n2 does not/);
+  expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waiting n2 does not/);
   const row = (await runInNode('krgps --no-headers -o pid,stat,node,cantmove')).split('\n');
   const [pid = ''] =
     row

@@ -54,7 +54,7 @@ test('before a cluster is made nothing answers, and nobody can be joined', async
 });
 
 test('init makes the first node and prints the line for the others', async () => {
-  const done = await lab.exec('n1', ['krgadm', 'init', '--most-nodes', '127']);
+  const done = await lab.exec('n1', ['krgadm', 'init', '--max-nodes', '127']);
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toContain('n1 (10.77.0.1:7700) is node 1 of a new cluster.');
   expect(done.stdout).toContain('There is no systemd here: krgd runs in the background');

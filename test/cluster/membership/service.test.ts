@@ -85,23 +85,23 @@ test('SIGHUP has it read its configuration anew: what can change does, the rest 
     return values.find((value) => value.key === key);
   };
   await manager.waitForOutput(/^told READY=1/m, 30_000);
-  expect(await effectiveSetting('move.mode')).toEqual({
-    key: 'move.mode',
+  expect(await effectiveSetting('migration.mode')).toEqual({
+    key: 'migration.mode',
     value: 'auto',
     source: 'default',
     reason: expect.any(String) as string,
   });
   await reload(
-    `${text}port = 7702\n[move]\nmode = "copy"\n[balance2]\n`,
+    `${text}port = 7702\n[migration]\nmode = "copy"\n[balance2]\n`,
     /goes on as it was: [^"]*krg.toml: line 17: balance2 is no key krg knows/,
   );
-  expect(await effectiveSetting('move.mode')).toMatchObject({ value: 'auto' });
+  expect(await effectiveSetting('migration.mode')).toMatchObject({ value: 'auto' });
   await reload(
-    `${text}port = 7703\n[move]\nmode = "copy"\n`.replace('speed = 1', 'enabled = false'),
+    `${text}port = 7703\n[migration]\nmode = "copy"\n`.replace('speed = 1', 'enabled = false'),
     /was read anew: .*balance.enabled is false instead of true.*metrics.port is 7703 instead of 7702 in the file: that takes effect when krgd is started anew/,
   );
-  expect(await effectiveSetting('move.mode')).toEqual({
-    key: 'move.mode',
+  expect(await effectiveSetting('migration.mode')).toEqual({
+    key: 'migration.mode',
     value: 'copy',
     source: 'file',
     line: 16,
@@ -137,9 +137,9 @@ test('metrics are there for this machine alone, in the format of Prometheus', as
     expect(line).toMatch(
       /^(# (HELP|TYPE) \w+ .+|\w+(\{\w+="[^"]*"(,\w+="[^"]*")*\})? (-?[\d.e+-]+|[+-]Inf))$/,
     );
-  expect(text).toMatch(/^krg_moves_total\{result="moved"\} 0$/m);
-  expect(text).toMatch(/^krg_freeze_seconds_bucket\{le="\+Inf"\} 0$/m);
-  for (const name of ['krg_bodies', 'krg_deputies', 'krg_load', 'krg_sent_bytes_total', 'krg_frozen_units'])
+  expect(text).toMatch(/^krg_migrations_total\{result="moved"\} 0$/m);
+  expect(text).toMatch(/^krg_downtime_seconds_bucket\{le="\+Inf"\} 0$/m);
+  for (const name of ['krg_guests', 'krg_deputies', 'krg_load', 'krg_sent_bytes_total', 'krg_frozen_trees'])
     expect(text).toMatch(new RegExp(`^${name} [\\d.]+$`, 'm'));
   expect((await lab.exec('n1', ['python3', '-c', fetchScript, '/'])).stderr).toContain('404');
   expect((await lab.exec('n1', ['sh', '-c', 'ss -ltn | grep :7702'])).stdout).toMatch(/127\.0\.0\.1:7702 /);

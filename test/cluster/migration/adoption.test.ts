@@ -56,7 +56,7 @@ test('nothing of an ended unit is left on any node', async () => {
           await lab.exec(node, [
             'bash',
             '-c',
-            'ls /run/krg/state/homes /run/krg/state/bodies /run/krg/images | grep -v :; pgrep -l "krg-(shim|deputy)"; find /sys/fs/cgroup -type d -path "*krg/bodies/*" -o -type d -path "*krg/freeze/*"',
+            'ls /run/krg/state/homes /run/krg/state/guests /run/krg/images | grep -v :; pgrep -l "krg-(shim|deputy)"; find /sys/fs/cgroup -type d -path "*krg/guests/*" -o -type d -path "*krg/freeze/*"',
           ])
         ).stdout.trim(),
       (text) => text === '',

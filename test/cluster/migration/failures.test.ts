@@ -25,7 +25,7 @@ async function findLeftovers(node: string): Promise<string> {
   const found = await lab.exec(node, [
     'bash',
     '-c',
-    'ls /run/krg/state/homes /run/krg/state/bodies /run/krg/images | grep -v :; pgrep -l "krg-(shim|deputy)|criu"; find /sys/fs/cgroup -type d -path "*krg/bodies/*" -o -type d -path "*krg/freeze/*"',
+    'ls /run/krg/state/homes /run/krg/state/guests /run/krg/images | grep -v :; pgrep -l "krg-(shim|deputy)|criu"; find /sys/fs/cgroup -type d -path "*krg/guests/*" -o -type d -path "*krg/freeze/*"',
   ]);
   return found.stdout.trim();
 }

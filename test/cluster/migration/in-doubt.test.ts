@@ -50,12 +50,12 @@ test('cut off from their home in the middle of a move, both copies wait and say 
   });
   const pid = await pidOf(lab, 'sleep');
   await migrateTo(lab, pid, 'n2');
-  writeFileSync(failpoint('n3', 'target-held'), 'pause');
+  writeFileSync(failpoint('n3', 'target-paused'), 'pause');
   const migration = lab.exec('n1', ['migrate', String(pid), 'n3'], { timeoutMs: 60_000 });
-  await waitForFailpoint('n3', 'target-held');
+  await waitForFailpoint('n3', 'target-paused');
   await lab.partition('n1', 'n2');
   await lab.partition('n1', 'n3');
-  rmSync(failpoint('n3', 'target-held'));
+  rmSync(failpoint('n3', 'target-paused'));
   const listProcess = async (): Promise<string> =>
     (await lab.exec('n2', ['krgps', '--no-headers', '-o', 'node,stat,cantmove', '-p', String(pid)])).stdout;
   const waiting =

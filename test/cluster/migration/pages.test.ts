@@ -36,7 +36,7 @@ async function startPostCopy(
   transfer.environment = environment;
   await transfer.startFixture(program, mode, mib, contents);
   await transfer.connect();
-  await transfer.serve.waitForFrame(PAGES.linked);
+  await transfer.serve.waitForFrame(PAGES.connected);
   await transfer.restore(await transfer.dump());
   return transfer;
 }
@@ -67,15 +67,15 @@ test('memory can be there before the program runs', async () => {
   await shells[0].run(`mkfifo ${release}`);
   const restored = transfer.restore(await transfer.dump(), release);
   await transfer.waitUntilPaused();
-  transfer.fetch.send(PAGES.begin);
+  transfer.fetch.send(PAGES.beginFill);
   expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 16_384 });
-  transfer.fetch.send(PAGES.end); // which must not disturb criu
+  transfer.fetch.send(PAGES.shutdown); // which must not disturb criu
   await shells[0].run(`echo >${release}`);
   await restored;
   await transfer.fetch.waitForClose();
   await transfer.sendSignal('USR1');
   await transfer.waitForOutput(/^right 0$/m);
-  transfer.serve.send(PAGES.end);
+  transfer.serve.send(PAGES.shutdown);
   await transfer.serve.waitForClose();
   await transfer.clear();
 });
@@ -131,8 +131,8 @@ test('images leave others some of the disk, by whichever way they come', async (
   const freeKib = async (): Promise<number> =>
     Number(await transfer.target.run(`df --output=avail ${target} | tail -n 1`));
   const rounds = `(async function* () {
-    yield { unit: {}, round: 1, file: "" };
-    for (;;) yield { unit: null, file: "pages-1.img", data: Buffer.alloc(1 << 20) };
+    yield { tree: {}, round: 1, file: "" };
+    for (;;) yield { tree: null, file: "pages-1.img", data: Buffer.alloc(1 << 20) };
   })()`;
   const script = `require("${TRANSFER}").receiveRound(${rounds}, () => "${target}").catch(({ message }) => console.log(message))`;
   expect(await transfer.target.run(`node -e '${script.replaceAll('\n', ' ')}'`)).toBe(DISK_FULL_MESSAGE);
@@ -140,9 +140,9 @@ test('images leave others some of the disk, by whichever way they come', async (
   await transfer.target.run(`rm -r ${target}/1`);
   await transfer.connect();
   transfer.serve.send(PAGES.images, `directory=${source}`, 'phase=end');
-  await expect(transfer.fetch.waitForFrame(PAGES.arrived)).rejects.toThrow(DISK_FULL_MESSAGE);
+  await expect(transfer.fetch.waitForFrame(PAGES.imagesReceived)).rejects.toThrow(DISK_FULL_MESSAGE);
   expect(await freeKib()).toBeGreaterThan(900);
-  transfer.serve.send(PAGES.end);
+  transfer.serve.send(PAGES.shutdown);
   await transfer.serve.waitForClose();
   await transfer.target.run(`umount ${target}`);
 });
@@ -165,11 +165,14 @@ test('a cable that is cut and mended in the middle delays and changes nothing', 
     return started;
   });
   await transfer.sendSignal('USR1');
-  await Promise.all([transfer.serve.waitForFrame(PAGES.broken), transfer.fetch.waitForFrame(PAGES.broken)]);
+  await Promise.all([
+    transfer.serve.waitForFrame(PAGES.disconnected),
+    transfer.fetch.waitForFrame(PAGES.disconnected),
+  ]);
   const missing = transfer.fetch.waitForFrame(PAGES.progress, { fresh: true });
   transfer.fetch.send(PAGES.progress);
   expect(Number((await missing).readBigUInt64LE(0))).toBeGreaterThan(0);
-  const linked = transfer.fetch.waitForFrame(PAGES.linked, { fresh: true });
+  const linked = transfer.fetch.waitForFrame(PAGES.connected, { fresh: true });
   await lab.heal();
   await linked;
   await transfer.waitForOutput(/^right 0$/m);
@@ -189,7 +192,7 @@ test('a worker that is killed takes the program with it, which never sees a page
     await transfer.fetch.waitForClose();
     expect(await transfer.isAlive()).toBe(false);
     expect(transfer.output).not.toContain('zero');
-    transfer.serve.send(PAGES.end);
+    transfer.serve.send(PAGES.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -199,11 +202,11 @@ test('END while memory is missing ends the program first', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');
-    transfer.fetch.send(PAGES.end);
+    transfer.fetch.send(PAGES.shutdown);
     await transfer.fetch.waitForClose();
     expect(await transfer.isAlive()).toBe(false);
     expect(transfer.output).not.toContain('zero');
-    transfer.serve.send(PAGES.end);
+    transfer.serve.send(PAGES.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -219,7 +222,7 @@ test('a guardian that comes late spares who has come since', async () => {
     );
     expect(guardian).toMatch(/^\d+$/);
     await transfer.target.run(`kill -STOP ${guardian}`);
-    transfer.fetch.send(PAGES.end);
+    transfer.fetch.send(PAGES.shutdown);
     await transfer.target.run(
       `echo 1 >${group}/cgroup.kill; until rmdir ${group}; do sleep 0.01; done; mkdir ${group}; sleep 60 & echo $! >${group}/cgroup.procs`,
     );
@@ -227,7 +230,7 @@ test('a guardian that comes late spares who has come since', async () => {
     await transfer.fetch.waitForClose();
     expect(await transfer.target.run(`cat ${group}/cgroup.procs`)).not.toBe('');
     await transfer.target.run(`echo 1 >${group}/cgroup.kill`);
-    transfer.serve.send(PAGES.end);
+    transfer.serve.send(PAGES.shutdown);
     await transfer.serve.waitForClose();
     await transfer.clear();
   });
@@ -241,7 +244,7 @@ test('an agent that comes back hears where things stand', async () => {
   await transfer.reconnect();
   await Promise.all([
     transfer.fetch.waitForFrame(PAGES.listening),
-    transfer.fetch.waitForFrame(PAGES.arrived),
+    transfer.fetch.waitForFrame(PAGES.imagesReceived),
   ]);
   expect((await transfer.waitForCompletion()).literalPages).toBe(4096);
   await transfer.finish();
@@ -272,8 +275,8 @@ test('whoever starts it and is gone before it says what to do takes it along', a
 test('another node than the one that was named is not let in', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   await transfer.connect('krg-node-7');
-  await transfer.serve.waitForFrame(PAGES.broken);
-  expect(transfer.fetch.hasReceived(PAGES.linked)).toBe(false);
+  await transfer.serve.waitForFrame(PAGES.disconnected);
+  expect(transfer.fetch.hasReceived(PAGES.connected)).toBe(false);
   await transfer.finish();
 });
 
@@ -285,6 +288,6 @@ test('strangers who say nothing do not keep the right one waiting', async () => 
     const unauthenticatedPeers = lab.spawn('n1', ['bash', '-c', connectScript, String(port)]);
     await unauthenticatedPeers.waitForOutput(/^in$/m);
   });
-  await transfer.serve.waitForFrame(PAGES.linked, { timeoutMs: 3000 });
+  await transfer.serve.waitForFrame(PAGES.connected, { timeoutMs: 3000 });
   await transfer.clear();
 });

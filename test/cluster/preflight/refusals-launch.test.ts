@@ -57,7 +57,7 @@ libc = ctypes.CDLL(None)
 assert libc.prctl(38, 1, 0, 0, 0) == 0 and libc.prctl(22, 2, struct.pack('HxxxxxxQ', 1, ctypes.addressof(allow))) == 0
 agent = socket.socket(socket.AF_UNIX)
 agent.connect('/run/krg/run.sock')
-agent.send(b'run pid=%d fd=9 lock=0 filter=1 wish=home\\n' % os.getpid())
+agent.send(b'run pid=%d fd=9 lock=0 filter=1 placement=home\\n' % os.getpid())
 assert agent.recv(9) == b'ok\\n'
 agent.close()
 print('ready', os.getpid(), flush=True)

@@ -99,7 +99,7 @@ print(shell.wait(), there(shell.pid))
 whose = {"user": 1234, "group": 1234, "extra_groups": []}
 shell = start("n2", **whose)
 subprocess.run(["prlimit", "--pid", str(shell.pid), "--nproc=0"], check=True, **whose)
-subprocess.run(["pkill", "-KILL", "-x", "krg-witness", "-g", str(shell.pid)], check=True)
+subprocess.run(["pkill", "-KILL", "-x", "krg-sentinel", "-g", str(shell.pid)], check=True)
 send(shell, 15, "3")
 timed = subprocess.Popen(["timeout", "60", "krgrun", "--node", "n2", "sh", "-c", "sleep 2%d; :" % os.getpid()])
 begun = wait(os.getpid(), "2")

@@ -83,8 +83,8 @@ test('every question of the tools, as root, as the owner and as somebody else: w
     'Capabilities, to change': 'yes',
     Migrate: expect.stringMatching(/^yes, but /) as string,
     Destinations: 'yes',
-    'Act, a signal': 'yes',
-    'Act, a priority': 'yes',
+    'Control, a signal': 'yes',
+    'Control, a priority': 'yes',
     AwaitExit: 'yes',
   };
   const rootOnly = {
@@ -100,8 +100,8 @@ test('every question of the tools, as root, as the owner and as somebody else: w
     'Capabilities, to change': refused,
     Migrate: refused,
     Destinations: refused,
-    'Act, a signal': 'no: errno 1',
-    'Act, a priority': 'no: errno 1',
+    'Control, a signal': 'no: errno 1',
+    'Control, a priority': 'no: errno 1',
     AwaitExit: refused,
   };
   const [root, owner, other] = await Promise.all([callAllAs(0), callAllAs(OWNER), callAllAs(OTHER)]);
@@ -213,7 +213,7 @@ test('who talks to the agent in the place of krgrun gets capabilities for itself
   const { run, pid } = await start('n1', OWNER, `bash -c 'echo $$; while :; do :; done'`);
   const forged = `python3 -c '
 import os, socket, subprocess
-s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock"); s.sendall(b"run pid=${pid} fd=3 lock=1 filter=0 wish=home node= allow= deny=\\n")
+s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock"); s.sendall(b"run pid=${pid} fd=3 lock=1 filter=0 placement=home node= allow= deny=\\n")
 print(s.recv(99).decode(), end="", flush=True); subprocess.run(["krgcapset", "-s", "-k", str(os.getpid())])'`;
   const sets = (text: string): string | undefined => /^Effective Capabilities: (\d+)$/m.exec(text)?.[1];
   const reported = (await shell('n1', OTHER, forged)).stdout;

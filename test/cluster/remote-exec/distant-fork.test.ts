@@ -40,7 +40,7 @@ async function shell(script: string, timeoutMs = 60_000): Promise<CommandResult>
 async function countLaunches(comm: string): Promise<number> {
   const log = await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
   if (!log.ok) throw new Error(log.error.message);
-  return log.value.entries.filter(({ kind, text }) => kind === 'birth' && text.includes(`(${comm})`)).length;
+  return log.value.entries.filter(({ kind, text }) => kind === 'launch' && text.includes(`(${comm})`)).length;
 }
 
 /** Lets n1 learn that a program of that name computes for long: runs it until one is born elsewhere. */

@@ -16,17 +16,17 @@ import type { TestProcess } from '../../helpers/running';
 import { sample } from '../../helpers/sample';
 
 const FAILPOINTS = [
-  ['birth-described', 'n1'],
+  ['launch-described', 'n1'],
   ['target-prepared', 'n2'],
-  ['birth-prepared', 'n1'],
+  ['launch-prepared', 'n1'],
   ['target-restoring', 'n2'],
-  ['target-held', 'n2'],
-  ['birth-held', 'n1'],
-  ['birth-ready', 'n1'],
-  ['birth-committed', 'n1'],
-  ['target-going', 'n2'],
+  ['target-paused', 'n2'],
+  ['launch-paused', 'n1'],
+  ['launch-ready', 'n1'],
+  ['launch-committed', 'n1'],
+  ['target-resuming', 'n2'],
   ['target-running', 'n2'],
-  ['birth-done', 'n1'],
+  ['launch-done', 'n1'],
 ] as const;
 const COMMIT_INDEX = 7; // the moments from here on come after it
 const SAMPLED = 4; // moments for each agent that is killed
@@ -104,7 +104,7 @@ async function startBest(): Promise<{ fixture: Fixture; reached: string }> {
     async () => {
       const fixture = start('--best');
       const pausedOn = (): string =>
-        ['n2', 'n3'].find((other) => crashLab.isReached(other, 'target-held')) ?? '';
+        ['n2', 'n3'].find((other) => crashLab.isReached(other, 'target-paused')) ?? '';
       const reached = await eventually(
         () => Promise.resolve(pausedOn()),
         (other) => other !== '' || readFileOrEmpty(`${fixture.directory}/ran`) !== '',
@@ -137,7 +137,7 @@ describe.each([
       const fixture = await pauseAt('--node n2', failpoint);
       await killAgent(node);
       const observed = await collectOutcome(fixture);
-      const mayBeEarly = node === 'n2' && failpoint[0] === 'birth-described'; // it is back before it is asked
+      const mayBeEarly = node === 'n2' && failpoint[0] === 'launch-described'; // it is back before it is asked
       expect([isCommitted || (mayBeEarly && observed.ran !== '') ? LAUNCHED : REFUSED]).toEqual([observed]);
       expect(await crashLab.findLeftovers()).toBe('');
     },
@@ -159,7 +159,7 @@ test.each(FAILPOINTS.map((failpoint) => [failpoint[0], failpoint] as const))(
 );
 
 test('a signal ends krgrun at once while it waits, and nothing begins anywhere', async () => {
-  const fixture = await pauseAt('--node n2', ['birth-held', 'n1']);
+  const fixture = await pauseAt('--node n2', ['launch-paused', 'n1']);
   await crashLab.shell('n1').run(`kill -TERM ${await waitForFileLine(`${fixture.directory}/pid`)}`);
   expect((await fixture.child.result()).stdout).toBe('status 143\n');
   crashLab.releaseAll();
@@ -168,7 +168,7 @@ test('a signal ends krgrun at once while it waits, and nothing begins anywhere',
 }, 120_000);
 
 test('a process that comes to be the deputy late, here because it was stopped, is waited for', async () => {
-  const fixture = await pauseAt('--node n2', ['birth-committed', 'n1']);
+  const fixture = await pauseAt('--node n2', ['launch-committed', 'n1']);
   const pid = await waitForFileLine(`${fixture.directory}/pid`);
   await crashLab.shell('n1').run(`kill -STOP ${pid}`);
   crashLab.releaseAll();
@@ -190,7 +190,7 @@ test('a node that is slow to make a place is waited for', async () => {
 }, 120_000);
 
 test('whoever moves it before its birth is over waits for that', async () => {
-  const fixture = await pauseAt('--node n2', ['birth-done', 'n1']);
+  const fixture = await pauseAt('--node n2', ['launch-done', 'n1']);
   const pid = Number(await waitForFileLine(`${fixture.directory}/pid`));
   const migration = migrateTo(crashLab.lab, pid, 'n3');
   expect(await locateProcess(crashLab.lab, pid)).toBe('n2');
@@ -201,8 +201,8 @@ test('whoever moves it before its birth is over waits for that', async () => {
 }, 120_000);
 
 test.each([
-  ['birth-held', REFUSED],
-  ['birth-committed', { stdout: 'status 137\n', ran: '' }],
+  ['launch-paused', REFUSED],
+  ['launch-committed', { stdout: 'status 137\n', ran: '' }],
 ] as const)(
   'its shim is killed at %s',
   async (point, expected) => {
@@ -223,7 +223,7 @@ test.each([
   async (_role, node) => {
     await crashLab.ensureReady();
     await crashLab.shell('n1').run("for i in 1 2 3 4; do nice -n 19 awk 'BEGIN{for(;;);}' >&- & done");
-    for (const other of ['n2', 'n3']) crashLab.arm(other, 'target-held');
+    for (const other of ['n2', 'n3']) crashLab.arm(other, 'target-paused');
     const { fixture, reached } = await startBest();
     await killAgent(node === 'n1' ? 'n1' : reached);
     expect(await collectOutcome(fixture)).toEqual({

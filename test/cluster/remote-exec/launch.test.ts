@@ -50,7 +50,7 @@ async function expectSameAsAtHome(script: string): Promise<ShellResult> {
 async function listLaunches(): Promise<string> {
   return (await shell('krgadm log')).stdout
     .split('\n')
-    .filter((line) => / birth /.test(line))
+    .filter((line) => / launch /.test(line))
     .join('\n');
 }
 

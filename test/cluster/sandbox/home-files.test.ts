@@ -355,9 +355,13 @@ test('a program goes on with an input that has another name now, as jobs of at(1
 /** Without it what n2 and n3 have read is kept for the next program. */
 async function disableCache(): Promise<void> {
   const reload = 'kill -HUP $(pgrep -P 1 -f agent/main.js)';
-  await lab.output('n1', ['sh', '-c', `sed -i 's/^keep_s.*/keep_s = 0/' /run/krg/krg.toml; ${reload}`], {
-    cwd: '/',
-  });
+  await lab.output(
+    'n1',
+    ['sh', '-c', `sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; ${reload}`],
+    {
+      cwd: '/',
+    },
+  );
 }
 
 test('what a program has left in the background keeps its files when that has ended', async () => {
@@ -368,7 +372,7 @@ test('what a program has left in the background keeps its files when that has en
   // Root's files are served until later than hers would be without the child.
   await lab.output('n1', ['krgrun', '--node', 'n2', 'true'], { cwd: '/' });
   const served = (): Promise<string> =>
-    lab.output('n1', ['sh', '-c', 'ps -e -o args= | grep -o "[k]rg-room home .*" | sort -u'], { cwd: '/' });
+    lab.output('n1', ['sh', '-c', 'ps -e -o args= | grep -o "[k]rg-homefs home .*" | sort -u'], { cwd: '/' });
   await eventually(served, (text) => !text.includes('\n'));
   await runAsAlice('left', 'touch go').result();
   expect(await eventually(() => read('left/result'), Boolean)).toBe('late');

@@ -1,4 +1,4 @@
-// A program has its home's network wherever it runs ([rooms] network = true): its addresses, its services on localhost,
+// A program has its home's network wherever it runs ([sandbox] network = true): its addresses, its services on localhost,
 // its ports.
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, tryMigrate } from '../../helpers/migration';
@@ -446,7 +446,7 @@ for number in range(2000): syslog.syslog('nobody hears it')
 print('ended', flush=True)`;
   const orphaned = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
   await orphaned.waitForOutput(/begun\n$/);
-  await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-network home'], { cwd: '/' });
+  await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-netproxy home'], { cwd: '/' });
   const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
   expect(next.stdout).toContain("b'hello you'"); // by another one
   await orphaned.waitForOutput(/ended\n$/);

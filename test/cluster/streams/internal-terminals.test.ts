@@ -85,10 +85,10 @@ test('sessions, groups, sizes, a process that has let go, a side that nobody ope
 test('a move that fails in the middle leaves everything as it was, and nothing at the target', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   const migrate = async (): Promise<string> => (await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr;
-  await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-held']);
-  expect(await migrate()).toContain('failpoint target-held');
+  await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-paused']);
+  expect(await migrate()).toContain('failpoint target-paused');
   await waitForNoTerminals('n2');
-  await lab.output('n2', ['rm', '/run/krg/failpoints/target-held']);
+  await lab.output('n2', ['rm', '/run/krg/failpoints/target-paused']);
   // the first process is killed when it is made
   await lab.output('n2', ['sh', '-c', 'echo CRIU_FAULT=2 > /run/krg/failpoints/criu-restore']);
   expect(await migrate()).toMatch(refusalText('criu-restore-failed'));

@@ -158,7 +158,7 @@ withBrowser('krgview', () => {
     krgview.kill('SIGINT');
     expect((await krgview.result()).code).toBe(0);
     await page.locator('.banner', { hasText: 'krgview does not answer.' }).waitFor();
-    const other = createServer((_request, response) => response.end('{"isWhole":true,"nodes":[]}\n'));
+    const other = createServer((_request, response) => response.end('{"isSnapshot":true,"nodes":[]}\n'));
     other.listen(port, '127.0.0.1');
     await page.locator('.banner', { hasText: 'krgview has ended.' }).waitFor();
     other.close();

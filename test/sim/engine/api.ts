@@ -32,7 +32,7 @@ export type Workload = (cluster: Cluster, rng: Rng) => Iterable<Arrival>;
 /** Something done to the cluster at a time. Node ids begin with 1. */
 export type Fault = { readonly atMs: number } & (
   | {
-      readonly kind: 'cut';
+      readonly kind: 'partition';
       readonly from: readonly number[];
       readonly to: readonly number[];
       readonly oneWay?: boolean;
@@ -52,7 +52,7 @@ export type Fault = { readonly atMs: number } & (
   | { readonly kind: 'leave'; readonly node: number }
   | { readonly kind: 'stall'; readonly node: number; readonly forMs: number }
   | { readonly kind: 'clock-jump'; readonly node: number; readonly byMs: number }
-  | { readonly kind: 'person'; readonly node: number; readonly present: boolean }
+  | { readonly kind: 'interactive'; readonly node: number; readonly present: boolean }
   /** Memory taken by something that is no process of ours. */
   | { readonly kind: 'memory'; readonly node: number; readonly bytes: number }
   /**

@@ -174,7 +174,7 @@ test('silences count for as long as they lasted, of the last two minutes, and ea
     30e6, 20e6, 0,
   ]);
   outages.begin(2, 'clogged', 0);
-  outages.begin(0, 'cut', 0);
+  outages.begin(0, 'partition', 0);
   outages.endAll('clogged', 5e6);
   expect([outages.recentUs(2, 20e6), outages.recentUs(0, 20e6)]).toEqual([5e6, 20e6]);
 });

@@ -80,7 +80,7 @@ export class InvariantChecker {
    */
   recordPowerLoss(node: number, copies: readonly KernelCopy[]): void {
     for (const { pid, generation, state } of copies)
-      if (state === 'held') this.lostPausedCopies.add(`${pid}.${generation} on ${node}`);
+      if (state === 'paused') this.lostPausedCopies.add(`${pid}.${generation} on ${node}`);
     for (const [pid, { home, record }] of this.programs)
       if (home === node || record?.node === node) this.excuseLoss(pid, `node ${node} lost power`);
   }

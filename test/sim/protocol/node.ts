@@ -186,9 +186,9 @@ export class SimulatedNode {
       case 'thaw':
         return void this.transition(effect.tree, 'frozen', 'running');
       case 'run':
-        return void this.transition(effect.tree, 'held', 'running');
-      case 'stand-still':
-        this.environment.count('stands still');
+        return void this.transition(effect.tree, 'paused', 'running');
+      case 'suspend':
+        this.environment.count('suspended');
         return void this.transition(effect.tree, 'running', 'frozen');
       case 'discard':
         if (effect.endReason === 'home-lost')
@@ -223,7 +223,7 @@ export class SimulatedNode {
   }
 
   private endDeputy(pid: number, reason: string): void {
-    if (reason === 'host-lost') this.recordTimeout(pid, reason, this.environment.config.remoteTimeoutMs);
+    if (reason === 'remote-lost') this.recordTimeout(pid, reason, this.environment.config.remoteTimeoutMs);
     this.environment.checker.recordLoss(pid, reason);
     this.drop({ pid, generation: 0 });
   }
@@ -272,7 +272,7 @@ export class SimulatedNode {
       return (
         state === undefined &&
         this.state?.pending.get(tree.pid)?.tree.migrationId === tree.migrationId &&
-        this.put({ ...tree, state: 'held' })
+        this.put({ ...tree, state: 'paused' })
       );
     return work === 'freeze'
       ? this.transition(tree, 'running', 'frozen')

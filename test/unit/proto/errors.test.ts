@@ -24,7 +24,7 @@ test('a result is either a value or a refusal', () => {
 });
 
 test('a refusal without facts has no such key, so that it survives any serialisation unchanged', () => {
-  expect(Object.keys(legacyRefuse('busy', 'later').error)).toEqual(['kind', 'sentence']);
+  expect(Object.keys(legacyRefuse('busy', 'later').error)).toEqual(['kind', 'message']);
 });
 
 test.each(REFUSAL_KINDS)('%s exits with 2 for bad input and 1 for everything else', (code) => {

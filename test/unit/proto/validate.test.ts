@@ -1,18 +1,18 @@
 // What is refused of a message before anybody reads it, and that nothing is that real ones say.
 import { validateMessage, requestTypes } from '../../../proto/validate';
 
-const unit = { pid: 131_172, generation: 1, migrationId: 12 };
+const tree = { pid: 131_172, generation: 1, migrationId: 12 };
 
 test.each<[string, object, string | undefined]>([
-  ['UnitRef', unit, undefined],
-  ['UnitRef', { ...unit, pid: 2 ** 30 }, 'pid is no PID'],
-  ['UnitRef', { ...unit, migrationId: NaN }, 'move is no number of an attempt'],
-  ['UnitRef', { ...unit, migrationId: 0.5 }, 'move is no number of an attempt'],
+  ['TreeRef', tree, undefined],
+  ['TreeRef', { ...tree, pid: 2 ** 30 }, 'pid is no PID'],
+  ['TreeRef', { ...tree, migrationId: NaN }, 'migrationId is no number of an attempt'],
+  ['TreeRef', { ...tree, migrationId: 0.5 }, 'migrationId is no number of an attempt'],
   [
     'PrepareRequest',
     {
       description: {
-        tree: unit,
+        tree,
         processes: [{ pid: 131_172, args: ['a', ''] }],
         files: [{ path: '/a', inode: 2 ** 64 }],
       },
@@ -22,12 +22,12 @@ test.each<[string, object, string | undefined]>([
   ], // some file systems number so
   [
     'PrepareRequest',
-    { description: { tree: unit, members: [{ pid: 131_172, args: ['a\0b'] }] } },
-    'description.members.args has a zero in it',
+    { description: { tree, processes: [{ pid: 131_172, args: ['a\0b'] }] } },
+    'description.processes.args has a zero in it',
   ],
   [
     'PrepareRequest',
-    { description: { tree: unit, criuVersion: 'x'.repeat(131_073) } },
+    { description: { tree, criuVersion: 'x'.repeat(131_073) } },
     'description.criuVersion is too long',
   ],
   ['PrepareRequest', { limitRunnable: NaN }, 'limitRunnable is no number'],
@@ -39,7 +39,7 @@ test.each<[string, object, string | undefined]>([
   ['ListRequest', { pids: new Array(65_537).fill(1) }, 'pids has too many entries'],
   ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined], // the alias of a process from before krg
   // a user may have any number
-  ['ActRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
+  ['ControlRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
   ['Empty', {}, undefined],
 ])('%s %j: %j', (type, message, expectedError) => {
   expect(validateMessage(type, message)).toBe(expectedError);

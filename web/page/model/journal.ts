@@ -10,7 +10,7 @@ const KINDS: Readonly<Record<Exclude<Tab, 'All'>, readonly string[]>> = {
   Nodes: ['node', 'note'],
 };
 /** Kinds that are not worth a line among all. */
-const HIDDEN_KINDS = ['decision', 'birth', 'note'];
+const HIDDEN_KINDS = ['decision', 'launch', 'note'];
 const MAX_SHOWN = 80;
 const DEDUP_WINDOW_MS = 5_000;
 

@@ -45,7 +45,7 @@ export class Calls {
         const { to, id, purpose, pid, demand, rssBytes, limitRunnable } = decision;
         counters.reserves += 1;
         this.sendRequest(agent, to, id, decision.kind, {
-          kind: 'reserve-asked',
+          kind: 'reserve-request',
           from,
           id,
           purpose,
@@ -59,7 +59,7 @@ export class Calls {
       case 'steal':
         counters.steals += 1;
         return this.sendRequest(agent, decision.to, decision.id, decision.kind, {
-          kind: 'steal-asked',
+          kind: 'steal-request',
           from,
           id: decision.id,
           report: decision.report,
@@ -70,7 +70,7 @@ export class Calls {
         counters.bytes += reportBytes(hints);
         this.ages.recordSent(from, hints);
         return this.transmit(from, to, {
-          kind: 'reserve-answer',
+          kind: 'reserve-response',
           from,
           id,
           granted,
@@ -82,7 +82,7 @@ export class Calls {
       }
       case 'steal-reply':
         return this.transmit(from, decision.to, {
-          kind: 'steal-answer',
+          kind: 'steal-response',
           from,
           id: decision.id,
           pid: decision.pid,
@@ -93,12 +93,12 @@ export class Calls {
 
   /** A question or an answer has come. */
   receiveCall(agent: Agent, _from: number, event: SchedulerEvent): void {
-    if (event.kind === 'reserve-answer' || event.kind === 'steal-answer') {
+    if (event.kind === 'reserve-response' || event.kind === 'steal-response') {
       // An answer that came too late, or to an earlier life of the agent, is nobody's: a granted reservation
       // expires by itself.
       if (!agent.calls.delete(event.id)) return;
     }
-    this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-answer' ? event.hints : undefined);
+    this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-response' ? event.hints : undefined);
   }
 
   /** Nobody answered in time. */
@@ -110,10 +110,10 @@ export class Calls {
     const from = Number(to);
     const reason = `node ${from} does not answer`;
     if (kind === 'steal')
-      this.agents.stepScheduler(agent.id, { kind: 'steal-answer', from, id, pid: 0, reason });
+      this.agents.stepScheduler(agent.id, { kind: 'steal-response', from, id, pid: 0, reason });
     else
       this.agents.stepScheduler(agent.id, {
-        kind: 'reserve-answer',
+        kind: 'reserve-response',
         from,
         id,
         granted: false,

@@ -110,7 +110,7 @@ test('reports that come with an answer are estimated to a twentieth', () => {
 const messages: [string, MembershipMessage][] = [
   ['a ping without news', { kind: 'ping', seq: 170_000, updates: [] }],
   ['an ack with three', { kind: 'ack', seq: 170_000, updates: updates(3) }],
-  ['rumours', { kind: 'rumours', updates: updates(32) }],
+  ['rumors', { kind: 'rumors', updates: updates(32) }],
   ['everything', { kind: 'sync', wantsReply: true, members: updates(32) }],
 ];
 

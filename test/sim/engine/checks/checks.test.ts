@@ -48,7 +48,7 @@ test('a process is lost with the last of its copies, and only when a node is', (
   const { copies, process } = migratedProcess();
   const [source, target] = [
     copies.add(process.pid, 1, 1, 'frozen', 100),
-    copies.add(process.pid, 2, 2, 'held', 100),
+    copies.add(process.pid, 2, 2, 'paused', 100),
   ];
   copies.remove(source);
   expect(() => copies.onCopyLost(process, 1, 'moved')).not.toThrow();
@@ -126,7 +126,7 @@ test('reservations are conserved', () => {
     pid: 7,
     demand: 1,
     rssBytes: 0,
-    phase: 'held' as const,
+    phase: 'reserved' as const,
     expiresAtMs: 9,
     sampledRunnable: 0,
   };
@@ -191,7 +191,7 @@ test('rumours that wait, and moves in a life, are bounded', () => {
 test('a home that goes down excuses what the rules do to its body, and nothing else', () => {
   const { copies, process } = migratedProcess();
   copies.add(process.pid, 1, 0, 'deputy', 0);
-  const guest = copies.add(process.pid, 2, 1, 'held', 0);
+  const guest = copies.add(process.pid, 2, 1, 'paused', 0);
   copies.nodeLost(1, []);
   expect(process.isLossExcused).toBe(false);
   copies.remove(guest);
@@ -217,6 +217,6 @@ test('a node that goes down excuses no loss of what runs elsewhere, nor of what 
 test('a host that went down before a process came excuses nothing', () => {
   const { copies, process } = migratedProcess();
   copies.nodeLost(2, []);
-  copies.remove(copies.add(process.pid, 2, 1, 'held', 0));
+  copies.remove(copies.add(process.pid, 2, 1, 'paused', 0));
   expect(() => copies.onCopyLost(process, 2, 'ended-at-home')).toThrow(SimulationError);
 });

@@ -73,7 +73,7 @@ export class InvariantChecker {
   private checkReservations({ id }: Agent, { all, granted, consumed, expired }: ReservationLedger): void {
     let reserved = 0;
     for (const { from, phase, demand, rssBytes } of all) {
-      if (phase === 'held') reserved += 1;
+      if (phase === 'reserved') reserved += 1;
       if (demand < 0 || rssBytes < 0)
         this.fail(`n${id} holds room of ${demand} tasks and ${rssBytes} bytes for n${from}`);
     }

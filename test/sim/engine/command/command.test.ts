@@ -78,12 +78,12 @@ test('a scenario that does not come true is status 1', () => {
     const file = join(folder, 'a.txt');
     writeFileSync(
       file,
-      'nodes 2\nseconds 10\npolicy none\nat 1 s 4 loops of 60 s on node 1\nexpect 4 processes on node 1 at 9 s\nexpect moves >= 1\n',
+      'nodes 2\nseconds 10\npolicy none\nat 1 s 4 loops of 60 s on node 1\nexpect 4 processes on node 1 at 9 s\nexpect migrations >= 1\n',
     );
     const { status, out } = run('--scenario', file);
     expect(status).toBe(1);
     expect(out).toContain('as expected: 4 processes on node 1 at 9 s (4)');
-    expect(out).toContain('NOT as expected, line 6: moves >= 1; it was 0');
+    expect(out).toContain('NOT as expected, line 6: migrations >= 1; it was 0');
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -25,8 +25,8 @@ type Matcher = (
  *   expect 0 processes on node 3 at 30 s   with = (also unsaid), <= or >= before the number
  *   expect node 3 suspected within 3 s     also: declared dead, known dead to all; since its crash
  *   expect makespan <= 1.1 of the bound    max(work / speed, longest process)
- *   expect lost = 0                        also: moves, failed moves, refused moves, ended, false deaths,
- *                                          false suspicions, frozen, most moves
+ *   expect lost = 0                        also: migrations, failed migrations, refused migrations, ended, false deaths,
+ *                                          false suspicions, frozen, max migrations
  */
 const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
   [
@@ -104,13 +104,13 @@ function countOf(name: string, { counters, migrations, ended }: Result): number 
   const counts: Readonly<Record<string, number>> = {
     lost: counters.lost,
     ended: counters.ended,
-    moves: counters.migrations,
-    'failed moves': counters.failedMigrations,
+    migrations: counters.migrations,
+    'failed migrations': counters.failedMigrations,
     frozen: counters.frozenAtEnd,
-    'refused moves': migrations.filter(({ outcome }) => outcome === 'refused').length,
+    'refused migrations': migrations.filter(({ outcome }) => outcome === 'refused').length,
     'false deaths': counters.falseDeaths,
     'false suspicions': counters.falseSuspicions,
-    'most moves': Math.max(0, ...ended.map((process) => process.migrations)),
+    'max migrations': Math.max(0, ...ended.map((process) => process.migrations)),
   };
   const count = counts[name];
   if (count === undefined)

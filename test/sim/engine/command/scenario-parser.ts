@@ -10,7 +10,7 @@ import type { MachineShape } from '../machines/machine';
  *   nodes 5
  *   until done
  *   node 3 has 4 cpus
- *   at 10 s cut 3 from the others
+ *   at 10 s partition 3 from the others
  *   at 12 s 40 loops of 60 s on node 1
  *   at 15 s node 3 loses power for 10 s
  *   expect spread <= 1 at 60 s
@@ -106,14 +106,19 @@ const SETTING_RULES: readonly Rule[] = [
 type EventRule = readonly [RegExp, (atMs: number, captures: Captures, draft: Draft) => Fault | Arrival[]];
 
 const EVENT_RULES: readonly EventRule[] = [
-  [/^(\d+) (placed |fixed )?loops? of ([\d.]+) s(?: with ([\d.]+) (GiB|MiB))? on node (\d+)$/, loops],
+  [/^(\d+) (placed |pinned )?loops? of ([\d.]+) s(?: with ([\d.]+) (GiB|MiB))? on node (\d+)$/, loops],
   [
-    /^cut ([\d ]+) from (the others|[\d ]+)$/,
-    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', ...partitionSides(from, to, draft) }),
+    /^partition ([\d ]+) from (the others|[\d ]+)$/,
+    (atMs, [from, to], draft) => ({ atMs, kind: 'partition', ...partitionSides(from, to, draft) }),
   ],
   [
-    /^([\d ]+) (?:is|are) not heard by (the others|[\d ]+)$/,
-    (atMs, [from, to], draft) => ({ atMs, kind: 'cut', oneWay: true, ...partitionSides(from, to, draft) }),
+    /^drop messages from ([\d ]+) to (the others|[\d ]+)$/,
+    (atMs, [from, to], draft) => ({
+      atMs,
+      kind: 'partition',
+      oneWay: true,
+      ...partitionSides(from, to, draft),
+    }),
   ],
   [/^heal$/, (atMs) => ({ atMs, kind: 'heal' })],
   [/^loss ([\d.]+) %$/, (atMs, [rate]) => ({ atMs, kind: 'network', loss: Number(rate) / 100 })],
@@ -135,7 +140,7 @@ const EVENT_RULES: readonly EventRule[] = [
     }),
   ],
   [
-    /^node (\d+) stands still for ([\d.]+) s$/,
+    /^node (\d+) stalls for ([\d.]+) s$/,
     (atMs, [node, duration]) => ({ atMs, kind: 'stall', node: Number(node), forMs: ms(duration) }),
   ],
   [/^node (\d+) leaves$/, (atMs, [node]) => ({ atMs, kind: 'leave', node: Number(node) })],
@@ -144,11 +149,11 @@ const EVENT_RULES: readonly EventRule[] = [
     (atMs, [node, by]) => ({ atMs, kind: 'clock-jump', node: Number(node), byMs: ms(by) }),
   ],
   [
-    /^(somebody|nobody) sits at node (\d+)$/,
-    (atMs, [state, node]) => ({ atMs, kind: 'person', node: Number(node), present: state === 'somebody' }),
+    /^interactive user (on|off) node (\d+)$/,
+    (atMs, [state, node]) => ({ atMs, kind: 'interactive', node: Number(node), present: state === 'on' }),
   ],
   [
-    /^([\d.]+) (GiB|MiB) are taken on node (\d+)$/,
+    /^([\d.]+) (GiB|MiB) are allocated on node (\d+)$/,
     (atMs, [count, unit, node]) => ({ atMs, kind: 'memory', node: Number(node), bytes: bytes(count, unit) }),
   ],
   [
@@ -225,7 +230,7 @@ function loops(atMs: number, [count, variant, seconds, memory, unit, node]: Capt
     node: Number(node),
     cpuSeconds: Number(seconds),
     placed: variant === 'placed ',
-    migratable: variant !== 'fixed ',
+    migratable: variant !== 'pinned ',
     ...(memory === undefined ? {} : { rssBytes: bytes(memory, unit) }),
   };
   return Array.from({ length: Number(count) }, () => arrival);

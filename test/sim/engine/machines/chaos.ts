@@ -91,7 +91,7 @@ function partitionFaults(
   const from = ids.filter(() => rng() < 0.5);
   const to = ids.filter((id) => !from.includes(id));
   return [
-    { atMs, kind: 'cut', from, to, oneWay: rng() < 0.5 },
+    { atMs, kind: 'partition', from, to, oneWay: rng() < 0.5 },
     { atMs: atMs + between(rng, ...durationMs), kind: 'heal' },
   ];
 }

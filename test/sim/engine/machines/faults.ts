@@ -75,10 +75,10 @@ export class Faults {
     const { world } = this;
     const { network } = world;
     switch (fault.kind) {
-      case 'cut':
+      case 'partition':
         return this.partition(fault);
       case 'heal':
-        for (const cause of ['cut', 'clogged']) this.copies.outages.endAll(cause, world.nowUs);
+        for (const cause of ['partition', 'clogged']) this.copies.outages.endAll(cause, world.nowUs);
         return network.heal();
       case 'clog':
         return this.clog(fault.node, fault.delayMs);
@@ -90,7 +90,7 @@ export class Faults {
       case 'clock-jump':
         this.invariants.detections.clocksJumped = true;
         return this.agents.agent(fault.node).clock.jump(world.nowUs, fault.byMs);
-      case 'person':
+      case 'interactive':
         world.machine(fault.node).hasInteractiveUser = fault.present;
         return;
       case 'memory':
@@ -101,9 +101,9 @@ export class Faults {
     }
   }
 
-  private partition({ from, to, oneWay }: Extract<Fault, { kind: 'cut' }>): void {
+  private partition({ from, to, oneWay }: Extract<Fault, { kind: 'partition' }>): void {
     const { network, nowUs } = this.world;
-    this.copies.outages.begin(0, 'cut', nowUs);
+    this.copies.outages.begin(0, 'partition', nowUs);
     network.partition(from, to);
     if (oneWay !== true) network.partition(to, from);
   }

@@ -128,7 +128,7 @@ export class Copies {
       runningAt !== 0 ||
       state === 'starting' ||
       (this.byPid.get(pid) ?? []).some(
-        ({ state: copyState }) => copyState === 'running' || copyState === 'frozen' || copyState === 'held',
+        ({ state: copyState }) => copyState === 'running' || copyState === 'frozen' || copyState === 'paused',
       )
     );
   }

@@ -64,7 +64,7 @@ export class ProtocolWork {
         return this.thaw(node, effect.tree);
       case 'run':
         return this.run(node, effect.tree);
-      case 'stand-still':
+      case 'suspend':
         return void this.freeze(node, effect.tree);
       case 'discard':
         return this.discard(node, effect.tree, effect.endReason);
@@ -187,7 +187,7 @@ export class ProtocolWork {
   private restore(node: number, { pid, generation: treeGeneration }: TreeRef): boolean {
     const process = this.world.processes.get(pid);
     if (process === undefined || this.copies.find(pid, node, treeGeneration) !== undefined) return false;
-    this.copies.add(pid, node, treeGeneration, 'held', process.rssBytes);
+    this.copies.add(pid, node, treeGeneration, 'paused', process.rssBytes);
     this.world.reschedule(node);
     return true;
   }
@@ -221,7 +221,7 @@ export class ProtocolWork {
   private run(node: number, { pid, generation: treeGeneration }: TreeRef): void {
     const { world } = this;
     const copy = this.copies.find(pid, node, treeGeneration);
-    if (copy?.state !== 'held') return;
+    if (copy?.state !== 'paused') return;
     const process = world.processes.get(pid);
     if (process === undefined)
       return this.invariants.fail(

@@ -14,14 +14,22 @@ describe('the order of a move', () => {
   };
 
   test('without a failure, with a fresh word of the target and with a stale one', () => {
-    expect(walk(undefined)).toEqual(['describe', 'prepare', 'dump', 'hold', 'look-home', 'commit', 'finish']);
+    expect(walk(undefined)).toEqual([
+      'describe',
+      'prepare',
+      'dump',
+      'await-paused',
+      'check-home',
+      'commit',
+      'finish',
+    ]);
     expect(walk(undefined, 6)).toEqual([
       'describe',
       'prepare',
       'dump',
-      'hold',
-      'hold-again',
-      'look-home',
+      'await-paused',
+      'recheck-paused',
+      'check-home',
       'commit',
       'finish',
     ]);
@@ -30,11 +38,11 @@ describe('the order of a move', () => {
   test.each<[MigrationStep, MigrationStep]>([
     ['describe', 'forget'],
     ['prepare', 'forget'],
-    ['dump', 'undo'],
-    ['hold', 'undo'],
-    ['hold-again', 'undo'],
-    ['look-home', 'undo'],
-    ['commit', 'undo'],
+    ['dump', 'roll-back'],
+    ['await-paused', 'roll-back'],
+    ['recheck-paused', 'roll-back'],
+    ['check-home', 'roll-back'],
+    ['commit', 'roll-back'],
   ])('when %s fails, %s is last', (failingStep, last) => {
     const steps = walk(failingStep, 6);
     expect(steps.slice(-2)).toEqual([failingStep, last]);

@@ -5,13 +5,13 @@ export type MigrationStep =
   | 'describe'
   | 'prepare'
   | 'dump'
-  | 'hold'
-  | 'hold-again'
-  | 'look-home'
+  | 'await-paused'
+  | 'recheck-paused'
+  | 'check-home'
   | 'commit'
   | 'finish'
   | 'forget'
-  | 'undo';
+  | 'roll-back';
 
 /** How an act ended. `ageMs`: of `hold`, how old the target's word is that it holds the body. */
 export interface StepResult {
@@ -25,15 +25,15 @@ const TRANSITIONS: Readonly<
 > = {
   describe: { done: 'prepare', failed: 'forget' }, // nothing was frozen, but the source has made itself ready
   prepare: { done: 'dump', failed: 'forget' },
-  dump: { done: 'hold', failed: 'undo' }, // also when no answer came: the source may have frozen it
-  hold: { done: 'hold-again', failed: 'undo' },
-  'hold-again': { done: 'look-home', failed: 'undo' },
+  dump: { done: 'await-paused', failed: 'roll-back' }, // also when no answer came: the source may have frozen it
+  'await-paused': { done: 'recheck-paused', failed: 'roll-back' },
+  'recheck-paused': { done: 'check-home', failed: 'roll-back' },
   // who was killed at home is dead for its parent: it must not live on elsewhere
-  'look-home': { done: 'commit', failed: 'undo' },
-  commit: { done: 'finish', failed: 'undo' },
+  'check-home': { done: 'commit', failed: 'roll-back' },
+  commit: { done: 'finish', failed: 'roll-back' },
   finish: {},
   forget: {},
-  undo: {},
+  'roll-back': {},
 };
 
 /**
@@ -46,8 +46,8 @@ export function nextStep(
   pausedRecheckAfterMs: number,
 ): MigrationStep | undefined {
   if (!ok) return TRANSITIONS[step].failed;
-  return step === 'hold' && ageMs < pausedRecheckAfterMs
-    ? TRANSITIONS['hold-again'].done
+  return step === 'await-paused' && ageMs < pausedRecheckAfterMs
+    ? TRANSITIONS['recheck-paused'].done
     : TRANSITIONS[step].done;
 }
 

@@ -73,7 +73,7 @@ export function onStepReply(draft: Draft, reply: ProtocolReply): void {
 }
 
 function nextRetryMs({ retryAtMs }: Attempt, waiting: readonly PendingRequest[]): number {
-  return waiting.some(({ to }) => to === 'go') ? retryAtMs : Infinity;
+  return waiting.some(({ to }) => to === 'resume') ? retryAtMs : Infinity;
 }
 
 /** The record is on disk, or the disk refused. */
@@ -103,7 +103,7 @@ export function attemptsTick(draft: Draft): void {
         isFinalStep(attempt.step),
       );
     else if (attempt.retryAtMs <= draft.now) {
-      const retry = { id: draft.request(attempt.target, 'go', attempt.after), to: 'go' as const };
+      const retry = { id: draft.request(attempt.target, 'resume', attempt.after), to: 'resume' as const };
       storeAttempt(draft, {
         ...attempt,
         waiting: [...attempt.waiting, retry],
@@ -124,7 +124,7 @@ function storeAttempt(draft: Draft, attempt: Attempt): void {
 
 // What these ask need not be heard: who does not hear it finds out.
 function isFinalStep(step: MigrationStep): boolean {
-  return step === 'finish' || step === 'forget' || step === 'undo';
+  return step === 'finish' || step === 'forget' || step === 'roll-back';
 }
 
 function withFailure(attempt: Attempt, failure: Failure): Attempt {
@@ -143,13 +143,17 @@ function enterStep(draft: Draft, pid: number, attempt: Attempt, step: MigrationS
     now,
     state: { config },
   } = draft;
-  if (step === 'look-home') return checkAliveAtHome(draft, { ...attempt, step });
+  if (step === 'check-home') return checkAliveAtHome(draft, { ...attempt, step });
   if (step === 'commit') {
     draft.emit({ kind: 'commit', tree: attempt.after, record: recordOf(attempt) });
     return storeAttempt(draft, { ...attempt, step, waiting: [], deadlineMs: Infinity });
   }
   const timeoutMs =
-    step === 'dump' ? config.dumpTimeoutMs : step === 'hold' ? config.restoreTimeoutMs : config.rpcTimeoutMs;
+    step === 'dump'
+      ? config.dumpTimeoutMs
+      : step === 'await-paused'
+        ? config.restoreTimeoutMs
+        : config.rpcTimeoutMs;
   if (step === 'dump') suspendJoins(draft, pid);
   storeAttempt(draft, {
     ...attempt,
@@ -181,11 +185,11 @@ function sendStepRequests(draft: Draft, attempt: Attempt, step: MigrationStep): 
       return [send(source, 'dump', before, { peer: target })];
     case 'forget':
       return [send(source, 'thaw', before)];
-    case 'undo':
+    case 'roll-back':
       return [send(target, 'abort', after), send(source, 'thaw', before)];
     case 'finish':
       return [
-        send(target, 'go', after),
+        send(target, 'resume', after),
         ...(sourceCleanupKind(attempt) === 'discard' ? [send(source, 'discard', before)] : []),
       ];
     default:

@@ -80,14 +80,14 @@ export function homeTick(draft: Draft): void {
   for (const [pid, tree] of draft.state.homes) {
     if (tree.nextJoinMs > now) continue;
     if (draft.awakeMs - tree.lastContactMs > config.remoteTimeoutMs)
-      onTreeLost(draft, pid, tree, 'host-lost');
+      onTreeLost(draft, pid, tree, 'remote-lost');
     else joinRemote(draft, pid);
   }
 }
 
-function onTreeLost(draft: Draft, pid: number, tree: HomeTree, endReason: 'lost' | 'host-lost'): void {
+function onTreeLost(draft: Draft, pid: number, tree: HomeTree, endReason: 'lost' | 'remote-lost'): void {
   draft.emit({ kind: 'end-deputy', pid, endReason });
-  if (endReason === 'host-lost' && tree.record !== undefined)
+  if (endReason === 'remote-lost' && tree.record !== undefined)
     draft.request(tree.record.node, 'end', refOf(pid, tree.record));
   removeTree(draft, pid, tree);
 }

@@ -14,7 +14,7 @@ export type RequestKind =
   | 'dump'
   | 'images'
   | 'restore'
-  | 'go'
+  | 'resume'
   | 'discard'
   | 'thaw'
   | 'abort'
@@ -121,11 +121,15 @@ export type ProtocolEffect =
    * thaw: the frozen copy goes on; run: the held one does; stand-still: the running one is frozen. Harmless for
    * one that is so already.
    */
-  | { readonly kind: 'thaw' | 'run' | 'stand-still'; readonly tree: TreeRef }
+  | { readonly kind: 'thaw' | 'run' | 'suspend'; readonly tree: TreeRef }
   /** That copy ends, in whatever state it is; nobody hears of it. */
   | { readonly kind: 'discard'; readonly tree: TreeRef; readonly endReason: EndReason }
   /** What stands for a unit at home ends: `exited` as the body did, otherwise as if killed. */
-  | { readonly kind: 'end-deputy'; readonly pid: number; readonly endReason: 'exited' | 'lost' | 'host-lost' }
+  | {
+      readonly kind: 'end-deputy';
+      readonly pid: number;
+      readonly endReason: 'exited' | 'lost' | 'remote-lost';
+    }
   /** To whoever wanted it. */
   | {
       readonly kind: 'moved';
@@ -169,5 +173,5 @@ export interface Disk {
 export interface KernelCopy {
   readonly pid: number;
   readonly generation: number;
-  readonly state: 'running' | 'frozen' | 'held' | 'deputy' | 'exited';
+  readonly state: 'running' | 'frozen' | 'paused' | 'deputy' | 'exited';
 }

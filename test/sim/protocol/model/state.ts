@@ -107,7 +107,7 @@ export interface PendingCopy extends InDoubtState {
   readonly tree: TreeRef;
   readonly home: number;
   readonly source: number;
-  readonly stage: 'prepared' | 'restoring' | 'held';
+  readonly stage: 'prepared' | 'restoring' | 'paused';
   /** The Restore that is to be answered; 0: none. */
   readonly restoreId: number;
 }

@@ -165,7 +165,7 @@ const REQUEST_HANDLERS: Readonly<
   dump: onDump,
   images: onImages,
   restore: onRestore,
-  go: (draft, from, request) =>
+  resume: (draft, from, request) =>
     draft.reply(
       from,
       request,
@@ -266,14 +266,14 @@ function adoptGuests(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): v
         tree,
         home,
         source: 0,
-        stage: 'held',
+        stage: 'paused',
         restoreId: 0,
         nextPollMs: draft.now,
         queryId: 0,
         silentSinceMs: undefined,
       });
     else draft.set('guests', pid, { ...newGuest(draft, tree, home, copy.state === 'exited'), isSuspended });
-    if (copy?.state === 'held' && !isPaused) draft.emit({ kind: 'run', tree });
+    if (copy?.state === 'paused' && !isPaused) draft.emit({ kind: 'run', tree });
   }
 }
 
@@ -284,7 +284,7 @@ function cleanUpUnrecorded(draft: Draft, disk: Disk, { pid, generation, state }:
   const isSuspended = disk.guests.get(pid)?.isSuspended === true;
   if (state === 'frozen' && !isSuspended && disk.frozen.get(pid)?.tree.generation !== generation)
     draft.emit({ kind: 'thaw', tree });
-  if (state === 'held' && disk.guests.get(pid)?.tree.generation !== generation)
+  if (state === 'paused' && disk.guests.get(pid)?.tree.generation !== generation)
     draft.emit({ kind: 'discard', tree, endReason: 'left-over' });
 }
 

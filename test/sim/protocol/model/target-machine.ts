@@ -16,7 +16,7 @@ import type { HomeAnswer, TreeRef } from '../../../../agent/migration/protocol/t
 function refOf(pending: PendingCopy | undefined): PendingRef | undefined {
   return pending === undefined
     ? undefined
-    : { ...pending.tree, isPaused: pending.stage === 'held', isRolledBack: false };
+    : { ...pending.tree, isPaused: pending.stage === 'paused', isRolledBack: false };
 }
 
 function findPending(draft: Draft, tree: TreeRef): PendingCopy | undefined {
@@ -88,7 +88,7 @@ export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: str
       ok ? {} : { ok: false, code: 'failed', reason },
     );
   if (!ok) return abortArrival(draft, pending);
-  draft.set('pending', tree.pid, { ...pending, stage: 'held', restoreId: 0, silentSinceMs: undefined });
+  draft.set('pending', tree.pid, { ...pending, stage: 'paused', restoreId: 0, silentSinceMs: undefined });
 }
 
 /** Restore: answered when it is held. Asked again, whether it still is. */
@@ -101,7 +101,7 @@ export function onRestore(draft: Draft, home: number, request: ProtocolRequest):
       reason: `${request.tree.pid} is not held`,
     });
   draft.set('pending', request.tree.pid, { ...pending, silentSinceMs: undefined, restoreId: request.id });
-  if (pending.stage === 'held') draft.reply(home, request);
+  if (pending.stage === 'paused') draft.reply(home, request);
 }
 
 /** Abort. */
@@ -115,7 +115,7 @@ export function onAbort(draft: Draft, home: number, request: ProtocolRequest): v
 export function resume(draft: Draft, tree: TreeRef): boolean {
   const pending = draft.state.pending.get(tree.pid);
   const verdict = decideResume(draft.state.guests.get(tree.pid)?.tree.generation, refOf(pending), tree);
-  if (verdict !== 'go' || pending === undefined) return verdict === 'runs';
+  if (verdict !== 'resume' || pending === undefined) return verdict === 'runs';
   const record = { tree: pending.tree, home: pending.home, isPaused: false };
   draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record });
   draft.emit({ kind: 'run', tree: pending.tree });
@@ -216,12 +216,12 @@ export function onPendingAnswer(draft: Draft, pending: PendingCopy, answer: Home
   const { tree, stage } = pending;
   const silentSinceMs = answer === undefined ? (pending.silentSinceMs ?? awakeMs) : undefined;
   const verdict = decidePaused(
-    { node: self, generation: tree.generation, isPaused: stage === 'held' },
+    { node: self, generation: tree.generation, isPaused: stage === 'paused' },
     answer,
     awakeMs - (silentSinceMs ?? awakeMs),
     config.homeTimeoutMs,
   );
-  if (verdict === 'go') resume(draft, tree);
+  if (verdict === 'resume') resume(draft, tree);
   else if (verdict === 'abort') abortArrival(draft, pending);
   else draft.set('pending', tree.pid, { ...pending, silentSinceMs, queryId: 0 });
 }
@@ -243,7 +243,7 @@ export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer
   if (verdict === 'end-silent') endGuest(draft, guest, 'home-lost');
   else if (verdict === 'end-unknown') endGuest(draft, guest, 'unknown-at-home');
   else {
-    const isSuspended = verdict === 'wait' ? guest.isSuspended === true : verdict === 'stand-still';
+    const isSuspended = verdict === 'wait' ? guest.isSuspended === true : verdict === 'suspend';
     if (isSuspended !== (guest.isSuspended === true)) {
       const { tree, home } = guest;
       draft.emit({
@@ -252,7 +252,7 @@ export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer
         pid,
         record: { tree, home, isPaused: false, isSuspended },
       });
-      draft.emit({ kind: isSuspended ? 'stand-still' : 'thaw', tree });
+      draft.emit({ kind: isSuspended ? 'suspend' : 'thaw', tree });
     }
     draft.set('guests', pid, { ...guest, isSuspended, queryId: 0 });
   }
@@ -299,7 +299,7 @@ export function guestTick(draft: Draft): void {
 // Nothing of it ever ran.
 function abortArrival(draft: Draft, { tree, stage }: PendingCopy): void {
   draft.emit({ kind: 'discard', tree, endReason: 'given-up' });
-  if (stage === 'held') draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: undefined });
+  if (stage === 'paused') draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: undefined });
   draft.set('pending', tree.pid, undefined);
 }
 

@@ -68,14 +68,14 @@ test('it is begun again as its home knows it, whatever the host has written', as
     user: TEST_USER,
     limits: LIMITS,
     ppid: HOME_FACTS.ppid,
-    terminals: { own: [] },
+    terminals: { internal: [] },
     sandbox: null,
     files: [],
   });
   expect(await storeCheckpointFrom(2)).toMatchObject({
     ppid: 1,
     limits: null,
-    terminals: { own: [{ index: 3 }] },
+    terminals: { internal: [{ index: 3 }] },
   });
 });
 
@@ -123,7 +123,7 @@ test('no file is copied into it that its host could not have', async () => {
   const message = Buffer.from(Writer.create().uint32(26).bytes(file).finish());
   const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
   expect(await storeCheckpointFrom(UNTRUSTED_NODE, image)).toMatchObject({
-    sentence: '/home/anna/.netrc is none that its node could have open',
+    message: '/home/anna/.netrc is none that its node could have open',
   });
 });
 

@@ -16,14 +16,14 @@ const JOB: Job = {
     checkpointAgeMs: 180_000,
     sizeBytes: 43_000_000,
   },
-  ...{ nextCheckpointMs: 360_000, state: 'runs', reason: '', treePids: [65_614, 65_615] },
+  ...{ nextCheckpointMs: 360_000, state: 'running', reason: '', treePids: [65_614, 65_615] },
 };
 let agent: FakeAgent;
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     jobs: () => ({
-      jobs: [{ ...JOB, pid: 65_700, node: 0, checkpointAgeMs: 0, state: 'held', reason: 'why' }, JOB],
+      jobs: [{ ...JOB, pid: 65_700, node: 0, checkpointAgeMs: 0, state: 'pending', reason: 'why' }, JOB],
     }),
     nodes: () => ({ nodes: [sampleNode({ id: 1, name: 'n1' })] }),
     listProcesses: () => ({
@@ -38,16 +38,16 @@ test('a line for each, in order of PID', async () => {
     status: 0,
     err: '',
     out: [
-      '  PID USER NODE SAVED SIZE NEXT COMMAND      STATE WHY',
-      '65614 root n1    3min  41M 6min ./simulate 7 runs',
-      '65700 root -        -  41M 6min ./simulate 7 held  why',
+      '  PID USER NODE CKPT SIZE NEXT COMMAND      STATE   WHY',
+      '65614 root n1   3min  41M 6min ./simulate 7 running',
+      '65700 root -       -  41M 6min ./simulate 7 pending why',
       '',
     ].join('\n'),
   });
 });
 
-test('krgps -o saved knows it of all processes of a job', async () => {
-  expect((await runTool(krgps, ['--no-headers', '-o', 'pid,saved,comm'])).out).toBe(
+test('krgps -o ckpt knows it of all processes of a job', async () => {
+  expect((await runTool(krgps, ['--no-headers', '-o', 'pid,ckpt,comm'])).out).toBe(
     '65614 3min sim\n65615 3min sim\n65616    - sim\n',
   );
 });

@@ -9,20 +9,24 @@ import { partNumberOf } from '../../../../agent/api/procfs/row-format';
 const readNativeSource = (name: string): string =>
   readFileSync(join(__dirname, '../../../../native', name), 'utf8');
 const readCStringList = (constant: string): string[] =>
-  (new RegExp(`${constant}\\[\\] =\\s*((?:"[^"]*"\\s*)+);`).exec(readNativeSource('view/needs.c'))?.[1] ?? '')
+  (
+    new RegExp(`${constant}\\[\\] =\\s*((?:"[^"]*"\\s*)+);`).exec(
+      readNativeSource('proc-view/needs.c'),
+    )?.[1] ?? ''
+  )
     .replace(/"\s*"|"/g, '')
     .trim()
     .split(' ');
 
 test('the columns of krg’s own form are those that native/proc-view/needs.c takes for it', () => {
   const names = PROCESS_COLUMNS.flatMap(({ key, aliases }) => [key, ...aliases]);
-  expect([...readCStringList('OWN_COLUMNS'), ...readCStringList('KRG_COLUMNS')].sort()).toEqual(
+  expect([...readCStringList('COMMON_COLUMNS'), ...readCStringList('KRG_ONLY_COLUMNS')].sort()).toEqual(
     [...names].sort(),
   );
 });
 
 test('a column that ps reads from three files is one of ps’s or of both', () => {
-  const ownColumns = new Set(readCStringList('OWN_COLUMNS'));
+  const ownColumns = new Set(readCStringList('COMMON_COLUMNS'));
   expect(
     readCStringList('PLAIN_COLUMNS').filter((name) => !ownColumns.has(name) && psColumn(name) === undefined),
   ).toEqual([]);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { REFUSALS_BY_SUBJECT, REFUSALS } from '../../../../proto/refusals/table';
 
 const ROOT = join(__dirname, '../../../..');
-const PRODUCT_FOLDERS = ['agent', 'cli', 'commands', 'lab', 'proto', 'scheduler', 'task', 'text', 'web'];
+const PRODUCT_FOLDERS = ['agent', 'cli', 'lab', 'proto', 'scheduler', 'task', 'web'];
 const codes = Object.values(REFUSALS_BY_SUBJECT).flatMap((definitions) => Object.keys(definitions));
 
 test('no code is defined twice, and every code belongs to a subject', () => {

@@ -67,7 +67,7 @@ test('what an idle node asks for is not given either', () => {
         aProcess(LOCAL + 1, longRunning),
         aProcess(LOCAL + 2, longRunning),
       ]);
-    return findDecision(driver.send({ kind: 'steal-asked', from: 2, id: 1, report }), 'steal-reply').pid;
+    return findDecision(driver.send({ kind: 'steal-request', from: 2, id: 1, report }), 'steal-reply').pid;
   };
   expect([
     stolenPid({}) > 0,

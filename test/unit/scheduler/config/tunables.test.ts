@@ -62,14 +62,14 @@ test('what moves by itself is set for all, for a user and for a group', () => {
   const settings = applySettings(
     NO_SETTINGS,
     'automatic=sessions',
-    'automatic-user-anna=asked',
+    'automatic-user-anna=opt-in',
     'automatic-group-my-lab=everything',
   );
   expect(dropInvalidSettings(settings)).toEqual({ settings, droppedNames: [] });
   const shown = autoModeRows(settings.automatic ?? {});
   expect(shown.map(({ name, value, defaultValue }) => [name, value, defaultValue])).toEqual([
-    ['automatic', 'sessions', 'asked'],
-    ['automatic-user-anna', 'asked', 'sessions'],
+    ['automatic', 'sessions', 'opt-in'],
+    ['automatic-user-anna', 'opt-in', 'sessions'],
     ['automatic-group-my-lab', 'everything', 'sessions'],
   ]);
   const without = applySettings(settings, 'automatic=default', 'automatic-user-anna=default');
@@ -77,8 +77,8 @@ test('what moves by itself is set for all, for a user and for a group', () => {
 });
 
 test.each([
-  ['automatic', 'always', 'automatic is "always"; wanted everything, sessions, asked or default'],
-  ['automatic-user-', 'asked', 'there is no knob "automatic-user-"; krgadm scheduler show lists them'],
+  ['automatic', 'always', 'automatic is "always"; wanted everything, sessions, opt-in or default'],
+  ['automatic-user-', 'opt-in', 'there is no knob "automatic-user-"; krgadm scheduler show lists them'],
   ['policy', 'best', 'there is no policy "best"; wanted balance, mosix, round-robin or none'],
   [
     'speed',
@@ -99,7 +99,7 @@ test.each([
   ],
   ['pull', 'yes', 'pull is "yes"; wanted on, off or default'],
   ['strict-hysteresis', 'off', 'there is no knob "strict-hysteresis"; krgadm scheduler show lists them'],
-  ['migrationAttempts', '3', 'there is no knob "moveTries"; krgadm scheduler show lists them'],
+  ['migrationAttempts', '3', 'there is no knob "migrationAttempts"; krgadm scheduler show lists them'],
 ])('%s=%s is refused in one sentence', (name, value, message) => {
   expect(withSetting(NO_SETTINGS, name, value)).toEqual({ ok: false, error: { kind: 'bad-input', message } });
 });

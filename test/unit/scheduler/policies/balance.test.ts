@@ -189,7 +189,7 @@ test.each<[string, ClusterView, string, string]>([
   [
     'no news',
     aView(busyProcesses(3), []),
-    'no-news',
+    'no-fresh-reports',
     'n1 has 3.0 runnable per CPU, but no open node has been heard of lately',
   ],
   [
@@ -199,12 +199,12 @@ test.each<[string, ClusterView, string, string]>([
     'n1 has 3.0 runnable per CPU, and n3, the best other node, would have 3.0: no move would gain more than it costs',
   ],
   [
-    'immovable',
+    'not-migratable',
     aView(
       [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
       [peerEntry(2, 0)],
     ),
-    'nothing-movable',
+    'nothing-migratable',
     'n1 has 2.0 runnable per CPU, but no process can move now; the busiest is 7 (awk): holds a device open',
   ],
 ])('stays with a reason: %s', (_, view, cause, reason) => {

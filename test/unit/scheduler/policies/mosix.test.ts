@@ -91,7 +91,7 @@ test.each<[string, ClusterView, string, string]>([
   [
     'no news',
     aView(processes(3), []),
-    'no-news',
+    'no-fresh-reports',
     'n1 has 3.0 runnable per CPU, but no open node has been heard of lately',
   ],
   [
@@ -101,12 +101,12 @@ test.each<[string, ClusterView, string, string]>([
     'n1 has 3.0 runnable per CPU, and no other node would be better',
   ],
   [
-    'immovable',
+    'not-migratable',
     aView(
       [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
       [anEntry(2)],
     ),
-    'nothing-movable',
+    'nothing-migratable',
     'n1 has 2.0 runnable per CPU, but no process can move now; the busiest is 7 (awk): holds a device open',
   ],
   [

@@ -63,7 +63,7 @@ test('before the first sample a node takes what it is offered', () => {
 });
 
 const RESERVE_REQUEST = {
-  kind: 'reserve-asked',
+  kind: 'reserve-request',
   from: 2,
   id: 4,
   purpose: 'move',
@@ -133,15 +133,15 @@ test('a promise is over after five seconds', () => {
 
 test('two moves come in at once at most; births are not counted', () => {
   const driver = driverWithLoad(0);
-  const isGranted = (id: number, purpose: 'move' | 'birth'): boolean =>
+  const isGranted = (id: number, purpose: 'move' | 'launch'): boolean =>
     reserve(driver, { id, pid: 20 + id, purpose, limitRunnable: Infinity }).granted;
   expect([
-    isGranted(1, 'birth'),
+    isGranted(1, 'launch'),
     isGranted(2, 'move'),
-    isGranted(3, 'birth'),
+    isGranted(3, 'launch'),
     isGranted(4, 'move'),
     isGranted(5, 'move'),
-    isGranted(6, 'birth'),
+    isGranted(6, 'launch'),
   ]).toEqual([true, true, true, true, false, true]);
 });
 

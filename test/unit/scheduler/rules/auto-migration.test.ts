@@ -79,5 +79,5 @@ test.each<[string, Partial<ProgramTraits>]>([
 });
 
 test('with asked nothing does', () => {
-  expect(classifyProgram(LOOP, 'asked')).toEqual({ mayMigrate: false, reason: 'it has not CAN_MIGRATE' });
+  expect(classifyProgram(LOOP, 'opt-in')).toEqual({ mayMigrate: false, reason: 'it has not CAN_MIGRATE' });
 });

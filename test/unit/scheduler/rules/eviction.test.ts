@@ -30,7 +30,7 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
     const { to, id, pid, limitRunnable } = findDecision(sample(driver, { allow: [3] }), 'reserve');
     expect({ to, pid, limitRunnable }).toEqual({ to: 3, pid: 70, limitRunnable: Infinity });
     const decisions = driver.send({
-      kind: 'reserve-answer',
+      kind: 'reserve-response',
       from: to,
       id,
       granted: true,
@@ -52,7 +52,7 @@ test('a no is followed by another node, never by a denied one', () => {
   const driver = node();
   const first = findDecision(sample(driver, { deny: [1, 3] }), 'reserve');
   driver.send({
-    kind: 'reserve-answer',
+    kind: 'reserve-response',
     from: first.to,
     id: first.id,
     granted: false,

@@ -22,7 +22,7 @@ test('the room that was asked for it is not used, and the node counts as empty a
   driver.send({ kind: 'ended', pid });
   expect([driver.state.pendingRequests.length, driver.state.assumedLoads.size]).toEqual([0, 0]);
   expect(
-    driver.send({ kind: 'reserve-answer', from: 2, id, granted: true, runnable: 0, reason: '' }),
+    driver.send({ kind: 'reserve-response', from: 2, id, granted: true, runnable: 0, reason: '' }),
   ).toEqual([]); // too late
 });
 
@@ -35,7 +35,7 @@ test('the next one may leave in its place at once', () => {
 test('a pause after a refusal ends with it: its PID may be born again', () => {
   const { driver, pid, id } = withPendingReservation();
   driver.send({
-    kind: 'reserve-answer',
+    kind: 'reserve-response',
     from: 2,
     id,
     granted: false,

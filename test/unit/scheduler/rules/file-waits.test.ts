@@ -30,7 +30,7 @@ test('its home is asked, however busy, and it is better kept there', () => {
   const { driver, decisions } = decide({});
   const { to, id, pid, limitRunnable } = findDecision(decisions, 'reserve');
   expect({ to, pid, limitRunnable }).toEqual({ to: 2, pid: GUEST, limitRunnable: Infinity });
-  const response = { kind: 'reserve-answer', from: to, id, runnable: 9, reason: '' } as const;
+  const response = { kind: 'reserve-response', from: to, id, runnable: 9, reason: '' } as const;
   expect(findDecision(driver.send({ ...response, granted: true }), 'migrate')).toMatchObject({
     pid: GUEST,
     target: 2,
@@ -42,7 +42,7 @@ test('its home is asked, however busy, and it is better kept there', () => {
 test('after a no it rests', () => {
   const { driver, decisions } = decide({});
   const { to, id } = findDecision(decisions, 'reserve');
-  const response = { kind: 'reserve-answer', from: to, id, runnable: 0, reason: '' } as const;
+  const response = { kind: 'reserve-response', from: to, id, runnable: 0, reason: '' } as const;
   driver.send({ ...response, granted: false, code: 'no-room' });
   expect(kindsOf(driver.receiveLoad(2, 0))).not.toContain('reserve');
 });

@@ -33,7 +33,7 @@ test('a promise makes an idle node busy, and that is told before anything has co
   const driver = node(0);
   const decisions = driver.send(
     {
-      kind: 'reserve-asked',
+      kind: 'reserve-request',
       from: 2,
       id: 1,
       purpose: 'move',

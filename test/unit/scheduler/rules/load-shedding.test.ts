@@ -32,7 +32,7 @@ const respond = (
   overrides: object = {},
 ): readonly Decision[] =>
   driver.send(
-    { kind: 'reserve-answer', from: to, id, granted: true, runnable: 0, reason: '', ...overrides },
+    { kind: 'reserve-response', from: to, id, granted: true, runnable: 0, reason: '', ...overrides },
     5,
   );
 

@@ -56,7 +56,7 @@ test('the sentence names both memories', () => {
   const { to, id } = findDecision(decisions, 'reserve');
   expect(
     findDecision(
-      driver.send({ kind: 'reserve-answer', from: to, id, granted: true, runnable: 50, reason: '' }),
+      driver.send({ kind: 'reserve-response', from: to, id, granted: true, runnable: 50, reason: '' }),
       'migrate',
     ).reason,
   ).toBe(
@@ -67,7 +67,7 @@ test('the sentence names both memories', () => {
 test('one is sent for one shortage', () => {
   const { driver, decisions } = decide(LOW_MEMORY, processes(500, 600));
   const { to, id } = findDecision(decisions, 'reserve');
-  driver.send({ kind: 'reserve-answer', from: to, id, granted: true, runnable: 0, reason: '' });
+  driver.send({ kind: 'reserve-response', from: to, id, granted: true, runnable: 0, reason: '' });
   expect(
     kindsOf(
       driver.send({

@@ -28,7 +28,15 @@ const respond = (
   { to, id }: ReserveDecision,
   overrides: object = {},
 ): readonly Decision[] =>
-  driver.send({ kind: 'reserve-answer', from: to, id, granted: true, runnable: 0, reason: '', ...overrides });
+  driver.send({
+    kind: 'reserve-response',
+    from: to,
+    id,
+    granted: true,
+    runnable: 0,
+    reason: '',
+    ...overrides,
+  });
 
 test('with a CPU free it is born at home, without asking anybody', () => {
   expect(findDecision(place(homeDriver(0)), 'placed')).toEqual({
@@ -49,7 +57,7 @@ test('with all CPUs taken a node is asked, and born there when it says yes', () 
   const driver = homeDriver(2);
   const requested = findDecision(place(driver, { ...AUTO, pid: 777 }), 'reserve');
   expect(requested).toMatchObject({
-    purpose: 'birth',
+    purpose: 'launch',
     pid: 777,
     demand: 1,
     rssBytes: 2 ** 20,
@@ -113,9 +121,9 @@ test('a no that names a node with room is believed: that node is asked next', ()
   driver.receiveLoad(3, 2);
   const requested = findDecision(place(driver), 'reserve');
   expect(requested.to).toBe(2);
-  const news = [aWireEntry(2, { seq: 90, runnable: 1 }), aWireEntry(3, { seq: 90, runnable: 0 })];
+  const hints = [aWireEntry(2, { seq: 90, runnable: 1 }), aWireEntry(3, { seq: 90, runnable: 0 })];
   expect(
-    findDecision(respond(driver, requested, { granted: false, code: 'busy', runnable: 1, news }), 'reserve')
+    findDecision(respond(driver, requested, { granted: false, code: 'busy', runnable: 1, hints }), 'reserve')
       .to,
   ).toBe(3);
 });

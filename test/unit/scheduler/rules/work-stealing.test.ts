@@ -22,7 +22,7 @@ function node(
 const overloadedReport = { exportAgeMs: 20_000 };
 const report = { cpus: 1, speed: 1, runnable: 0, freeMemoryBytes: GIB };
 const steal = (driver: SchedulerDriver, overrides: object = {}): readonly Decision[] =>
-  driver.send({ kind: 'steal-asked', from: 2, id: 5, report: { ...report, ...overrides } });
+  driver.send({ kind: 'steal-request', from: 2, id: 5, report: { ...report, ...overrides } });
 
 test('pull: an idle node asks the most crowded one whose processes would gain', () => {
   const driver = node(0);
@@ -52,7 +52,7 @@ test('a second question waits for the answer; after noes it waits longer, four s
     const asked = driver.receiveLoad(3, 5, overloadedReport).find(({ kind }) => kind === 'steal');
     if (asked?.kind !== 'steal') continue;
     requestTimes.push(driver.now);
-    driver.send({ kind: 'steal-answer', from: 3, id: asked.id, pid: 0, reason: '' });
+    driver.send({ kind: 'steal-response', from: 3, id: asked.id, pid: 0, reason: '' });
   }
   const intervals = requestTimes.slice(1).map((at, index) => at - (requestTimes[index] ?? 0));
   expect(intervals.slice(0, 5)).toEqual([500, 1_000, 2_000, 4_000, 4_000]);
@@ -72,7 +72,7 @@ test('what was promised is expected: it is load at once, and let in though other
   driver.now += 500;
   const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
   expect(acceptArrival(driver.state, -1, 77, 3).ok).toBe(true); // it may come before the answer
-  driver.send({ kind: 'steal-answer', from: 3, id, pid: 77, reason: '' });
+  driver.send({ kind: 'steal-response', from: 3, id, pid: 77, reason: '' });
   expect(acceptArrival(driver.state, -1, 77).ok).toBe(true);
   expect(acceptArrival(driver.state, 0.5, 78).ok).toBe(false);
   driver.send({ kind: 'arriving', pid: 77 });
@@ -84,7 +84,7 @@ test('one that comes before its announcement counts once', () => {
   driver.now += 500;
   const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
   driver.send({ kind: 'arriving', pid: 77, reservation: { from: 3, id } });
-  driver.send({ kind: 'steal-answer', from: 3, id, pid: 77, reason: '' });
+  driver.send({ kind: 'steal-response', from: 3, id, pid: 77, reason: '' });
   expect(driver.state.reservations).toMatchObject({
     granted: 1,
     consumed: 1,

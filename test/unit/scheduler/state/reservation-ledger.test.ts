@@ -83,7 +83,7 @@ test('whatever happens, what was granted is consumed, expired or held, and nothi
         if (kind === 'end') ledger = withArrived(ledger, pid, index % 2 === 0, now + 2_500);
         if (kind === 'time') ledger = withoutExpired(ledger, now);
         if (kind === 'sample') ledger = afterSample(ledger, pid, 1);
-        const reserved = ledger.all.filter(({ phase }) => phase === 'held').length;
+        const reserved = ledger.all.filter(({ phase }) => phase === 'reserved').length;
         expect(ledger.granted).toBe(ledger.consumed + ledger.expired + reserved);
         expect(reservedRunnable(ledger)).toBeGreaterThanOrEqual(0);
       });

@@ -119,7 +119,7 @@ test('nobody fills the memory of the agent with questions', async () => {
   const large = methodsOf('Local')['Control']?.requestSerialize({ action: 'a'.repeat(131_000), targets: [] });
   const refusals: string[] = [];
   for (let count = 0; count < 80; count++) {
-    const { status, details } = await callUnary(session, '/krg.Local/Act', large as Buffer);
+    const { status, details } = await callUnary(session, '/krg.Local/Control', large as Buffer);
     if (status === RESOURCE_EXHAUSTED) refusals.push(details);
   }
   expect(new Set(refusals)).toEqual(new Set(['user 1001 asks too much at once; try again later']));

@@ -109,7 +109,7 @@ test('a database that another job writes to is left with its journals, and the r
   }));
   const rewritten = { copied, absent: ['/theirs-journal', '/own-journal'], shared: [], skipReason: '' };
   expect(excludeSharedFiles(rewritten, ['/theirs'])).toEqual({
-    args: ['back=-1:0:/own-journal', 'back=2:384:/own'],
+    args: ['rollback=-1:0:/own-journal', 'rollback=2:384:/own'],
     shared: ['/theirs', '/theirs-shm'],
   });
 });

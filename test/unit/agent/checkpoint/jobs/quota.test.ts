@@ -33,7 +33,7 @@ test.each([{ uid: USER }, null])(
   'a save counts as that of who started it, with the rights of %p',
   async (user) => {
     const { blocks, bsize } = statfsSync(lib);
-    const limits = { saved_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
+    const limits = { checkpoint_disk_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
     const agent = { config: { paths: { lib }, limits } } as Parameters<typeof ensureQuota>[0];
     const store = writeCheckpoint(user);
     expect(await ensureQuota(agent, store, { uid: USER }, 1)).toMatchObject({

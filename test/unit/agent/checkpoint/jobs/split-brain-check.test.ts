@@ -6,7 +6,7 @@ type Reply = { readonly ok: boolean; readonly value?: { readonly processes: read
 
 const contextWith = (reply: Reply): Pick<AgentContext, 'config' | 'peers'> =>
   ({
-    config: { limits: { host_lost_s: 60 } },
+    config: { limits: { remote_timeout_s: 60 } },
     peers: { otherNodes: [{ id: 2, name: 'n2' }], call: () => Promise.resolve(reply) },
   }) as unknown as Pick<AgentContext, 'config' | 'peers'>;
 

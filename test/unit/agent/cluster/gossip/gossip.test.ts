@@ -57,7 +57,7 @@ describe('messages of the failure detector', () => {
     { kind: 'ack', seq: 9, updates: [] },
     { kind: 'ping-req', seq: 1, target: 3, updates },
     { kind: 'nack', seq: 1, target: 3, updates: [] },
-    { kind: 'rumours', updates },
+    { kind: 'rumors', updates },
     {
       kind: 'sync',
       wantsReply: true,
@@ -80,12 +80,12 @@ describe('messages of the failure detector', () => {
       classifyProbe({ swim: [encodeSwimMessage(message)] }),
     ]);
     expect(classified).toEqual([
-      ['ping', 'asks'],
-      ['ping', 'asks'],
-      ['ack', 'answers'],
+      ['ping', 'ping'],
+      ['ping', 'ping'],
+      ['ack', 'ack'],
       ['ping-req', undefined],
       ['nack', undefined],
-      ['rumours', undefined],
+      ['rumors', undefined],
       ['sync', undefined],
     ]);
     expect(classifyProbe({ window: { wantsReply: true, reports: [] } })).toBeUndefined();
@@ -98,7 +98,7 @@ describe('messages of the failure detector', () => {
         encode({
           swim: [
             encodeSwimMessage({
-              kind: 'rumours',
+              kind: 'rumors',
               updates: updates.map((original) => ({ ...original, bootEpoch: epoch })),
             }),
           ],
@@ -310,7 +310,7 @@ describe('what the journal says', () => {
         kind: 'message',
         from: 3,
         message: {
-          kind: 'rumours',
+          kind: 'rumors',
           updates: [{ nodeId: 3, status, generation, bootId: '', bootEpoch: 1, by: 2 }],
         },
       });
@@ -338,7 +338,7 @@ describe('what the journal says', () => {
       detector.step({
         kind: 'message',
         from: 3,
-        message: { kind: 'rumours', updates: [{ ...update, bootEpoch }] },
+        message: { kind: 'rumors', updates: [{ ...update, bootEpoch }] },
       });
     expect(sent).toHaveLength(31);
     expect(sent.at(-1)).toBe('the agent of n3 was started anew; for some minutes no more is said of that');

@@ -167,7 +167,7 @@ test('one token brings in no more agents of a user than four, for each has an id
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
   const join = (machine: number): Promise<number | string> =>
     admitMachine(authority, token, machine, {
-      rootless: true,
+      tasks: true,
       name: `x${roster.lastId}`,
       port: 8000 + roster.lastId,
     });

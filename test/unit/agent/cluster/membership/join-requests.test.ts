@@ -157,8 +157,8 @@ async function submitRequest(productUuid: string, name: string, address: string)
     ...call,
     request: { ...request, model: '', sealedKey: '', publicKey: '' },
   } as unknown as JoinCall);
-  const [[firstReply]] = call.write.mock.calls as [[{ readonly number: string }]];
-  return firstReply.number;
+  const [[firstReply]] = call.write.mock.calls as [[{ readonly approvalCode: string }]];
+  return firstReply.approvalCode;
 }
 
 test('one address that asks without end gets no more ids than the door is open for', async () => {

@@ -157,10 +157,10 @@ beforeAll(async () => {
     { request: { pid } }: { request: { pid: number } },
     _actor: unknown,
     callback: (error: object) => void,
-  ): void => (pid === HANGING_PID ? undefined : (recordReached('ends.own'), callback({ code: 13 })));
-  const ownWhy = (pid: number): Promise<never> => {
+  ): void => (pid === HANGING_PID ? undefined : (recordReached('waits.waitLocally'), callback({ code: 13 })));
+  const explainLocal = (pid: number): Promise<never> => {
     if (pid === HANGING_PID) return new Promise(() => undefined);
-    recordReached('scheduler.ownWhy');
+    recordReached('scheduler.explainLocal');
     throw new Error('reached');
   };
   server = await serveStubAgent(
@@ -171,8 +171,8 @@ beforeAll(async () => {
       remoteTrees,
       ...migrationStubs,
       migrations: recordingProxy(recordReached, 'migrations', { migrate }),
-      scheduler: recordingProxy(recordReached, 'scheduler', { ownWhy }),
-      ends: { own: awaitExit },
+      scheduler: recordingProxy(recordReached, 'scheduler', { explainLocal }),
+      waits: { waitLocally: awaitExit },
     },
     recordReached,
   );
@@ -196,8 +196,8 @@ async function callEveryMethod(
   const request = {
     pid,
     from,
-    unit: { pid },
-    description: { unit: { pid } },
+    tree: { pid },
+    description: { tree: { pid } },
     actor: { uid: 0, gid: 0, pid: 1 },
   };
   const session = openSession(port, credentials);
@@ -363,7 +363,7 @@ test('a host is heard about itself and the programs that it was sent, and has no
     await isAccepted('Migrate', { ...migrate, pid: GUEST_PID, target: '2' }),
     await isAccepted('Migrate', { ...migrate, pid: GUEST_PID + 1, target: 'home' }),
     await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'move' }),
-    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'birth' }),
+    await isAccepted('Reserve', { from: UNTRUSTED_NODE, pid: GUEST_PID, purpose: 'launch' }),
     await isAccepted('ProcFile', { pid: 1, name: 'limits' }),
     await isAccepted('ProcFile', { pid: 1, name: 'environ' }),
     await isAccepted('ProcView', { kinds: ['threads', 'environ'] }),
@@ -427,7 +427,7 @@ test('a task that it sends has the rights of its user, and it takes those of nob
   const start = { pid: alias(5, 100), uid: 0, gid: 0, file: 'x.ts' };
   expect(withOwnerIdentity(ALICE, { kind: 'prepare', start })).toEqual({
     kind: 'prepare',
-    start: { ...start, ...ALICE, rights: [] },
+    start: { ...start, ...ALICE, credentials: [] },
   });
   expect(withOwnerIdentity(ALICE, { kind: 'due', start: null })).toEqual({ kind: 'due', start: null });
   expect(taskDenialReason({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();

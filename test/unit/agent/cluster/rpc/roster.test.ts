@@ -1,7 +1,7 @@
 // Who belongs to the cluster: certificates and removals that only the authority can have signed, kept and
 // told to others; tokens and the proof of knowing one.
 import { X509Certificate } from 'node:crypto';
-import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -219,6 +219,23 @@ describe('tokens', () => {
     expect([tokens.hasValidToken(HOUR_MS), new JoinTokens(path, authority).list(0)]).toEqual([false, []]);
     for (const hours of [0, -1, NaN, 1e9])
       expect(tokens.create(hours, false, 0)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
+  });
+
+  test.each([{ isHost: true }, {}])('a record with %j in place of isUntrusted is invalid', (oldFields) => {
+    const path = mkdtempSync(join(directory, 'old-tokens-'));
+    const created = new JoinTokens(path, authority);
+    for (const isUntrusted of [true, true, false]) created.create(1, false, 0, undefined, isUntrusted);
+    const [old = '', untrusted = '', trusted = ''] = created.list(0).map(({ id }) => id);
+    const file = join(path, '1.json');
+    const record = JSON.parse(readFileSync(file, 'utf8')) as object;
+    writeFileSync(file, JSON.stringify({ ...record, isUntrusted: undefined, ...oldFields }));
+
+    const tokens = new JoinTokens(path, authority);
+    expect(tokens.keyOf(old, 0)).toBeUndefined();
+    expect(tokens.use(old, 'a', 0)).toBe(false);
+    expect(tokens.list(0)).toHaveLength(2);
+    expect(tokens.kindOf(untrusted, 0)).toEqual({ isUntrusted: true });
+    expect(tokens.use(trusted, 'a', 0)).toBe(true);
   });
 
   test('the secret is not kept', () => {

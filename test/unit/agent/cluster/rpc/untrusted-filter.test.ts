@@ -125,7 +125,7 @@ test('it takes nobody for dead but itself, and who hears it may object, within r
     members: [updates[0], refutable],
   });
   const before = createMembership(DEFAULT_MEMBERSHIP, { nodeId: 1, bootEpoch: 7, bootId: 'x' }, 0);
-  const message = filterMembershipMessage(5, self, { kind: 'rumours', updates });
+  const message = filterMembershipMessage(5, self, { kind: 'rumors', updates });
   const { state } = membershipStep(before, { kind: 'message', from: 5, message }, 1, () => 0.5);
   expect(selfUpdate(state)).toMatchObject({ status: 'alive', generation: 2 });
   expect(isDegraded(state)).toBe(false); // else nothing would come to it while he likes

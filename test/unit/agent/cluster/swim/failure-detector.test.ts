@@ -8,8 +8,8 @@ import { createMembership, isDegraded, selfUpdate } from '../../../../../agent/c
 import { mulberry32 } from '../../../../helpers/random';
 import { anUpdate, DetectorDriver } from './fixtures';
 
-const rumor = (...updates: MemberUpdate[]): { kind: 'rumours'; updates: MemberUpdate[] } => ({
-  kind: 'rumours',
+const rumor = (...updates: MemberUpdate[]): { kind: 'rumors'; updates: MemberUpdate[] } => ({
+  kind: 'rumors',
   updates,
 });
 
@@ -146,7 +146,7 @@ describe('hints and stalls', () => {
       { nodeId: 2, status: 'suspect', reason: 'the connection to node 2 was reset' },
     ]);
     expect(driver.sent('ping')).toMatchObject([{ to: 2, updates: [{ nodeId: 2, status: 'suspect' }] }]);
-    expect(driver.sent('rumours').map(({ to }) => to)).toContain(3);
+    expect(driver.sent('rumors').map(({ to }) => to)).toContain(3);
   });
 
   test('after a stall of our own nobody is blamed, and suspects get time to object', () => {
@@ -168,7 +168,7 @@ describe('hints and stalls', () => {
     driver.send({ kind: 'leave' });
     expect(
       driver
-        .sent('rumours')
+        .sent('rumors')
         .map(({ to, updates }) => [to, updates[0]?.status])
         .sort(),
     ).toEqual([2, 3, 4, 5].map((to) => [to, 'left']));
@@ -203,7 +203,7 @@ describe('a shared base', () => {
         .filter((effect) => effect.kind === 'send')
         .map(({ message }) => message.kind)
         .sort(),
-    ).toEqual(['rumours', 'rumours', 'rumours', 'sync']);
+    ).toEqual(['rumors', 'rumors', 'rumors', 'sync']);
   });
 
   test('a tick before it is due changes nothing at all', () => {

@@ -4,8 +4,8 @@ import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { isDegraded, selfUpdate, statusOf } from '../../../../../agent/cluster/swim/state';
 import { anUpdate, DetectorDriver } from './fixtures';
 
-const rumor = (...updates: MemberUpdate[]): { kind: 'rumours'; updates: MemberUpdate[] } => ({
-  kind: 'rumours',
+const rumor = (...updates: MemberUpdate[]): { kind: 'rumors'; updates: MemberUpdate[] } => ({
+  kind: 'rumors',
   updates,
 });
 
@@ -13,7 +13,7 @@ test('a suspicion of ourselves is refuted by a higher incarnation, at once, and 
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'suspect', by: 2 })));
   expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', generation: 1 });
-  expect(driver.sent('rumours')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', generation: 1 });
+  expect(driver.sent('rumors')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', generation: 1 });
   expect(isDegraded(driver.state)).toBe(true);
   driver.receive(2, rumor(anUpdate(1, { status: 'dead', by: 2 }))); // of the old incarnation: refuted already
   expect(selfUpdate(driver.state).generation).toBe(1);
@@ -26,10 +26,10 @@ test('who still believes what was refuted long ago is told so directly', () => {
   expect(driver.state.rumors.some(({ update }) => update.nodeId === 1)).toBe(false);
   driver.clearEffects();
   driver.receive(3, { kind: 'ping', seq: 1, updates: [anUpdate(1, { status: 'dead', by: 3 })] });
-  expect(driver.sent('rumours')).toEqual([{ kind: 'rumours', to: 3, updates: [selfUpdate(driver.state)] }]);
+  expect(driver.sent('rumors')).toEqual([{ kind: 'rumors', to: 3, updates: [selfUpdate(driver.state)] }]);
   driver.clearEffects();
   driver.receive(3, { kind: 'ping', seq: 2, updates: [anUpdate(1)] }); // an old good word does no harm
-  expect(driver.sent('rumours')).toEqual([]);
+  expect(driver.sent('rumors')).toEqual([]);
 });
 
 test('a goodbye of our own earlier life, even from a clock that was ahead, does not stick', () => {

@@ -27,7 +27,7 @@ const fakeProcess = (startTicks: number, outerPid = 1): NodeProcess => ({
   pid: 65602,
   outerPid,
   parentOuterPid: 0,
-  kind: 'native',
+  kind: 'local',
   uid: 0,
   stat: { ...parseStat(STAT), startTicks },
   schedstat: '',
@@ -57,9 +57,9 @@ test('memory that no file backs counts as what can follow; of who has ended noth
 });
 
 test('where the target says that memory cannot follow it is copied', () => {
-  const move = { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 1, copy_within_ms: 20 };
+  const migration = { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 1, copy_within_ms: 20 };
   const agent = {
-    config: { move },
+    config: { migration },
     bandwidth: new Bandwidth(),
     dirtyRates: new DirtyRates(),
     criuFeatures: { has: () => false },
@@ -79,9 +79,9 @@ test('where the target says that memory cannot follow it is copied', () => {
   expect([chosenMode(''), chosenMode('n2 has no userfaultfd')]).toEqual(['postcopy', 'copy']);
 });
 
-test('[move] in bytes', () => {
+test('[migration] in bytes', () => {
   const config = parseConfig(
-    '[node]\nid = 1\nname = "n1"\naddress = "a"\n[tls]\nca = "/a"\ncert = "/b"\nkey = "/c"\n[move]\npostcopy_min_mib = 3\n',
+    '[node]\nid = 1\nname = "n1"\naddress = "a"\n[tls]\nca = "/a"\ncert = "/b"\nkey = "/c"\n[migration]\npostcopy_min_mib = 3\n',
     'krg.toml',
   );
   expect(config.ok && modePolicyFromConfig(config.value)).toEqual({

@@ -65,7 +65,7 @@ test('who writes them himself has root do nothing by them', () => {
   const write = (comm: string, streams: Buffer): void =>
     writeManifest(directory, { processes: [{ pid: 65601, comm }] }, PLAN, streams);
   write('awk\0user=0:0:0:', STATE);
-  expect(() => readManifest(directory)).toThrow('makes no sense: members.comm has a zero in it');
+  expect(() => readManifest(directory)).toThrow('makes no sense: processes.comm has a zero in it');
   write('awk', Buffer.concat([STATE, encodeFrame(FRAME.plan, Buffer.from('arg=/tmp/x\0'))]));
   expect(() => readStreams(directory)).toThrow('what came of its streams is no state');
   const range = { start: '1000', end: '2000\0cgroup=/' } as never;

@@ -109,7 +109,7 @@ test('with them all but what is served to no node, whichever way it is named', a
 test('what came after its home was started is left, for its home served the job no more', async () => {
   const found = await findAppendedFilesRemote(createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
-  expect(truncationArguments(images, found, 5000)).toEqual([`cut=${ino}:4:5000:${tempPath('log')}`]);
+  expect(truncationArguments(images, found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
 });
 
 test('of a host only what that was lent', async () => {

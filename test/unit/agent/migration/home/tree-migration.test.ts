@@ -63,13 +63,13 @@ const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
   describe: ['Describe 1'],
   prepare: ['Prepare 3'],
   dump: ['Dump 1'],
-  hold: ['AwaitHeld 3'],
-  'hold-again': ['StillHeld 3'],
-  'look-home': [],
+  'await-paused': ['AwaitPaused 3'],
+  'recheck-paused': ['StillPaused 3'],
+  'check-home': [],
   commit: ['commit'],
-  finish: ['Go 3', 'deputies'],
+  finish: ['Resume 3', 'deputies'],
   forget: ['Thaw 1'],
-  undo: ['Abort 3', 'Thaw 1'],
+  'roll-back': ['Abort 3', 'Thaw 1'],
 };
 
 /** What a home does in a move to node 3, in order, and what came of it. */
@@ -156,9 +156,9 @@ const FIRST_MIGRATION_CALLS = [
   'ExpectDump 1',
   'Prepare 3',
   'Dump 1',
-  'AwaitHeld 3',
+  'AwaitPaused 3',
   'commit',
-  'Go 3',
+  'Resume 3',
 ];
 
 test('from its home a unit leaves deputies, from elsewhere nothing', async () => {
@@ -173,9 +173,9 @@ test('from its home a unit leaves deputies, from elsewhere nothing', async () =>
       'Prepare 3',
       'suspend',
       'Dump 2',
-      'AwaitHeld 3',
+      'AwaitPaused 3',
       'commit',
-      'Go 3',
+      'Resume 3',
       'Discard 2',
       'join',
     ],
@@ -186,18 +186,18 @@ test('from its home a unit leaves deputies, from elsewhere nothing', async () =>
 test('the changes that a job makes there count from when it runs nowhere', async () => {
   const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
   const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
-  expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitHeld 3', 'mark', 'commit']);
+  expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitPaused 3', 'mark', 'commit']);
 });
 
 test('a target that said long ago that it holds the unit is asked again before the commit', async () => {
   const { actions } = await runMigration(undefined, { slowAt: 'home-restored' });
-  expect(actions.slice(4, 7)).toEqual(['AwaitHeld 3', 'StillHeld 3', 'commit']);
+  expect(actions.slice(4, 7)).toEqual(['AwaitPaused 3', 'StillPaused 3', 'commit']);
 });
 
 test.each<[string, Faults, string]>([
   ['the dump fails', { refusedCall: 'Dump' }, 'no Dump'],
-  ['it cannot be restored', { refusedCall: 'AwaitPaused' }, 'no AwaitHeld'],
-  ['the target has lost it', { refusedCall: 'StillPaused', slowAt: 'home-restored' }, 'no StillHeld'],
+  ['it cannot be restored', { refusedCall: 'AwaitPaused' }, 'no AwaitPaused'],
+  ['the target has lost it', { refusedCall: 'StillPaused', slowAt: 'home-restored' }, 'no StillPaused'],
   ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).message],
   ['the home fails', { throwsAt: 'home-dumped' }, 'home-dumped'],
 ])('when %s the target gives it up and it goes on where it was', async (_name, faults, reason) => {
@@ -222,9 +222,9 @@ test.each<[MigrationStep | 'nothing', Faults]>([
   ['describe', { refusedCall: 'Describe' }],
   ['prepare', { refusedCall: 'Prepare' }],
   ['dump', { refusedCall: 'Dump' }],
-  ['hold', { refusedCall: 'AwaitPaused' }],
-  ['hold-again', { refusedCall: 'StillPaused' }],
-  ['look-home', { isKilled: true }],
+  ['await-paused', { refusedCall: 'AwaitPaused' }],
+  ['recheck-paused', { refusedCall: 'StillPaused' }],
+  ['check-home', { isKilled: true }],
   ['commit', { refusedCall: 'commit' }],
 ])('the home does what its model does when %s fails', async (failingAction, faults) => {
   const expected: string[] = [];

@@ -62,7 +62,7 @@ test('what is typed replaces what is inherited, set by set', () => {
     ok: true,
     value: {},
   });
-  expect(requestedNodeSets(parseRequest('wish=auto'), { deny: [2] }, nodes)).toEqual({
+  expect(requestedNodeSets(parseRequest('placement=auto'), { deny: [2] }, nodes)).toEqual({
     ok: true,
     value: { deny: [2] },
   });
@@ -78,18 +78,18 @@ test('a node that is named and may not be: wrong where both were typed, refused 
   const [, second] = nodes;
   if (second === undefined) throw new Error('there are three');
   expect(
-    checkNamedNodeAllowed(parseRequest('wish=node node=n2 deny=n2'), { deny: [2] }, second, peers),
+    checkNamedNodeAllowed(parseRequest('placement=node node=n2 deny=n2'), { deny: [2] }, second, peers),
   ).toMatchObject({
     error: { kind: 'bad-input', message: '--node n2: it may not run on n2, its user denies n2' },
   });
-  expect(checkNamedNodeAllowed(parseRequest('wish=home'), { deny: [2] }, second, peers)).toMatchObject({
+  expect(checkNamedNodeAllowed(parseRequest('placement=home'), { deny: [2] }, second, peers)).toMatchObject({
     error: {
       kind: 'not-permitted',
       message:
         '--home: it may not run on n2, its user denies n2 (inherited; --allow or --deny would change that)',
     },
   });
-  expect(checkNamedNodeAllowed(parseRequest('wish=node'), { deny: [1] }, second, peers)).toEqual({
+  expect(checkNamedNodeAllowed(parseRequest('placement=node'), { deny: [1] }, second, peers)).toEqual({
     ok: true,
   });
 });

@@ -49,7 +49,7 @@ function runTicks(
   let step = initial;
   for (let now = fromMs; now <= untilMs; now = Math.max(now + minStepMs, step.nextDueMs)) {
     step = protocolStep(step.state, { kind: 'tick' }, now);
-    if (step.effects.some(({ kind }) => kind === 'end-deputy' || kind === 'stand-still'))
+    if (step.effects.some(({ kind }) => kind === 'end-deputy' || kind === 'suspend'))
       return { step, endedMs: now };
   }
   return { step, endedMs: undefined };

@@ -40,8 +40,8 @@ test.each<[string, HomeAnswer | undefined, number, string]>([
   ['the home cannot be asked', undefined, 60_001, 'wait'],
   ['the home cannot be asked for a day', undefined, PERMANENT_FAILURE_MS + 1, 'abort'],
   ['it is being decided', location(2, 3, true), 0, 'wait'],
-  ['it was decided, and the coordinator is about to say so', location(3, 4, true), 0, 'go'],
-  ['the move was made', location(3, 4), 0, 'go'],
+  ['it was decided, and the coordinator is about to say so', location(3, 4, true), 0, 'resume'],
+  ['the move was made', location(3, 4), 0, 'resume'],
   ['the move was not made', location(2, 3), 0, 'abort'],
   ['it has been here since, in a later incarnation', location(3, 5), 0, 'abort'],
   ['an earlier attempt of the same number went elsewhere', location(1, 4), 0, 'abort'],
@@ -66,7 +66,7 @@ test.each<[string, boolean, HomeAnswer | undefined, number, string]>([
   ['is not where its home says', false, location(2, 5), 5000, 'end-unknown'],
   ['is frozen and has been moved: others may still need its memory', true, location(2, 5), 5000, 'wait'],
   ['has a silent home', false, undefined, 59_999, 'wait'],
-  ['has had a silent home for too long', false, undefined, 60_001, 'stand-still'],
+  ['has had a silent home for too long', false, undefined, 60_001, 'suspend'],
   ['is frozen and has had a silent home for too long', true, undefined, 60_001, 'wait'],
   ['has had a silent home for a day', false, undefined, PERMANENT_FAILURE_MS + 1, 'end-silent'],
   ['is frozen and has had a silent home for a day', true, undefined, PERMANENT_FAILURE_MS + 1, 'end-silent'],
@@ -106,7 +106,7 @@ test('no answer lets both copies run', () => {
   for (const answer of answers) {
     const runs = [
       decideFrozen({ node: 2, generation: 3 }, answer) === 'thaw',
-      decidePaused({ node: 3, generation: 4, isPaused: true }, answer, 0, 1) === 'go',
+      decidePaused({ node: 3, generation: 4, isPaused: true }, answer, 0, 1) === 'resume',
     ];
     expect(runs).not.toEqual([true, true]);
   }

@@ -78,17 +78,17 @@ describe('the target', () => {
   });
 
   test('lets run what is held, and says again of what runs that it does', () => {
-    expect(decideResume(undefined, pending, ref(4, 0))).toBe('go');
+    expect(decideResume(undefined, pending, ref(4, 0))).toBe('resume');
     expect(decideResume(4, undefined, ref(4, 40))).toBe('runs');
-    expect(decideResume(undefined, { ...pending, isPaused: false }, ref(4, 40))).toBe('not-held');
-    expect(decideResume(3, undefined, ref(4, 40))).toBe('not-held');
+    expect(decideResume(undefined, { ...pending, isPaused: false }, ref(4, 40))).toBe('not-paused');
+    expect(decideResume(3, undefined, ref(4, 40))).toBe('not-paused');
   });
 
   test('says to a home that joins what it has', () => {
     expect(decideJoin(3, 'runs', ref(3, 0))).toBe('frozen');
-    expect(decideJoin(3, 'go', ref(4, 0))).toBe('join');
+    expect(decideJoin(3, 'resume', ref(4, 0))).toBe('join');
     expect(decideJoin(undefined, 'runs', ref(4, 0))).toBe('join');
-    expect(decideJoin(undefined, 'not-held', ref(4, 0))).toBe('gone');
+    expect(decideJoin(undefined, 'not-paused', ref(4, 0))).toBe('gone');
   });
 });
 

@@ -24,7 +24,10 @@ async function startAgent(lib: string): Promise<{ first: number[]; later: number
     return Promise.resolve({ ok: false });
   };
   const peers = { self: { id: 1 }, otherNodes: [{ id: 2 }, { id: 3 }, { id: 4 }], call };
-  const agent = { peers, config: { limits: { home_lost_s: 60 }, paths: { lib } } } as unknown as AgentContext;
+  const agent = {
+    peers,
+    config: { limits: { home_timeout_s: 60 }, paths: { lib } },
+  } as unknown as AgentContext;
   const reservedPids = await ReservedPids.start(agent);
   const first = queriedNodes.splice(0);
   await reservedPids.poll(awakeMs(), (id) => GUEST_COUNTS.get(id));

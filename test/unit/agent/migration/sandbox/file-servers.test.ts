@@ -24,7 +24,7 @@ const mockLink = {
     timeoutMs > mockLink.rollbackMs ? { payload: Buffer.alloc(4) } : Promise.reject(new Error('no answer')),
 };
 jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
-  findRoomEnd: async () => mockLink,
+  findEndpoint: async () => mockLink,
 }));
 
 const scratch = scratchDirectory();

@@ -131,5 +131,5 @@ test('the data connection of a frozen unit ends when the memory that was taken o
   pages.completion = { bytes: 1, ms: 1 };
   pages.emit('changed');
   await postcopyServer.waitUntilReleased(PID, 1000);
-  expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`bodies/${PID}.3`]]);
+  expect([postcopyServer.isServing, end.mock.calls.length, cleared]).toEqual([false, 1, [`guests/${PID}.3`]]);
 });

@@ -42,7 +42,7 @@ beforeEach(async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   [resumedPids, arrived, journalLines, homeReply] = [[], [], [], undefined];
   const agent = {
-    config: { paths: { run: '/nonexistent' }, limits: { home_lost_s: 60 } },
+    config: { paths: { run: '/nonexistent' }, limits: { home_timeout_s: 60 } },
     peers: {
       self: { id: 1, name: 'n1' },
       name: () => 'n2',

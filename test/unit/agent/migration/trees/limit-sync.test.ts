@@ -23,7 +23,7 @@ async function sentLimits(
     {} as never,
     {} as never,
     {} as never,
-    { host_lost_s: 60 },
+    { remote_timeout_s: 60 },
     {} as never,
   );
   const commit = (next: HomeRecord): void => void (tree.record = next);

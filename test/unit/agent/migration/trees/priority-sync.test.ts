@@ -16,8 +16,8 @@ test('a priority given before the first look is told, once', async () => {
     const sent: unknown[] = [];
     const peers = {
       self: { id: 1 },
-      call: (_node: number, _name: 'Renice', { member, priority }: { member: number; priority: number }) => {
-        sent.push([member, priority]);
+      call: (_node: number, _name: 'Renice', request: { pid: number; priority: number }) => {
+        sent.push([request.pid, request.priority]);
         return Promise.resolve({ ok: true, value: { refusal: null } });
       },
     };
@@ -26,7 +26,7 @@ test('a priority given before the first look is told, once', async () => {
       {} as never,
       {} as never,
       peers as never,
-      { host_lost_s: 60 },
+      { remote_timeout_s: 60 },
       {} as never,
     );
     const priorities = new PrioritySync({

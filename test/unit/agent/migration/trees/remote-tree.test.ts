@@ -31,7 +31,7 @@ test('a deputy that does not listen yet, or whose link breaks, is waited for as 
     { open } as unknown as NativeSockets,
     { has: () => false },
     {} as Peers,
-    { host_lost_s: 60 },
+    { remote_timeout_s: 60 },
     pino({ level: 'silent' }),
   );
   const exitedPids: number[] = [];
@@ -58,7 +58,7 @@ test('a deputy that does not listen yet, or whose link breaks, is waited for as 
 });
 
 test.each([
-  ['is lost with its host after host_lost_s', {}, 61_000],
+  ['is lost with its host after remote_timeout_s', {}, 61_000],
   [
     'is not begun again before a host without a lease has it stand still',
     { checkpoint: { survives: true } },
@@ -73,7 +73,7 @@ test.each([
     {} as NativeSockets,
     { has: () => false },
     { relay: () => relay } as unknown as Peers,
-    { host_lost_s: 60 },
+    { remote_timeout_s: 60 },
     pino({ level: 'silent' }),
   );
   let isLost = false;

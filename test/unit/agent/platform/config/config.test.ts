@@ -30,22 +30,27 @@ test('what is left out has its default', () => {
       enabled: true,
       interval_ms: 250,
       policy: 'balance',
-      person: 'auto',
-      person_factor: 1.5,
+      interactive: 'auto',
+      interactive_factor: 1.5,
       max_guests: 65_536,
       nbmin: 1,
     },
-    limits: { host_lost_s: 60, home_lost_s: 45, arriving_percent: 50, saved_percent: 10 },
-    move: { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 0, copy_within_ms: 20 },
+    limits: {
+      remote_timeout_s: 60,
+      home_timeout_s: 45,
+      incoming_memory_percent: 50,
+      checkpoint_disk_percent: 10,
+    },
+    migration: { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 0, copy_within_ms: 20 },
     join: { announce: true },
     survive: { after: 'never', interval: 'auto' },
-    rooms: { root: true, network: true, hidden: [...defaults.rooms.hidden], keep_s: 60 },
+    sandbox: { allow_root: true, network: true, hidden: [...defaults.sandbox.hidden], cache_ttl_s: 60 },
   });
 });
 
 test('what is given is taken', () => {
   const config = parseOrThrow(
-    `${NODE}port = 1\n${TLS}${PEER}port = 2\n[paths]\nstate = "/s"\nlib = "/l"\n[criu]\ncommand = "/c"\n[balance]\nenabled = false\ninterval_ms = 100\nspeed = 0.5\npolicy = "mosix"\nperson = "no"\nperson_factor = 2\nmax_guests = 4\n[limits]\nhost_lost_s = 5\n[rooms]\nhidden = ["/a", "~/b"]\n[move]\nmode = "copy"\npostcopy = "never"\npostcopy_min_mib = 64\n`,
+    `${NODE}port = 1\n${TLS}${PEER}port = 2\n[paths]\nstate = "/s"\nlib = "/l"\n[criu]\ncommand = "/c"\n[balance]\nenabled = false\ninterval_ms = 100\nspeed = 0.5\npolicy = "mosix"\ninteractive = "no"\ninteractive_factor = 2\nmax_guests = 4\n[limits]\nremote_timeout_s = 5\n[sandbox]\nhidden = ["/a", "~/b"]\n[migration]\nmode = "copy"\npostcopy = "never"\npostcopy_min_mib = 64\n`,
   );
   expect(config.node.port).toBe(1);
   expect(config.peers).toEqual([{ id: 2, name: 'n2', address: '10.77.0.2', port: 2 }]);
@@ -56,14 +61,24 @@ test('what is given is taken', () => {
     interval_ms: 100,
     speed: 0.5,
     policy: 'mosix',
-    person: 'no',
-    person_factor: 2,
+    interactive: 'no',
+    interactive_factor: 2,
     max_guests: 4,
     nbmin: 1,
   });
-  expect(config.rooms).toEqual({ root: true, network: true, hidden: ['/a', '~/b'], keep_s: 60 });
-  expect(config.limits).toEqual({ host_lost_s: 5, home_lost_s: 45, arriving_percent: 50, saved_percent: 10 });
-  expect(config.move).toEqual({ mode: 'copy', postcopy: 'never', postcopy_min_mib: 64, copy_within_ms: 20 });
+  expect(config.sandbox).toEqual({ allow_root: true, network: true, hidden: ['/a', '~/b'], cache_ttl_s: 60 });
+  expect(config.limits).toEqual({
+    remote_timeout_s: 5,
+    home_timeout_s: 45,
+    incoming_memory_percent: 50,
+    checkpoint_disk_percent: 10,
+  });
+  expect(config.migration).toEqual({
+    mode: 'copy',
+    postcopy: 'never',
+    postcopy_min_mib: 64,
+    copy_within_ms: 20,
+  });
 });
 
 test('what is rendered is read back as it was', () => {
@@ -83,12 +98,12 @@ test.each([
   [NODE.replace('"n1"', '""') + TLS, 'krg.toml: node.name is "", wanted a name without spaces'],
   [NODE + TLS.replace('/tls/key', 'tls/key'), 'krg.toml: tls.key is "tls/key.pem", wanted an absolute path'],
   [
-    `${NODE}${TLS}[move]\nmode = "live"`,
-    'krg.toml: move.mode is "live", wanted "auto", "copy", "postcopy" or "precopy"',
+    `${NODE}${TLS}[migration]\nmode = "live"`,
+    'krg.toml: migration.mode is "live", wanted "auto", "copy", "postcopy" or "precopy"',
   ],
   [
-    `${NODE}${TLS}[move]\npostcopy_min_mib = -1`,
-    'krg.toml: move.postcopy_min_mib is -1, wanted a whole number from 0 to 1073741824',
+    `${NODE}${TLS}[migration]\npostcopy_min_mib = -1`,
+    'krg.toml: migration.postcopy_min_mib is -1, wanted a whole number from 0 to 1073741824',
   ],
   [`${NODE}${TLS}peers = 3`, 'krg.toml: tls.peers is no key krg knows'],
   [`${NODE}${TLS}[peers]\nid = 2`, 'krg.toml: peers is {"id":2}, wanted a list, [[peers]]'],
@@ -115,12 +130,12 @@ test.each([
     'krg.toml: balance.policy is "best", wanted "balance", "mosix", "round-robin" or "none"',
   ],
   [
-    `${NODE}${TLS}[balance]\nperson = "maybe"`,
-    'krg.toml: balance.person is "maybe", wanted "auto", "yes" or "no"',
+    `${NODE}${TLS}[balance]\ninteractive = "maybe"`,
+    'krg.toml: balance.interactive is "maybe", wanted "auto", "yes" or "no"',
   ],
   [
-    `${NODE}${TLS}[balance]\nperson_factor = 0.5`,
-    'krg.toml: balance.person_factor is 0.5, wanted a number from 1 to 100',
+    `${NODE}${TLS}[balance]\ninteractive_factor = 0.5`,
+    'krg.toml: balance.interactive_factor is 0.5, wanted a number from 1 to 100',
   ],
   [
     `${NODE}${TLS}[balance]\nmax_guests = -1`,

@@ -47,7 +47,7 @@ test.each([
   ['peers[1].name', 11],
   ['peers[1].balance[0]', 13],
   ['a', undefined],
-  ['move.mode', undefined],
+  ['migration.mode', undefined],
 ])('%s stands on line %s', (key, line) => {
   expect(lineOf(key, keyLines(TOML))).toBe(line);
 });
@@ -87,7 +87,7 @@ test('what can change while the agent runs changes in place, the rest is said to
   const changes = changesBetween(
     running,
     parseOrThrow(
-      `${NODE}port = 7000\n${TLS}[balance]\nenabled = false\n[move]\nmode = "copy"\n[[peers]]\nid = 2\nname = "b"\naddress = "b"\n`,
+      `${NODE}port = 7000\n${TLS}[balance]\nenabled = false\n[migration]\nmode = "copy"\n[[peers]]\nid = 2\nname = "b"\naddress = "b"\n`,
     ),
   );
   expect(
@@ -95,16 +95,16 @@ test('what can change while the agent runs changes in place, the rest is said to
       .filter(({ isReloadable }) => isReloadable)
       .map(({ key }) => key)
       .sort(),
-  ).toEqual(['balance.enabled', 'balance.speed', 'move.mode']);
+  ).toEqual(['balance.enabled', 'balance.speed', 'migration.mode']);
   applyReloadable(running, changes);
   expect(running.balance).toBe(balance); // who has it sees it
-  expect([balance.enabled, 'speed' in balance, running.move.mode, running.node.port, running.peers]).toEqual([
-    false,
-    false,
-    'copy',
-    7700,
-    [],
-  ]);
+  expect([
+    balance.enabled,
+    'speed' in balance,
+    running.migration.mode,
+    running.node.port,
+    running.peers,
+  ]).toEqual([false, false, 'copy', 7700, []]);
   expect(changes.map(describeChange)).toContain(
     'node.port is 7000 instead of 7700 in the file: that takes effect when krgd is started anew',
   );

@@ -58,8 +58,8 @@ test('each open file is handed over as it was open; one that was removed under t
     { fd: 301, kind: 'file', key: 'krg-entrusted-3' },
   ]);
   expect(rootOpenArguments(passedFiles)).toEqual([
-    'entrusted=300:102001:7:8:11:/root/log',
-    'entrusted=301:10000000:0:8:12:/root',
+    'root-opened=300:102001:7:8:11:/root/log',
+    'root-opened=301:10000000:0:8:12:/root',
     'directory=301',
   ]);
 });

@@ -22,9 +22,9 @@ test('a point without a file does nothing', async () => {
 
 test('a point that shall fail throws its name', async () => {
   const failpoints = new Failpoints(runDir, true);
-  writeFileSync(file('target-held'), 'fail\n');
-  await expect(failpoints.trigger('target-held')).rejects.toThrow('failpoint target-held');
-  await expect(failpoints.trigger('target-going')).resolves.toBeUndefined();
+  writeFileSync(file('target-paused'), 'fail\n');
+  await expect(failpoints.trigger('target-paused')).rejects.toThrow('failpoint target-paused');
+  await expect(failpoints.trigger('target-resuming')).resolves.toBeUndefined();
 });
 
 test('a point that shall pause says that it was reached, and goes on when its file goes', async () => {

@@ -43,9 +43,13 @@ test('moves are counted by what came of them; who was there already did not move
   migrationMetrics.record({ ok: true, value: { ...alreadyThereResult(2), downtimeMs: 40, totalMs: 300 } });
   migrationMetrics.record({ ok: false, error: { kind: 'no-room', message: 'n2 is full' } });
   const text = renderMetrics(migrationMetrics.metrics);
-  expect(text).toContain('krg_moves_total{result="moved"} 1\nkrg_moves_total{result="no-room"} 1\n');
-  expect(text).toContain('krg_move_seconds_bucket{le="0.2"} 0\nkrg_move_seconds_bucket{le="0.5"} 1\n');
-  expect(text).toContain('krg_freeze_seconds_sum 0.04\n');
+  expect(text).toContain(
+    'krg_migrations_total{result="moved"} 1\nkrg_migrations_total{result="no-room"} 1\n',
+  );
+  expect(text).toContain(
+    'krg_migration_seconds_bucket{le="0.2"} 0\nkrg_migration_seconds_bucket{le="0.5"} 1\n',
+  );
+  expect(text).toContain('krg_downtime_seconds_sum 0.04\n');
 });
 
 test('every metric that an alert asks for is documented', () => {

@@ -11,7 +11,7 @@ jest.mock<object>('../../../../../agent/platform/linux/proc/proc', () => ({
   findCgroup2Mount: jest.fn<string, []>(),
 }));
 
-const [FIRST, SECOND, THIRD] = [65_601, 65_602, 65_603].map((pid) => `bodies/${pid}.1`) as [
+const [FIRST, SECOND, THIRD] = [65_601, 65_602, 65_603].map((pid) => `guests/${pid}.1`) as [
   string,
   string,
   string,
@@ -51,7 +51,7 @@ test('programs of one slice are together below its limits, and those of a servic
   const [first, second, third] = guests.map(([name]) => dirname(cgroups.path(name)));
   expect([second, dirname(first ?? '')]).toEqual([first, third]);
   expect([readMemoryMax(first ?? ''), readMemoryMax(third ?? '')]).toEqual(['1000', '4000']);
-  expect(cgroups.childNames('bodies').sort()).toEqual(guests.map(([name]) => name.replace('bodies/', '')));
+  expect(cgroups.childNames('guests').sort()).toEqual(guests.map(([name]) => name.replace('guests/', '')));
   expect(new Cgroups().path(`${SECOND}/none`)).toBe(cgroups.path(`${SECOND}/none`)); // after a restart
 });
 

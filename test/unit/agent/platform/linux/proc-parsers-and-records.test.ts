@@ -58,7 +58,7 @@ test('state letters are those of ps', () => {
     pid: 1,
     outerPid: 1,
     parentOuterPid: 0,
-    kind: 'native',
+    kind: 'local',
     uid: 0,
     stat: parseStat(STAT),
     schedstat: '',

@@ -115,7 +115,7 @@ test('no program of a user is taken for one of krg’s, whatever it is called', 
     await spawnSleeper(`exec sh ${waitArgs} /sbin/criu swrk 3`),
   ];
   table.refreshChanged();
-  expect(userProcesses.map(({ pid }) => table.byOuterPid(pid)?.kind)).toEqual(['native', 'native']);
+  expect(userProcesses.map(({ pid }) => table.byOuterPid(pid)?.kind)).toEqual(['local', 'local']);
   rmSync(directory, { recursive: true });
 });
 
@@ -133,12 +133,12 @@ test('every program of krg’s is its own, but what people run and deputies', as
   }
   rmSync(directory, { recursive: true });
   expect(Object.fromEntries([...kinds].filter(([, place]) => place !== 'krg'))).toEqual({
-    'krg-command': 'native',
+    'krg-command': 'local',
     'krg-deputy': 'deputy',
-    'krg-parent': 'native',
-    'krg-restart': 'native',
-    'krg-proc-view': 'native',
-    krgrun: 'native',
+    'krg-parent': 'local',
+    'krg-restart': 'local',
+    'krg-proc-view': 'local',
+    krgrun: 'local',
   });
 });
 
@@ -164,7 +164,7 @@ test('helpers of a CRIU that krg has started are its own, down to where only a u
   stdin?.end();
   rmSync(directory, { recursive: true });
   expect(kinds).toHaveLength(31);
-  expect([kinds[0], kinds[5], kinds[30]]).toEqual(['krg', 'krg', 'native']);
+  expect([kinds[0], kinds[5], kinds[30]]).toEqual(['krg', 'krg', 'local']);
 });
 
 test('a process that has ended is gone, and so is what was kept open of it', async () => {

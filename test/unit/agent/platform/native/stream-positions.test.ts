@@ -24,6 +24,6 @@ test('a stream stands behind what was given and said, however many entries tell 
 });
 
 test('deputies hear it in their own form', () => {
-  const said = encodeSaved('again', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
+  const said = encodeSaved('restarted', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
   expect(said).toEqual(Buffer.concat([Buffer.of(2), u32(7), u16(3), u64(1), u64(2)]));
 });

@@ -15,7 +15,7 @@ afterEach(() => rmSync(directory, { recursive: true }));
 function loadSettings(fixedOptions = {}): SchedulerSettings {
   const config = {
     paths: { lib: directory, state: '/nowhere', run: '/nowhere' },
-    balance: { policy: 'balance', person_factor: 1.5 },
+    balance: { policy: 'balance', interactive_factor: 1.5 },
     node: { id: 1, name: 'n1' },
   };
   return new SchedulerSettings(config as Config, () => ({ speed: 1, reason: 'measured' }), fixedOptions);

@@ -9,8 +9,8 @@ import { PowerControl } from '../../../../../agent/scheduling/drain/power';
 // Nothing is ended: what would come before that never does.
 jest.mock('node:timers/promises', () => ({ setTimeout: () => new Promise(() => undefined) }));
 jest.mock('../../../../../agent/scheduling/drain/shutdown', () => ({
-  ENDINGS: ['poweroff'],
-  findWayToEnd: () => ({ ok: true }),
+  POWER_ACTIONS: ['poweroff'],
+  detectShutdownMethod: () => ({ ok: true }),
 }));
 
 const UNTRUSTED_NODE = { id: 2, name: 'n2', isUntrusted: true };
@@ -41,8 +41,8 @@ beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick'] }));
 afterEach(() => jest.useRealTimers());
 
 test('one that never says that it is empty is not awaited for ever; one that is stays so', async () => {
-  const silent = drainEvents({ hold: true }, [{ nodeName: 'n2' }]);
-  const drained = drainEvents({ hold: true }, [{ done: true }]);
+  const silent = drainEvents({ cordon: true }, [{ nodeName: 'n2' }]);
+  const drained = drainEvents({ cordon: true }, [{ done: true }]);
   await jest.advanceTimersByTimeAsync(3_600_000);
   expect(silent.at(-1)).toMatchObject({
     refusal: { kind: 'unreachable', message: 'n2 has not finished within 10 min' },
@@ -52,12 +52,12 @@ test('one that never says that it is empty is not awaited for ever; one that is 
 
 test('when all processes go home the others go on without its answer', async () => {
   const refusal = { kind: 'busy', message: 'no' };
-  const silent = drainEvents({ home: true }, []);
+  const silent = drainEvents({ allGoHome: true }, []);
   await jest.advanceTimersByTimeAsync(3_600_000);
-  const refusing = drainEvents({ home: true }, [{ refusal }]);
-  const ending = drainEvents({ home: true }, ['end']);
+  const refusing = drainEvents({ allGoHome: true }, [{ refusal }]);
+  const ending = drainEvents({ allGoHome: true }, ['end']);
   expect([silent, refusing, ending]).toEqual(Array(3).fill([{ done: true }]));
-  expect(drainEvents({ hold: true }, [{ refusal }])).toMatchObject([{ refusal }]);
+  expect(drainEvents({ cordon: true }, [{ refusal }])).toMatchObject([{ refusal }]);
 });
 
 test.each([
@@ -69,8 +69,8 @@ test.each([
     { ...UNTRUSTED_NODE, isUntrusted },
     { id: 3, name: 'n3' },
   ];
-  const call = (id: number, _name: string, { onlyAsk }: { readonly onlyAsk: boolean }): unknown => {
-    calls.push(`${onlyAsk ? 'ask' : 'end'} ${id}`);
+  const call = (id: number, _name: string, { dryRun }: { readonly dryRun: boolean }): unknown => {
+    calls.push(`${dryRun ? 'ask' : 'end'} ${id}`);
     return Promise.resolve(ok({ refusal: id === 2 ? { kind: 'failed', message: 'no' } : null }));
   };
   const agent = {

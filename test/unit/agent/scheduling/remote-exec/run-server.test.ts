@@ -43,7 +43,7 @@ async function sendRunRequest(
     pid: PID,
     outerPid: 0,
     parentOuterPid: 0,
-    kind: 'native',
+    kind: 'local',
     uid: 0,
     stat: { comm: 'krgrun', startTicks: -1 },
     schedstat: '',
@@ -93,14 +93,14 @@ test.each([
   ['deny=1', 'n2'],
   ['deny=1,2', 'n3'],
 ])('krgrun with %s begins on %s though the scheduler knows of none', async (sets, target) => {
-  expect(await sendRunRequest(`run pid=${PID} wish=auto ${sets}`)).toEqual({
+  expect(await sendRunRequest(`run pid=${PID} placement=auto ${sets}`)).toEqual({
     reply: 'wait\n',
     targets: [target],
   });
 });
 
 test('where none of them takes it, it is refused', async () => {
-  expect(await sendRunRequest(`run pid=${PID} wish=auto allow=4,5`)).toEqual({
+  expect(await sendRunRequest(`run pid=${PID} placement=auto allow=4,5`)).toEqual({
     reply: expect.stringMatching(/^no \d+ no node that it may run on takes it now/),
     targets: [],
   });

@@ -185,7 +185,7 @@ test('tokens are made, listed and revoked, by id or as they were printed', async
     ['join', 'n1'],
     ['join', '-1:2', '--token', 'x'],
     ['init', '--port', 'x'],
-    ['init', '--most-nodes', '100'],
+    ['init', '--max-nodes', '100'],
   ]) {
     expect(await runTool(krgadm, invalidArgs)).toMatchObject({ status: 2, out: '' });
   }

@@ -93,10 +93,10 @@ test('prints everything known about the nodes as a table', async () => {
   });
   expect(out).toBe(
     [
-      'ID NAME  ADDRESS         STATE       LOAD CPUS SPEED        MEM GUESTS AWAY',
-      ' 1 alpha 10.77.0.1:7077  online      2.50    4  1.00  2.0G/8.0G      1    3',
-      ' 2 beta  10.77.0.2:7077  online      0.00    1  1.25 1023M/1.0G      0    0',
-      '10 gamma 10.77.0.10:7077 unreachable    -    -     -          -      -    -',
+      'ID NAME  ADDRESS         STATE       LOAD CPUS SPEED        MEM GUESTS REMOTE',
+      ' 1 alpha 10.77.0.1:7077  online      2.50    4  1.00  2.0G/8.0G      1      3',
+      ' 2 beta  10.77.0.2:7077  online      0.00    1  1.25 1023M/1.0G      0      0',
+      '10 gamma 10.77.0.10:7077 unreachable    -    -     -          -      -      -',
       '',
       'NODE  PART      WHAT',
       'alpha machine   Dell Inc. PowerEdge R640',

@@ -72,9 +72,9 @@ test('raw memory counts caches, and says so when an agent does not tell', () => 
   expect(lines[8]).toBe('       |   ########         ?');
 });
 
-test('writes the number of processors beside the speed, and the utilisation in percent', () => {
+test('writes the number of processors beside the speed, and the utilization in percent', () => {
   expect(frame({ metric: 'speed' }, 12, 60).join('\n')).toContain('1.50x4');
-  const lines = frame({ metric: 'utilisation' }, 14, 60);
+  const lines = frame({ metric: 'utilization' }, 14, 60);
   expect(lines[2]).toBe('  100% |');
   expect(lines.join('\n')).toMatch(/ 50%\n.* {4}########/); // 2 of 4 CPUs
 });
@@ -222,7 +222,7 @@ test.each<[Partial<View>, Partial<(typeof NODES)[number]>, Tone]>([
   [{}, { load: 4, cpus: 8 }, 'idle'],
   [{}, { load: 2, guestLoad: 2 }, 'guest'],
   [{ metric: 'memory' }, { memFreeBytes: 2 ** 28 }, 'heavy'],
-  [{ metric: 'utilisation' }, { usedCpus: 1 }, 'busy'],
+  [{ metric: 'utilization' }, { usedCpus: 1 }, 'busy'],
 ])('colours: %j of %j is %s', (view, node, tone) => {
   expect(tonesOf(view, node)).toContain(tone);
 });
@@ -279,7 +279,7 @@ test('always fills the window exactly and never leaves it', () => {
     memUnusedBytes: fc.nat(2 ** 31 - 1),
   });
   const view = fc.record({
-    metric: fc.constantFrom<View['metric']>('load', 'memory', 'raw', 'speed', 'utilisation'),
+    metric: fc.constantFrom<View['metric']>('load', 'memory', 'raw', 'speed', 'utilization'),
     logarithmic: fc.boolean(),
     labels: fc.constantFrom<View['labels']>('auto', 'wide', 'vertical', 'tight'),
     totals: fc.boolean(),

@@ -26,7 +26,7 @@ test('keys change the view', () => {
     'memory',
     'raw',
     'speed',
-    'utilisation',
+    'utilization',
   ]);
   expect(['a', 'w', 'v', 'V'].map((key) => pressKeys(stateOf(NODES), key).state.view.labels)).toEqual([
     'auto',

@@ -55,7 +55,7 @@ test.each([
   ['-m', /^MEMORY/],
   ['-r', /^RAW MEMORY/],
   ['-s', /^SPEED/],
-  ['-u', /^UTILISATION/],
+  ['-u', /^UTILIZATION/],
   ['-w', / 1-18 of 199\n/],
   ['-v', / 1-36 of 199\n/],
   ['-V', / 1-72 of 199\n/],

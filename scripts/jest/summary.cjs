@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// What a stage of tests came to: sums.cjs RESULTS, a file of jest's --outputFile. Prints three numbers: passed, failed, skipped;
+// What a stage of tests came to: summary.cjs RESULTS, a file of jest's --outputFile. Prints three numbers: passed, failed, skipped;
 // and on stderr what failed and how it began, as the end of a long run is all that some look at, or keep.
 'use strict';
 const { readFileSync } = require('node:fs');
